@@ -30,11 +30,11 @@ const BLOCKS: u64 = 600_000;
 /// Blocks that Bismuth writes together, sorted by their signed heights.
 const BATCH: u64 = 2;
 const ADDRESSES: u32 = 100_000;
-/// The first of the addresses register, each once.
+/// How many of the addresses register a masternode.
 const OWNERS: u32 = 1_000;
 /// Blocks before the first that registers: each owner gets its collateral in one.
 const EARLIER: u64 = 2_000;
-/// Blocks with mirror rows are so far apart.
+/// One in this many blocks has mirror rows.
 const MIRRORED: u64 = 10;
 const TURNS: usize = 5;
 /// Blocks that follow, one at a time.
@@ -105,7 +105,7 @@ fn compare() -> Result<()> {
     Ok(())
 }
 
-/// What the children say, in the order of `follow`, medians over the turns.
+/// Prints the medians of the figures that the child processes report in `follow`.
 fn print_figures(figures: &[Vec<u64>]) {
     let middle = |at: usize| median(figures.iter().map(|turn| turn[at]));
     let most = |at: usize| figures.iter().map(|turn| turn[at]).max().unwrap_or(0);
@@ -126,30 +126,30 @@ fn print_figures(figures: &[Vec<u64>]) {
     println!("| looks, registered | {}, {} | | |", middle(9), middle(10));
 }
 
-/// The child that follows: as a node does it, and says what it cost.
+/// In a child process, follows the ledger as a node does, and prints the cost.
 fn follow(path: &Path) -> Result<()> {
     let (folder, started) = (tempfile::tempdir()?, Instant::now());
     let mut follower = LedgerFollower::new(Rc::new(Network::main()));
-    let before = anonymous()?;
+    let before = anonymous_kib()?;
     let mut watch = Watch::new(path, folder.path(), 180_000);
     let (mut peak, mut longest, mut looks) = (before, [Duration::ZERO; 2], 0_u64);
     loop {
         let (time, end) = look(&mut watch, &mut follower)?;
         longest = [0, 1].map(|part| longest[part].max(time[part]));
-        peak = peak.max(anonymous()?);
+        peak = peak.max(anonymous_kib()?);
         looks += 1;
         if end {
             break;
         }
     }
-    // All of the process until here, as of the command beside it.
+    // Count the whole process so far, as for the `sqlite3` baseline.
     let read = [cpu_time(ClockId::ProcessCPUTime), started.elapsed()].map(|time| time.as_micros());
     println!("{} {}", read[0], read[1]);
     // A node that is stopped keeps its state for the next start.
     let (cpu, wall) = (cpu_time(ClockId::ThreadCPUTime), Instant::now());
     watch.keep_summary(&follower);
     let summary = [cpu_time(ClockId::ThreadCPUTime) - cpu, wall.elapsed()];
-    let with_summary = peak.max(anonymous()?);
+    let with_summary = peak.max(anonymous_kib()?);
     let registered = follower.registry().by_owner().len();
     let second = second_start(path, folder.path(), &follower)?.as_micros();
 
@@ -187,7 +187,8 @@ fn second_start(path: &Path, folder: &Path, first: &LedgerFollower) -> Result<Du
     if follower.registry() == first.registry() { Ok(took) } else { Err("another registry".into()) }
 }
 
-/// One look, and what it finds taken in: so long the loop of a node is held. CPU and wall time, and whether that is all.
+/// Polls the ledger once and applies the news, which blocks a node's loop. Returns the CPU time,
+/// the wall time, and whether the end was reached.
 fn look(watch: &mut Watch, follower: &mut LedgerFollower) -> Result<([Duration; 2], bool)> {
     let (cpu, wall) = (cpu_time(ClockId::ThreadCPUTime), Instant::now());
     let event = watch.look(follower);
@@ -220,17 +221,17 @@ fn sum(path: &Path) -> Result<()> {
 
 /// CPU and wall time of a process, and what it prints. Ticks of 10 ms are fine enough for what takes seconds.
 fn timed(command: &mut Command) -> Result<([Duration; 2], String)> {
-    let (cpu, wall) = (children()?, Instant::now());
+    let (cpu, wall) = (children_cpu_time()?, Instant::now());
     let output = command.stderr(Stdio::inherit()).spawn()?.wait_with_output()?;
     let wall = wall.elapsed();
     if !output.status.success() {
         return Err(format!("{command:?}: {}", output.status).into());
     }
-    Ok(([children()? - cpu, wall], String::from_utf8(output.stdout)?))
+    Ok(([children_cpu_time()? - cpu, wall], String::from_utf8(output.stdout)?))
 }
 
 /// CPU time of the children that have ended.
-fn children() -> Result<Duration> {
+fn children_cpu_time() -> Result<Duration> {
     let text = std::fs::read_to_string("/proc/self/stat")?;
     let fields = text.rsplit_once(')').ok_or("no such file")?.1.split_whitespace();
     let mut ticks = 0;
@@ -247,7 +248,7 @@ fn cpu_time(clock: ClockId) -> Duration {
 }
 
 /// Anonymous memory of this process, in KiB.
-fn anonymous() -> Result<u64> {
+fn anonymous_kib() -> Result<u64> {
     let text = std::fs::read_to_string("/proc/self/status")?;
     let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:")).ok_or("no RssAnon")?;
     Ok(line.split_whitespace().next().ok_or("no number")?.parse()?)
@@ -259,7 +260,7 @@ fn median<T: Ord + Copy>(values: impl Iterator<Item = T>) -> T {
     values[values.len() / 2]
 }
 
-/// Writes the ledger; the number of its rows comes back.
+/// Writes the ledger, and returns the number of its rows.
 fn make(path: &Path) -> Result<usize> {
     let mut connection = Connection::open(path)?;
     connection.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
@@ -281,7 +282,7 @@ fn make(path: &Path) -> Result<usize> {
     Ok(rows)
 }
 
-/// Where rows come from: the same each time.
+/// A deterministic generator of ledger rows.
 struct Source {
     rng: Rng,
     addresses: Vec<String>,
@@ -305,7 +306,7 @@ impl Source {
         }
     }
 
-    /// Adds the rows of a block: payments, what an owner does, the reward, mirror rows. Says how many.
+    /// Adds a block's payments, registration, reward and mirror rows. Returns the number of rows.
     fn add_block(&mut self, connection: &Connection, height: u64) -> Result<usize> {
         let start = height + EARLIER - self.first;
         // Most of Bismuth's blocks have the reward alone.

@@ -24,10 +24,10 @@ use mesh::Mesh;
 mod mesh;
 
 const FIVE_YEARS: u64 = 1_826;
-/// Thirty are kept, and one passes between two passes.
+/// Thirty days are kept, and pruning runs once a day.
 const KEPT_DAYS: u64 = 31;
 const MIB: f64 = 1_048_576.0;
-/// How often all voters are replaced, the rounds that it takes, and the blocks between two records.
+/// How often all voters are replaced.
 const HANDOVERS: u64 = 5;
 const HANDOVER_ROUNDS: u64 = 40;
 const RECORD_BLOCKS: u64 = 100;
@@ -52,7 +52,7 @@ fn mib(bytes: u64) -> String {
 
 /// Five idle members with the rounds of `network new`, for four days. One keeps all, the others six hours.
 fn friends() {
-    let mut mesh = Mesh::new(5, (10, 5, 4 * 1_440));
+    let mut mesh = Mesh::new(5, 10, 5, 4 * 1_440);
     mesh.engines.values_mut().skip(1).for_each(|engine| engine.set_keep(Keep::For(DAY_MS / 4)));
     let rows = |db: &dyn Reader| {
         let all = Table::ALL.into_iter().flat_map(|table| tables::entries(db, table, Vec::new()));
@@ -171,7 +171,7 @@ fn hand_over(mesh: &mut Mesh, old: usize) -> usize {
 
 fn jump(blocks: u64) {
     let rounds = blocks / SLOTS / (HANDOVERS + 1);
-    let mut mesh = Mesh::new(1, (1, SLOTS, (HANDOVERS + 1) * rounds + HANDOVERS * HANDOVER_ROUNDS));
+    let mut mesh = Mesh::new(1, 1, SLOTS, (HANDOVERS + 1) * rounds + HANDOVERS * HANDOVER_ROUNDS);
     let (mut voter, step) = (0, RECORD_BLOCKS / SLOTS);
     for part in 0..=HANDOVERS {
         if part > 0 {

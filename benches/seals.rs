@@ -22,18 +22,19 @@ use hypernode_core::types::seal::{Quorum, Step, Vote};
 use hypernode_sim::scenario::{Sealing, Trial, sealing_with_loss};
 use rustix::time::{ClockId, clock_gettime};
 
-/// One way, in milliseconds.
+/// The one-way latency of a link.
 const LINK_MS: u64 = 100;
-/// Rounds simulated that count, and certificates checked.
+/// The number of measured rounds.
 const ROUNDS: u64 = 3;
 const CHECKS: usize = 5;
 /// Forging slots of a round, those of the main network.
 const SLOTS: u32 = 19;
-/// Of more HNs one round counts, and it is shorter, which changes nothing of its seal: a round of 1,000 HNs is a hundred
-/// million frames between simulated nodes. What a node receives of everything is then that of a short round.
+/// With more members than this, only one short round is measured, because a full round of 1,000
+/// members takes a hundred million frames. That does not change the seal, but lowers the total
+/// traffic.
 const HNS_OF_MANY_ROUNDS: usize = 500;
 const FEW_SLOTS: u32 = 3;
-/// Of an hour each.
+/// The main network's rounds take an hour each.
 const ROUNDS_OF_A_DAY: u64 = 24;
 
 fn main() {
@@ -143,7 +144,7 @@ fn check(count: usize) {
         checks.push(timed(|| {
             electorate.check(&quorum, Step::Commit, &network, &fresh).expect("it is one");
         }));
-        // A message of the same length: that it does not hold takes as long to find.
+        // Verifying a wrong message of the same length takes as long as verifying the right one.
         verifies.push(timed(|| {
             for (key, signature) in &bare {
                 std::hint::black_box(key.verify([0; 41], signature).is_ok());

@@ -36,7 +36,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut strangers = Vec::new();
     for number in 0..count {
         let mut tcp = Tcp::new(&executor, network.id(), &MemoryClass::Small32.bounds());
-        // It dials from where it listens.
+        // Outgoing connections use the listener's address.
         tcp.listen(TcpListener::bind((Ipv4Addr::new(127, 255, number, 1), 0))?)?;
         let (network, nodes) = (Rc::clone(&network), nodes.clone());
         strangers.push(executor.spawn(stay(

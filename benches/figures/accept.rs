@@ -1,5 +1,5 @@
-//! Messages from the bytes of their frames to the mempool, all of distinct senders and with a cold cache of signatures,
-//! beside a loop of bare verifications of the same signatures.
+//! Measures the path of messages from frame bytes into the mempool, with distinct senders and a
+//! cold signature cache. The baseline only verifies the same signatures.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ const SENDERS: usize = 30 * IDS_MAX;
 pub fn figures() {
     let signing = Sample::new(&[1; SENDERS]);
     let messages: Vec<Tx> = (0..SENDERS).map(|number| signing.heartbeat(number, 3)).collect();
-    // This one has not seen the signatures.
+    // A second sample, whose cache has not seen the signatures.
     let cold = Sample::new(&[1; SENDERS]);
     let (wall, state) = (cold.time(3, 1), cold.state(3));
     let mut pool = Mempool::default();
-    // The median of batches: one that something else disturbed does not count.
+    // Take the median over batches, so that a disturbed batch does not count.
     let (mut accepted, mut checked, mut bare) = (Vec::new(), Vec::new(), Vec::new());
     let again = Sample::new(&[1; SENDERS]);
     for batch in messages.chunks_exact(IDS_MAX) {
@@ -70,7 +70,7 @@ fn read(frame: &[u8]) -> Vec<Tx> {
     }
 }
 
-/// The library's verification of the same signatures, of texts made before.
+/// Times the bare library verification of a batch's signatures.
 fn verify(batch: &[Tx], sample: &Sample) -> Duration {
     let signed: Vec<_> = batch
         .iter()

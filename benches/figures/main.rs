@@ -18,7 +18,7 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 
 fn main() {
-    // cargo adds --bench; what else is there names the figures wanted.
+    // Cargo adds `--bench`. All other arguments select figures by name.
     let wanted: Vec<String> =
         std::env::args().skip(1).filter(|word| !word.starts_with("--")).collect();
     let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|word| name.contains(word));
@@ -31,7 +31,7 @@ fn main() {
     }
 }
 
-/// CPU time of this thread that something takes.
+/// The CPU time that `work` takes on this thread.
 fn timed<T>(work: impl FnOnce() -> T) -> Duration {
     let start = cpu_time();
     std::hint::black_box(work());
@@ -57,7 +57,7 @@ fn per_second(count: usize, time: Duration) -> String {
     format!("{:.0} /s", count as f64 / time.as_secs_f64())
 }
 
-/// One line of the table.
+/// Prints one row of the table.
 fn row(figure: &str, measured: &str, beside: &str, ratio: f64) {
     println!("| {figure} | {measured} | {beside} | {ratio:.2} |");
 }

@@ -1,5 +1,5 @@
-//! A new round: the plan of networks of 100, 500 and 2,000 HNs with the main network's parameters, beside the hashes
-//! that its rules ask for.
+//! Measures how long the plan of a new round takes for 100, 500 and 2,000 members, with the main
+//! network's parameters. The baseline computes only the hashes that the rules require.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! A node that starts on 100,000 blocks, beside opening the bare LMDB file; then the same as a process, and what a
-//! person waits for who asks it, beside the smallest thing that the binary can do.
+//! Measures the start of a node on 100,000 blocks against opening the bare LMDB file. Then measures
+//! the start of a whole process, and commands that query it, against the cheapest command.
 //!
 //! Most blocks hold one message, those of the last two rounds hold a heartbeat of every founder: these are what a start
 //! reads. Wall time, because most of a start is waiting.
@@ -95,7 +95,7 @@ fn compare(what: &str, measured: Vec<Duration>, beside: &str, other: Vec<Duratio
     row(what, &ms(measured), &format!("{} {beside}", ms(other)), ratio);
 }
 
-/// Makes a chain in which each slot has its block; the place of its last one.
+/// Writes a chain with a block in every slot. Returns the round and slot of the last block.
 fn fill(sample: &Sample, dir: &Path) -> (Round, Slot) {
     let mut store = Store::open(dir, sample.network.id(), MemoryClass::Small.bounds().map_bytes)
         .expect("a new one");
@@ -196,7 +196,7 @@ fn open_bare(dir: &Path) -> Duration {
     time
 }
 
-/// A configuration of the first founder; its path.
+/// Writes a configuration for the first founder, and returns its path.
 fn configure(sample: &Sample, dir: &Path, network: &str) -> String {
     use std::os::unix::fs::PermissionsExt;
 
@@ -224,7 +224,7 @@ fn start(config: &str) -> (Duration, Child) {
         .stdin(Stdio::null())
         .spawn()
         .expect("the binary starts");
-    // It either says so or ends; then nobody ever will.
+    // A node that fails to start never reports, so the wait needs a timeout.
     socket.set_read_timeout(Some(Duration::from_secs(60))).expect("a time-out");
     let mut text = [0; 512];
     let mut length = 0;

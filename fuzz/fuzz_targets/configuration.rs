@@ -1,5 +1,5 @@
-//! The configuration file: what is wrong in it has a line of the file, and what is right reads the same when it is
-//! written as `config show` shows it, in a file elsewhere.
+//! Fuzzes the configuration file. Each error must name a line of the file. A valid configuration
+//! must keep its meaning when the output of `config show` is read from another directory.
 
 #![no_main]
 
@@ -53,7 +53,7 @@ fn read(file: &Path, text: &str) -> Layers {
     Layers::of(raw, Some(file)).expect("the file has an absolute path")
 }
 
-/// A file of all that counts.
+/// Writes all effective settings as a configuration file.
 fn shown(layers: &Layers) -> String {
     let mut text = String::new();
     for key in Key::ALL {

@@ -1,5 +1,5 @@
-//! The stream of a peer, cut into messages: however it is chopped, the same messages and the same end. The first byte says
-//! into pieces of what length, and how much was asked for.
+//! Fuzzes the decoder of a peer's stream. The messages and the error must not depend on how the
+//! stream is split. The first byte chooses the size of the pieces and the number of open requests.
 
 #![no_main]
 

@@ -1,6 +1,6 @@
-//! What a client sends to the API: however it is chopped, one whole answer or none comes, and the same; and little is
-//! read of a client that never ends. The first byte says into pieces of what length, and whether the last one comes for
-//! ever.
+//! Fuzzes requests to the API. The answer must be complete or absent, and must not depend on how
+//! the request is split. The server must read only a little of an endless request. The first byte
+//! chooses the size of the pieces, and whether the last one repeats forever.
 
 #![no_main]
 
@@ -32,7 +32,7 @@ use smol::io::{AsyncRead, AsyncWrite};
 const ENDLESS: usize = 64 * 1024;
 /// Head and body have 16 KiB each, and as much may be read ahead.
 const READ_MAX: usize = 48 * 1024;
-/// How often a client that has said all looks for its answer before it goes.
+/// How often a client polls for the answer after its request, before it disconnects.
 const PATIENCE: u32 = 20;
 const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 
@@ -52,7 +52,7 @@ struct Client<'a> {
     piece: usize,
     is_endless: bool,
     sent: usize,
-    /// The next piece is not there yet.
+    /// Whether the next read has to wait.
     pauses: bool,
     patience: u32,
     heard: Vec<u8>,
@@ -136,7 +136,7 @@ impl Bench {
             is_metered: false,
         };
         let engine = Engine::open(parts, clock.now()).expect("an empty database is a good one");
-        // Its files are open: what only reads needs their names no more.
+        // The node has its files open, and can read them after they are unlinked.
         std::fs::remove_dir_all(&folder).expect("it is ours");
         let (submissions, submitted) = smol::channel::bounded(1);
         let engine = Rc::new(RefCell::new(engine));
@@ -148,12 +148,12 @@ impl Bench {
     fn ask<'a>(&self, bytes: &'a [u8], piece: usize, is_endless: bool) -> Client<'a> {
         let (pauses, patience, heard) = (false, PATIENCE, Vec::new());
         let mut client = Client { bytes, piece, is_endless, sent: 0, pauses, patience, heard };
-        // Nothing here waits for the system: its events need not be looked at.
+        // Nothing here does real IO, so no reactor is needed.
         smol::future::block_on(serve(&mut client, &self.view, |_| true).or(self.take_all()));
         client
     }
 
-    /// The core, which takes every message.
+    /// Stands in for the core, and accepts every request.
     async fn take_all(&self) {
         while let Ok(Submission { request, answer }) = self.submitted.recv().await {
             let said = match request {

@@ -27,7 +27,8 @@ fuzz_target!(|bytes: &[u8]| {
             answered.extend(handshake.output());
             assert!(answered.len() <= ANSWER_MAX, "{} bytes", answered.len());
             match ended {
-                // Who guesses a whole handshake has a key; what follows is sealed.
+                // After a complete handshake the stream is encrypted, so there is nothing more to
+                // fuzz.
                 Ok(Some(_)) | Err(_) => return,
                 Ok(None) => {}
             }

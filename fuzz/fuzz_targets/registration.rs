@@ -26,7 +26,7 @@ fuzz_target!(|bytes: &[u8]| {
         assert_eq!(registration.owner.to_string(), order.sender);
         let printed = Order { data: registration.data(), ..order.clone() };
         assert_eq!(Registration::read(&printed, &terms), Ok(registration));
-        // Its own data takes it away again.
+        // The data of a registration must also unregister it.
         for order in [&order, &printed] {
             let removal = Removal::read(order).expect("three parts, and its own source");
             let endpoint = std::net::SocketAddr::V4(registration.endpoint).into();

@@ -1,5 +1,6 @@
-//! A release: whoever has not the publishers' keys signs nothing for them, and what a signed description names lies in its
-//! directory. An input is a description, and after a byte 0 the signatures.
+//! Fuzzes release descriptions. No signature is valid without the publishers' keys, and each file
+//! that a description names lies in its directory. An input is a description, a zero byte, and the
+//! signatures.
 
 #![no_main]
 
@@ -7,7 +8,7 @@ use hypernode::cli::maintain::update::release::{Release, signers};
 use libfuzzer_sys::fuzz_target;
 use minisign_verify::PublicKey;
 
-/// Of the tests of minisign. The corpus has a signature that it has made for another text.
+/// A public key from minisign's tests. The corpus has its signature of another text.
 const KEY: &str = "RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3";
 
 fuzz_target!(|bytes: &[u8]| {

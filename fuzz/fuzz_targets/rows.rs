@@ -23,7 +23,7 @@ use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 use rusqlite::{Connection, params};
 
 const ROWS_MAX: usize = 40;
-/// More looks than rows can ask for: reading does not end.
+/// A reader that needs more polls than this is in an endless loop.
 const LOOKS_MAX: usize = 10 * ROWS_MAX;
 const OWNERS: u8 = 5;
 /// Columns in the order of a row's cells.
@@ -127,7 +127,7 @@ impl Bench {
         transaction.commit().expect("it is written");
     }
 
-    /// Reads it to its end, then takes all back.
+    /// Reads the ledger to its end, and then undoes all blocks.
     fn read(&self) {
         let scope = Scope::new(&self.network);
         let nothing = Registry::new(scope);
@@ -171,7 +171,7 @@ impl Bench {
     }
 }
 
-/// As the follower does: up to a block that is damaged.
+/// Applies blocks up to the first damaged one, as the follower does.
 fn take_in(registry: &mut Registry, done: &mut Vec<(PowBlockRef, Undo)>, blocks: &[PowBlock]) {
     for block in blocks.iter().take_while(|block| block.damage.is_none()) {
         assert!(done.last().is_none_or(|(tip, _)| tip.height < block.height));
@@ -218,7 +218,7 @@ fn cell(tape: &mut Tape<'_>, column: usize, controller: &str) -> Cell {
     })
 }
 
-/// What stands in a column usually.
+/// A plausible value for a column.
 fn usual(tape: &mut Tape<'_>, column: usize, controller: &str) -> Cell {
     let choice = tape.byte();
     let number = i64::from(choice);

@@ -1,5 +1,5 @@
-//! A small network in virtual time, in which the input says what goes wrong: nothing that must never be happens, and
-//! once the faults are over the network goes on and seals (`hypernode_sim` says what is looked at).
+//! Fuzzes the fault plan of a small simulated network. No invariant of `hypernode_sim` may break,
+//! and the network must seal again after the faults.
 //!
 //! An input is a byte for the number of hosts, one for the seed, and eight for each fault.
 
@@ -28,7 +28,8 @@ fuzz_target!(|bytes: &[u8]| {
     assert_eq!((report.conflicts, report.halted), (0, 0), "{}", said(&report));
 });
 
-/// Kind, host, when (2), for how long, how much, and what else the fault chooses (2). Amounts are those of drawn plans.
+/// Decodes a fault from eight bytes: kind, host, start (2), duration, amount and seed (2). The
+/// amounts are in the ranges of drawn plans.
 fn fault(bytes: &[u8], scope: &FaultScope) -> Fault {
     let [host, length, amount] = [1, 4, 5].map(|at| u64::from(bytes[at]));
     let [moment, seed] = [2, 6].map(|at| u64::from(u16::from_be_bytes([bytes[at], bytes[at + 1]])));

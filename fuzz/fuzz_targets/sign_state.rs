@@ -1,5 +1,6 @@
-//! The sign state: what is signed once is never signed otherwise, a file tells all that its whole copies say, and what
-//! is exported is imported as it was. The first byte says which of the three an input is about.
+//! Fuzzes three properties of the sign state: it never admits conflicting signatures, a file yields
+//! the newest of its intact copies, and an export is imported unchanged. The first byte chooses the
+//! property.
 
 #![no_main]
 
@@ -23,7 +24,7 @@ use libfuzzer_sys::fuzz_target;
 
 const KEY: PublicKey = PublicKey([2; 32]);
 const CHECKSUM_AT: usize = PAGE_BYTES - 32;
-/// Bytes of a record in an input, and records at most.
+/// The bytes that encode one record in an input.
 const RECORD_BYTES: usize = 7;
 const RECORDS_MAX: usize = 40;
 
@@ -89,7 +90,8 @@ fn holds(later: &SignState, earlier: &SignState) -> bool {
     block(later) >= block(earlier) && vote(later) >= vote(earlier) && is_heard && is_locked
 }
 
-/// Five bytes: what it is, where in two numbers, for what, and its lock. Two more say how its write is torn.
+/// Decodes a record from five bytes: kind, position (2), value and lock. Two further bytes say how
+/// its write is torn.
 fn record(bytes: &[u8]) -> SignRecord {
     let [kind, first, second, value, lock] = [0, 1, 2, 3, 4].map(|at| bytes[at]);
     let value = value % 4;
@@ -111,7 +113,7 @@ fn record(bytes: &[u8]) -> SignRecord {
         0 => ProtectionState::New,
         1 => ProtectionState::Waiting,
         2 => ProtectionState::Unproven(UnprovenReason::Elsewhere),
-        // Most let what follows be signed.
+        // Mostly choose the state that allows further signatures.
         _ => ProtectionState::Proven,
     };
     let nothing = SignState { protection, ..SignState::default() };
@@ -124,8 +126,8 @@ fn record(bytes: &[u8]) -> SignRecord {
     }
 }
 
-/// A write that ends early in either copy, or a byte that changes later: what is told is what was acknowledged, or what
-/// came after it.
+/// Checks that after a torn write or a changed byte, the file yields the acknowledged state or a
+/// later one.
 fn tear(before: &Content, after: &Content, at: usize, how: u8) {
     let told = |copies: [&[u8]; 2]| newest(Path::new("file"), &copies.concat()).ok();
     let (old, new) = (page::encode(before), page::encode(after));
@@ -141,7 +143,7 @@ fn tear(before: &Content, after: &Content, at: usize, how: u8) {
     }
 }
 
-/// Two pages of any bytes, half of the input each: the file says what they say.
+/// Makes a page of each half of the input, and checks that the file agrees with its pages.
 fn pages(bytes: &[u8]) {
     let (one, other) = bytes.split_at(bytes.len() / 2);
     let pages = [page_of(one), page_of(other)];

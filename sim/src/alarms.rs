@@ -1,14 +1,19 @@
-//! What has really happened to each member, and whether owners are told just that (`docs/protocol.md` §15).
+//! Compares the alerts that owners receive with what really happened to each member
+//! (`docs/protocol.md` §15).
 //!
 //! A member is *up* while its node runs and its line works, and *down* otherwise. The limits:
 //!
-//! 1. No message calls a member away that has been up for [`STALE_MS`], or back that has been down for as long.
-//! 2. An outage is told to its owner within [`TOLD_MS`], if it lasts so long and has a *witness*: a watcher of the member that was
-//!    connected with it. Member and witness have been up for [`SETTLED_MS`] before, and the witness stays up. So does the relay,
-//!    if their connection has one. A member that has said goodbye may be restarting, and has [`RESTART_MS`] more.
-//!    There is one exception. If no open port stays up, a witness does not hear the earlier watchers that it cannot reach
-//!    directly, and cannot know whether they have written. If one of them fails too, it has [`UNHEARD_MS`] more for each.
-//! 3. An outage is told only once, unless the second sender was down in between and could not hear of the first message.
+//! 1. No alert calls a member away that has been up for [`STALE_MS`], or back that has been down
+//!    for as long.
+//! 2. An outage is reported to the owner within [`ALERT_DEADLINE_MS`], if it lasts that long and
+//!    has a *witness*: a watcher of the member that was connected to it. Member and witness have
+//!    been up for [`SETTLED_MS`] before, and the witness stays up. So does the relay, if their
+//!    connection has one. A member that has said goodbye may be restarting, and gets [`RESTART_MS`]
+//!    more. There is one exception. If no open port stays up, a witness does not hear the earlier
+//!    watchers that it cannot reach directly, and cannot know whether they have sent an alert. If
+//!    one of them fails too, it gets [`UNHEARD_MS`] more for each.
+//! 3. An outage is reported only once, unless the second sender was down in between and could not
+//!    hear of the first alert.
 //! 4. When all have been up for [`SETTLED_MS`], no node calls itself cut off, every two are connected, and each has its watchers.
 //!    So no outage escapes the second limit for lack of a witness. `world/watch.rs` checks this one, since it looks into nodes.
 
@@ -20,24 +25,25 @@ use super::clock::Elapsed;
 
 /// How long the others may take to notice that a member is up again, or down again.
 const STALE_MS: u64 = 90_000;
-/// How long an owner may have to wait for the message.
-const TOLD_MS: u64 = 180_000;
+/// The longest time from the start of an outage until the member's owner is alerted.
+const ALERT_DEADLINE_MS: u64 = 180_000;
 /// How long members may take to connect and to choose their watchers.
 pub const SETTLED_MS: u64 = 180_000;
 /// How much longer the others wait for a member that has said goodbye.
 const RESTART_MS: u64 = 300_000;
-/// How long a watcher leaves to an earlier one that it cannot hear.
+/// How long a watcher waits for each earlier watcher that it cannot hear, before it sends the alert
+/// itself.
 const UNHEARD_MS: u64 = 30 * 60_000;
 
 /// A message that has reached an owner. Hosts are named by their numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mail {
-    /// Virtual milliseconds.
+    /// When the message arrived, in virtual milliseconds.
     pub at: u64,
-    /// The host that has sent it.
+    /// The host that sent the message.
     pub by: usize,
-    /// The host whose owner has received it: the one that it is about, or the sender.
+    /// The host whose owner received the message. It equals `about` or `by`.
     pub to: usize,
     pub about: usize,
     pub occasion: Occasion,
@@ -48,25 +54,27 @@ pub struct Mail {
 pub struct Witness {
     pub watcher: usize,
     pub relay: Option<usize>,
-    /// The watchers before it in the member's order that it can reach only through an open port.
+    /// The watchers that come before this one in the member's list, and that it can reach only
+    /// through a relay.
     pub unheard: Vec<usize>,
 }
 
-/// The truth about all members, and the messages that were sent about them.
+/// When each member was really up or down, and the alerts that were sent about it.
 pub struct Alarms {
-    /// Before this time other faults may keep members apart that are up, so nothing is judged.
-    judged_from: u64,
+    /// No alert is checked before this time, because other faults may separate members that are up.
+    checked_from: u64,
     members: Vec<Member>,
     pub mails: Vec<Mail>,
-    /// Outages to which the second limit has applied.
+    /// The number of outages that were long enough and had a witness, so that an alert was
+    /// required.
     pub outages_checked: u64,
 }
 
 #[derive(Default)]
 struct Member {
-    /// Nothing while it is down.
+    /// When the member last came up. `None` while it is down.
     up_since: Option<u64>,
-    /// Its present outage, or its last one.
+    /// The member's current outage, or its last one.
     outage: Outage,
 }
 
@@ -76,8 +84,8 @@ struct Outage {
     deadline: u64,
     /// Empty once the deadline has been checked.
     witnesses: Vec<Witness>,
-    /// The last message that has told its owner.
-    told: Option<Mail>,
+    /// The last alert about this outage that the member's owner received.
+    last_alert: Option<Mail>,
 }
 
 impl fmt::Display for Mail {
@@ -89,43 +97,42 @@ impl fmt::Display for Mail {
 }
 
 impl Alarms {
-    /// So many members, none of which has started yet.
-    pub fn new(members: usize, judged_from: u64) -> Alarms {
+    /// Starts with all members down.
+    pub fn new(members: usize, checked_from: u64) -> Alarms {
         let members = (0..members).map(|_| Member::default()).collect();
-        Alarms { judged_from, members, mails: Vec::new(), outages_checked: 0 }
+        Alarms { checked_from, members, mails: Vec::new(), outages_checked: 0 }
     }
 
-    /// A member is up from now on.
     pub fn came_up(&mut self, host: usize, now: u64) {
         if let Some(member) = self.members.get_mut(host) {
             member.up_since.get_or_insert(now);
         }
     }
 
-    /// A member is down from now on. If it was down before, that outage goes on.
+    /// Starts an outage of a member. If the member is already down, its current outage continues.
     pub fn went_down(&mut self, host: usize, now: u64, is_leaving: bool, witnesses: Vec<Witness>) {
         let witnesses = if self.is_settled(host, now) { witnesses } else { Vec::new() };
         let Some(member) = self.members.get_mut(host) else { return };
         if member.up_since.take().is_some() {
-            let deadline = now + TOLD_MS + if is_leaving { RESTART_MS } else { 0 };
-            member.outage = Outage { began: now, deadline, witnesses, told: None };
+            let deadline = now + ALERT_DEADLINE_MS + if is_leaving { RESTART_MS } else { 0 };
+            member.outage = Outage { began: now, deadline, witnesses, last_alert: None };
         }
     }
 
     /// Whether all members have been up for long enough to have found each other.
-    pub fn is_calm(&self, now: u64) -> bool {
+    pub fn are_all_settled(&self, now: u64) -> bool {
         (0..self.members.len()).all(|host| self.is_settled(host, now))
     }
 
-    /// An owner receives a message. Returns what is wrong with it.
-    pub fn mailed(&mut self, mail: Mail) -> Option<String> {
+    /// Records an alert. Returns a violation if the alert is false or a duplicate.
+    pub fn record_mail(&mut self, mail: Mail) -> Option<String> {
         self.mails.push(mail);
         let Mail { at, by, to, about, occasion } = mail;
         let member = &mut self.members[about];
         let is_alarm = occasion == Occasion::Away && to == about;
-        let before = if is_alarm { member.outage.told.replace(mail) } else { None };
+        let before = if is_alarm { member.outage.last_alert.replace(mail) } else { None };
         let since = member.up_since.unwrap_or(member.outage.began);
-        let is_stale = at >= since.max(self.judged_from) + STALE_MS;
+        let is_stale = at >= since.max(self.checked_from) + STALE_MS;
         let (says, state) = (occasion.name(), member.up_since.map_or("down", |_| "up"));
         if is_stale && (occasion == Occasion::Away) == member.up_since.is_some() {
             let seconds = (at - since) / 1000;
@@ -134,14 +141,14 @@ impl Alarms {
             ));
         }
         let began = member.outage.began;
-        let before = before.filter(|_| began >= self.judged_from)?;
+        let before = before.filter(|_| began >= self.checked_from)?;
         (before.by == by || self.is_up_since(by, began)).then(|| {
             let (first, seconds) = (before.by, (at - before.at) / 1000);
             format!("told twice: tells the owner of host {to} what host {first} has told {seconds} s before")
         })
     }
 
-    /// Checks a member's outage if its deadline has come. Returns what is wrong.
+    /// Returns a violation if a member's outage is past its deadline and the owner was not alerted.
     pub fn check_deadline(
         &mut self,
         host: usize,
@@ -149,7 +156,7 @@ impl Alarms {
         open_ports: &[usize],
     ) -> Option<String> {
         let member = &self.members[host];
-        let Outage { began, deadline, told, .. } = member.outage;
+        let Outage { began, deadline, last_alert, .. } = member.outage;
         if member.up_since.is_some() || now < deadline {
             return None;
         }
@@ -163,14 +170,14 @@ impl Alarms {
         self.members[host].outage.witnesses.clear();
         self.outages_checked += 1;
         let seconds = (now - began) / 1000;
-        told.is_none().then(|| {
+        last_alert.is_none().then(|| {
             format!("untold outage: down for {seconds} s, and its owner is not told, although its watcher {watcher} is up")
         })
     }
 
-    /// Whether a member is up now, and had been so for `SETTLED_MS` at this time.
+    /// Whether a member has been up without a break since at least `SETTLED_MS` before `at`.
     fn is_settled(&self, host: usize, at: u64) -> bool {
-        let since = at.checked_sub(SETTLED_MS).filter(|since| *since >= self.judged_from);
+        let since = at.checked_sub(SETTLED_MS).filter(|since| *since >= self.checked_from);
         since.is_some_and(|since| self.is_up_since(host, since))
     }
 
@@ -206,9 +213,9 @@ mod tests {
     fn message_is_false_when_the_opposite_has_been_true_for_long() {
         for (after_ms, is_false) in [(STALE_MS - 1, false), (STALE_MS, true)] {
             let mut alarms = outage();
-            assert_eq!(alarms.mailed(mail(1, after_ms, Occasion::Back)).is_some(), is_false);
+            assert_eq!(alarms.record_mail(mail(1, after_ms, Occasion::Back)).is_some(), is_false);
             alarms.came_up(0, LOST_AT);
-            assert_eq!(alarms.mailed(mail(1, after_ms, Occasion::Away)).is_some(), is_false);
+            assert_eq!(alarms.record_mail(mail(1, after_ms, Occasion::Away)).is_some(), is_false);
         }
     }
 
@@ -218,17 +225,20 @@ mod tests {
             let mut alarms = outage();
             alarms.went_down(fails, LOST_AT + 1, false, Vec::new());
             alarms.came_up(fails, LOST_AT + 2);
-            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS - 1, &[2]), None);
-            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS, &[2]).is_some(), is_expected);
+            assert_eq!(alarms.check_deadline(0, LOST_AT + ALERT_DEADLINE_MS - 1, &[2]), None);
+            assert_eq!(
+                alarms.check_deadline(0, LOST_AT + ALERT_DEADLINE_MS, &[2]).is_some(),
+                is_expected
+            );
         }
     }
 
     #[test]
     fn outage_is_told_once() {
         let mut alarms = outage();
-        assert_eq!(alarms.mailed(mail(1, 100_000, Occasion::Away)), None);
-        assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS, &[2]), None);
-        assert!(alarms.mailed(mail(3, 200_000, Occasion::Away)).is_some());
+        assert_eq!(alarms.record_mail(mail(1, 100_000, Occasion::Away)), None);
+        assert_eq!(alarms.check_deadline(0, LOST_AT + ALERT_DEADLINE_MS, &[2]), None);
+        assert!(alarms.record_mail(mail(3, 200_000, Occasion::Away)).is_some());
         assert_eq!(alarms.outages_checked, 1);
     }
 }

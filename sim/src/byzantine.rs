@@ -1,9 +1,10 @@
-//! Hosts that break the protocol on purpose: a wrapper around a node of the shipped code that bends what it sends.
+//! Hosts that break the protocol on purpose. A wrapper around an unchanged node tampers with what
+//! the node sends.
 //!
 //! The wrapper has the node's key. It signs second blocks, keeps blocks back, puts invalid ones in their place, claims
 //! better chains, and pushes blocks and messages that nobody may send. It knows no secret but its own.
 
-mod ring;
+mod coalition;
 mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,81 +25,83 @@ use hypernode_core::types::tx::Tx;
 
 use super::faults::FaultKind;
 use super::forgery::{self, Forgery};
-use super::host_view::HostView;
+use super::participants::random_bytes;
+use super::script::HostView;
 
-pub use ring::Ring;
-use voting::{BadVoter, halves, is_about_seals};
+pub use coalition::Coalition;
+use voting::{ByzantineVoter, is_voting_message, split_peers};
 
-/// What a host does besides its node.
+/// The wrapper that makes a node misbehave.
 pub struct Byzantine {
     key: SecretKey,
     rng: Rng,
-    habits: BTreeSet<FaultKind>,
-    voter: BadVoter,
-    /// Blocks of ours that our node knows nothing of.
+    misbehaviours: BTreeSet<FaultKind>,
+    voter: ByzantineVoter,
+    /// The bodies of blocks that the wrapper has signed without the node's knowledge.
     blocks: BTreeMap<Point, Vec<Tx>>,
     messages: BTreeMap<TxId, Tx>,
     /// Bodies that our node has just written.
-    written: BTreeMap<Point, Vec<Tx>>,
-    /// What each own block is treated as, decided once.
-    treated: BTreeMap<BlockHash, Treatment>,
-    /// Frames kept back until a time.
-    later: Vec<(u64, Vec<PeerId>, Rc<Message>)>,
+    written_bodies: BTreeMap<Point, Vec<Tx>>,
+    /// How each of the node's own blocks is sent. The choice is made once per block.
+    tactics: BTreeMap<BlockHash, BlockTactic>,
+    /// Withheld messages, each with the time at which it will be sent.
+    delayed: Vec<TimedSend>,
 }
 
-/// What is done with an own block.
+/// The virtual time at which to send a message, its receivers, and the message.
+type TimedSend = (u64, Vec<PeerId>, Rc<Message>);
+
+/// What the wrapper does with a block that its node has forged.
 #[derive(Debug, Clone)]
-enum Treatment {
+enum BlockTactic {
+    /// The block is sent unchanged.
     Honest,
-    /// Half of the peers get this one.
+    /// Half of the peers get this conflicting block instead.
     SecondBlock(Rc<Message>),
-    /// All get this one.
+    /// All peers get this block instead.
     Replaced(Rc<Message>),
-    /// Nobody gets it, or only later.
-    Hidden {
-        until: Option<u64>,
-    },
+    /// The block is withheld until that time, or forever.
+    Hidden { until: Option<u64> },
 }
 
 impl Byzantine {
-    /// An honest host so far; `ring` is with whom it shares its key.
-    pub fn new(key: SecretKey, ring: Rc<Ring>, mut rng: Rng) -> Byzantine {
+    /// Creates a wrapper that has no misbehaviour enabled yet. It shares its key with `coalition`.
+    pub fn new(key: SecretKey, coalition: Rc<Coalition>, mut rng: Rng) -> Byzantine {
         Byzantine {
-            voter: BadVoter::new(key.clone(), ring, rng.fork("voter")),
+            voter: ByzantineVoter::new(key.clone(), coalition, rng.fork("voter")),
             key,
             rng,
-            habits: BTreeSet::new(),
+            misbehaviours: BTreeSet::new(),
             blocks: BTreeMap::new(),
             messages: BTreeMap::new(),
-            written: BTreeMap::new(),
-            treated: BTreeMap::new(),
-            later: Vec::new(),
+            written_bodies: BTreeMap::new(),
+            tactics: BTreeMap::new(),
+            delayed: Vec::new(),
         }
     }
 
-    /// Starts a habit.
-    pub fn take_up(&mut self, habit: FaultKind) {
-        self.habits.insert(habit);
+    pub fn start_misbehaving(&mut self, misbehaviour: FaultKind) {
+        self.misbehaviours.insert(misbehaviour);
     }
 
-    /// Ends a habit; what was kept back until later still comes.
-    pub fn give_up(&mut self, habit: FaultKind) {
-        self.habits.remove(&habit);
+    /// Ends one kind of misbehaviour. Messages that were delayed are still sent.
+    pub fn stop_misbehaving(&mut self, misbehaviour: FaultKind) {
+        self.misbehaviours.remove(&misbehaviour);
     }
 
-    /// Whether it has no habit left.
-    pub fn is_reformed(&self) -> bool {
-        self.habits.is_empty()
+    pub fn is_behaving(&self) -> bool {
+        self.misbehaviours.is_empty()
     }
 
-    /// Answers for what only the wrapper knows; nothing when the node is to answer.
-    pub fn answer(&mut self, event: &Event) -> Option<Vec<Effect>> {
+    /// Handles an event in place of the node, if it concerns something that only the wrapper knows.
+    /// Returns `None` if the node should handle it.
+    pub fn intercept(&mut self, event: &Event) -> Option<Vec<Effect>> {
         let Event::Received { peer, message, .. } = event else { return None };
         if self.voter.hides(message) {
             return Some(Vec::new());
         }
         let answer = if let Message::WantBodies { request, points } = &**message {
-            let shared = |point: &Point| self.voter.ring.body(point);
+            let shared = |point: &Point| self.voter.coalition.body(point);
             let mine = |point| self.blocks.get(point).cloned().or_else(|| shared(point));
             let bodies: Vec<Vec<Tx>> = points.iter().map_while(mine).collect();
             if bodies.is_empty() {
@@ -114,7 +117,8 @@ impl Byzantine {
             }
             Message::Messages(mine)
         } else if let Message::NewBlock { header, .. } = &**message {
-            // What comes back of its second blocks would tell the node that its key signs elsewhere.
+            // If the node saw a block that the wrapper has signed, it would conclude that its key
+            // is in use elsewhere.
             return self.blocks.contains_key(&header.point()).then(Vec::new);
         } else {
             return None;
@@ -122,82 +126,66 @@ impl Byzantine {
         Some(vec![Effect::Send { peers: vec![*peer], message: Rc::new(answer) }])
     }
 
-    /// What it says of its own to what a peer has said.
-    pub fn comment(&mut self, event: &Event, view: &HostView) -> Vec<Effect> {
-        match event {
-            Event::Received { peer, message, .. }
-                if self.habits.contains(&FaultKind::Byzantine) =>
-            {
-                self.voter.answer(*peer, message, view)
-            }
-            Event::Wake
-            | Event::Connected { .. }
-            | Event::DialFailed { .. }
-            | Event::Received { .. }
-            | Event::Disconnected { .. }
-            | Event::Ledger(_)
-            | Event::LedgerSummary(_)
-            | Event::Discovery(_)
-            | Event::Request { .. } => Vec::new(),
+    /// Returns the extra votes that the wrapper sends in reply to a peer's message.
+    pub fn extra_replies(&mut self, event: &Event, view: &HostView) -> Vec<Effect> {
+        let Event::Received { peer, message, .. } = event else { return Vec::new() };
+        if !self.misbehaviours.contains(&FaultKind::Byzantine) {
+            return Vec::new();
         }
+        self.voter.echo_votes(*peer, message, view)
     }
 
     fn is_hidden(&self, hash: &BlockHash) -> bool {
-        matches!(self.treated.get(hash), Some(Treatment::Hidden { .. }))
+        matches!(self.tactics.get(hash), Some(BlockTactic::Hidden { .. }))
     }
 
-    /// What the host does instead of what its node asked for.
-    pub fn bend(&mut self, effects: Vec<Effect>, view: &HostView) -> Vec<Effect> {
-        let mut bent = Vec::with_capacity(effects.len());
+    /// Replaces the node's effects with those that the Byzantine host carries out.
+    pub fn tamper(&mut self, effects: Vec<Effect>, view: &HostView) -> Vec<Effect> {
+        let mut tampered = Vec::with_capacity(effects.len());
         for effect in effects {
             if let Effect::Persist(batch) = &effect {
                 self.learn_bodies(batch);
             }
-            match effect {
-                Effect::Send { peers, message } => self.bend_send(peers, message, view, &mut bent),
-                // Its node does not know what the wrapper signs: when it ends because of it, it starts again.
-                Effect::Guard(SignRecord::Correction(_)) => {}
-                Effect::Guard(_)
-                | Effect::Persist(_)
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. }
-                | Effect::Stop(_)
-                | Effect::Note(_) => bent.push(effect),
+            // The node may notice the wrapper's signatures and try to lock its sign state. Drop
+            // that, so that it can restart.
+            let is_correction = matches!(effect, Effect::Guard(SignRecord::Correction(_)));
+            if let Effect::Send { peers, message } = effect {
+                self.tamper_with_send(peers, message, view, &mut tampered);
+            } else if !is_correction {
+                tampered.push(effect);
             }
         }
-        let (due, later) =
-            std::mem::take(&mut self.later).into_iter().partition(|(at, ..)| *at <= view.time);
-        self.later = later;
-        let due: Vec<(u64, Vec<PeerId>, Rc<Message>)> = due;
-        bent.extend(due.into_iter().map(|(_, peers, message)| Effect::Send { peers, message }));
-        bent
+        let (due, delayed): (Vec<_>, _) =
+            std::mem::take(&mut self.delayed).into_iter().partition(|(at, ..)| *at <= view.time);
+        self.delayed = delayed;
+        tampered.extend(due.into_iter().map(|(_, peers, message)| Effect::Send { peers, message }));
+        tampered
     }
 
-    /// Remembers the bodies about to be written: those of own blocks are not on disk yet when the block is bent.
+    /// Remembers the bodies in a batch, because the node's own block is not on disk yet when the
+    /// wrapper tampers with it.
     fn learn_bodies(&mut self, batch: &Batch) {
-        self.written.clear();
+        self.written_bodies.clear();
         for ((table, key), value) in &batch.0 {
             if let (Table::Bodies, Some(point), Some(value)) =
                 (table, tables::parse_point_key(key), value)
             {
-                self.written.extend(tables::parse(value).map(|messages| (point, messages)));
+                self.written_bodies.extend(tables::parse(value).map(|messages| (point, messages)));
             }
         }
     }
 
-    fn bend_send(
+    fn tamper_with_send(
         &mut self,
         peers: Vec<PeerId>,
         message: Rc<Message>,
         view: &HostView,
         out: &mut Vec<Effect>,
     ) {
-        if self.habits.contains(&FaultKind::Byzantine) && is_about_seals(&message) {
-            for (at, peers, message) in self.voter.bend(peers, message, view) {
+        if self.misbehaviours.contains(&FaultKind::Byzantine) && is_voting_message(&message) {
+            for (at, peers, message) in self.voter.tamper(peers, message, view) {
                 if at > view.time {
-                    self.later.push((at, peers, message));
+                    self.delayed.push((at, peers, message));
                 } else if !peers.is_empty() {
                     out.push(Effect::Send { peers, message });
                 }
@@ -206,22 +194,22 @@ impl Byzantine {
         }
         if let Message::NewBlock { header, .. } = &*message {
             if header.header.forger == self.key.public() {
-                return self.bend_block(peers, &message, header, view, out);
+                return self.tamper_with_block(peers, &message, header, view, out);
             }
         }
         if let Message::Tip(tip) = &*message {
             if self.is_hidden(&tip.point.hash) {
                 return;
             }
-            if self.habits.contains(&FaultKind::Lie) && !self.rng.one_in(3) {
-                let message = Rc::new(self.lie(tip));
+            if self.misbehaviours.contains(&FaultKind::Lie) && !self.rng.one_in(3) {
+                let message = Rc::new(self.inflate_tip(tip));
                 return out.push(Effect::Send { peers, message });
             }
         }
         out.push(Effect::Send { peers, message });
     }
 
-    fn bend_block(
+    fn tamper_with_block(
         &mut self,
         peers: Vec<PeerId>,
         message: &Rc<Message>,
@@ -230,97 +218,101 @@ impl Byzantine {
         out: &mut Vec<Effect>,
     ) {
         let message = message.clone();
-        match self.treat(header, view) {
-            Treatment::Honest => out.push(Effect::Send { peers, message }),
-            Treatment::SecondBlock(block) => {
-                let (one, two) = halves(peers);
+        match self.choose_tactic(header, view) {
+            BlockTactic::Honest => out.push(Effect::Send { peers, message }),
+            BlockTactic::SecondBlock(block) => {
+                let (one, two) = split_peers(peers);
                 out.push(Effect::Send { peers: one, message });
                 out.push(Effect::Send { peers: two, message: block });
             }
-            Treatment::Replaced(message) => out.push(Effect::Send { peers, message }),
-            Treatment::Hidden { until: Some(at) } => self.later.push((at, peers, message)),
-            Treatment::Hidden { until: None } => {}
+            BlockTactic::Replaced(message) => out.push(Effect::Send { peers, message }),
+            BlockTactic::Hidden { until: Some(at) } => self.delayed.push((at, peers, message)),
+            BlockTactic::Hidden { until: None } => {}
         }
     }
 
-    fn lie(&mut self, tip: &Tip) -> Message {
+    fn inflate_tip(&mut self, tip: &Tip) -> Message {
         let mut tip = *tip;
         tip.weight += 1 + self.rng.below(1000);
         tip.point.height = Height(tip.point.height.0 + self.rng.below(1000));
-        tip.point.hash = BlockHash(Hash(self.noise()));
+        tip.point.hash = BlockHash(self.random_hash());
         Message::Tip(tip)
     }
 
-    fn noise(&mut self) -> [u8; 32] {
-        let mut bytes = [0; 32];
-        bytes
-            .chunks_mut(8)
-            .for_each(|part| part.copy_from_slice(&self.rng.next_u64().to_be_bytes()));
-        bytes
+    fn random_hash(&mut self) -> Hash {
+        Hash(random_bytes(&mut self.rng))
     }
 
-    fn treat(&mut self, header: &SignedHeader, view: &HostView) -> Treatment {
+    fn choose_tactic(&mut self, header: &SignedHeader, view: &HostView) -> BlockTactic {
         let hash = header.hash();
-        if let Some(treatment) = self.treated.get(&hash) {
-            return treatment.clone();
+        if let Some(tactic) = self.tactics.get(&hash) {
+            return tactic.clone();
         }
-        let habits: Vec<FaultKind> =
-            self.habits.iter().copied().filter(|habit| *habit != FaultKind::Lie).collect();
-        if self.keeps_for_ring(header, view) {
-            self.treated.insert(hash, Treatment::Hidden { until: None });
-            return Treatment::Hidden { until: None };
+        let misbehaviours: Vec<FaultKind> = self
+            .misbehaviours
+            .iter()
+            .copied()
+            .filter(|misbehaviour| *misbehaviour != FaultKind::Lie)
+            .collect();
+        if self.hide_for_coalition(header, view) {
+            self.tactics.insert(hash, BlockTactic::Hidden { until: None });
+            return BlockTactic::Hidden { until: None };
         }
-        let treatment = match habits.get(self.rng.index(habits.len().max(1))) {
-            Some(FaultKind::TwoBlocks) => {
-                self.replace(header, Forgery::SecondBlock, view).map(Treatment::SecondBlock)
-            }
+        let tactic = match misbehaviours.get(self.rng.index(misbehaviours.len().max(1))) {
+            Some(FaultKind::TwoBlocks) => self
+                .forge_replacement(header, Forgery::SecondBlock, view)
+                .map(BlockTactic::SecondBlock),
             Some(FaultKind::BadBlock) => {
                 let forgery = Forgery::OWN_SLOT[self.rng.index(Forgery::OWN_SLOT.len())];
-                self.replace(header, forgery, view).map(Treatment::Replaced)
+                self.forge_replacement(header, forgery, view).map(BlockTactic::Replaced)
             }
             Some(FaultKind::Withhold) => match self.rng.below(3) {
-                0 => Some(Treatment::Hidden { until: None }),
+                0 => Some(BlockTactic::Hidden { until: None }),
                 1 => {
                     let wait = self.rng.below(3 * view.participants.network.clock.slot_ms);
-                    Some(Treatment::Hidden { until: Some(view.time + wait) })
+                    Some(BlockTactic::Hidden { until: Some(view.time + wait) })
                 }
-                _ => self.replace(header, Forgery::MissingBody, view).map(Treatment::Replaced),
+                _ => self
+                    .forge_replacement(header, Forgery::MissingBody, view)
+                    .map(BlockTactic::Replaced),
             },
             _ => None,
         };
-        let treatment = treatment.unwrap_or(Treatment::Honest);
-        self.treated.insert(hash, treatment.clone());
-        treatment
+        let tactic = tactic.unwrap_or(BlockTactic::Honest);
+        self.tactics.insert(hash, tactic.clone());
+        tactic
     }
 
-    /// The last block of a round is what a plot is made of.
-    fn keeps_for_ring(&mut self, header: &SignedHeader, view: &HostView) -> bool {
+    /// Hides the last block of a round if the coalition plans a fork attack with it. Returns
+    /// whether it did.
+    fn hide_for_coalition(&mut self, header: &SignedHeader, view: &HostView) -> bool {
         let last = header.header.slot.0 + 1 == view.participants.network.clock.slots;
-        let plots = self.habits.contains(&FaultKind::Byzantine) && self.voter.ring.plots;
-        if !last || !plots {
+        let plans_forks =
+            self.misbehaviours.contains(&FaultKind::Byzantine) && self.voter.coalition.plans_forks;
+        if !last || !plans_forks {
             return false;
         }
         let point = header.point();
-        let written = self.written.get(&point).cloned();
-        let Some(messages) = written.or_else(|| tables::body(view.disk, &point)) else {
+        let written_bodies = self.written_bodies.get(&point).cloned();
+        let Some(messages) = written_bodies.or_else(|| tables::body(view.disk, &point)) else {
             return false;
         };
         let ids = messages.iter().map(Tx::id).collect();
         let block = Rc::new(Message::NewBlock { header: header.clone(), ids });
-        self.voter.ring.hide(block, point, messages);
+        self.voter.coalition.hide(block, point, messages);
         true
     }
 
-    /// Makes another block of an own one, remembers its body, and announces it.
-    fn replace(
+    /// Builds a forgery from one of the node's blocks, and returns the message that announces it.
+    fn forge_replacement(
         &mut self,
         header: &SignedHeader,
         forgery: Forgery,
         view: &HostView,
     ) -> Option<Rc<Message>> {
         let point = header.point();
-        let written = self.written.get(&point).cloned();
-        let messages = written.or_else(|| tables::body(view.disk, &point))?;
+        let written_bodies = self.written_bodies.get(&point).cloned();
+        let messages = written_bodies.or_else(|| tables::body(view.disk, &point))?;
         let block = Block { header: header.clone(), messages };
         let block = forgery::forge(block, forgery, &self.key, view.participants, &mut self.rng);
         Some(Rc::new(self.announce(block, forgery != Forgery::MissingBody)))
@@ -334,18 +326,26 @@ impl Byzantine {
         Message::NewBlock { header: block.header, ids }
     }
 
-    /// Its part in the newest plot of those with whom it colludes.
-    pub fn show_plot(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
-        match self.habits.contains(&FaultKind::Byzantine) {
-            true => self.voter.show(peers, view),
+    /// Returns what this host sends in its coalition's newest fork attack.
+    pub fn send_fork_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
+        match self.misbehaviours.contains(&FaultKind::Byzantine) {
+            true => self.voter.send_attack(peers, view),
             false => Vec::new(),
         }
     }
 
-    /// What it pushes unasked, once in a while, to peers that are ready.
-    pub fn impulse(&mut self, tip: Point, peers: Vec<PeerId>, view: &HostView) -> Vec<Effect> {
+    /// Makes up an invalid block, an invalid transaction or a senseless message, to send to
+    /// `peers`.
+    pub fn send_unsolicited(
+        &mut self,
+        tip: Point,
+        peers: Vec<PeerId>,
+        view: &HostView,
+    ) -> Vec<Effect> {
         let pushes = [FaultKind::BadBlock, FaultKind::Stranger];
-        if peers.is_empty() || !pushes.iter().any(|habit| self.habits.contains(habit)) {
+        if peers.is_empty()
+            || !pushes.iter().any(|misbehaviour| self.misbehaviours.contains(misbehaviour))
+        {
             return Vec::new();
         }
         let message = match self.rng.below(4) {
@@ -354,32 +354,27 @@ impl Byzantine {
                 block.map(|block| self.announce(block, true))
             }
             2 => {
-                let message = forgery::stray_message(
-                    view.now.wall,
-                    &self.key,
-                    view.participants,
-                    &mut self.rng,
-                );
+                let message = forgery::stray_message(&self.key, view, &mut self.rng);
                 let id = message.id();
                 self.messages.insert(id, message);
                 Some(Message::Have(vec![id]))
             }
-            _ => Some(self.nonsense()),
+            _ => Some(self.senseless_message()),
         };
         let message = message.map(Rc::new);
         message.map(|message| Effect::Send { peers, message }).into_iter().collect()
     }
 
-    /// A message in its right form that makes no sense where it comes.
-    fn nonsense(&mut self) -> Message {
+    /// Returns a well-formed message that makes no sense to its receiver.
+    fn senseless_message(&mut self) -> Message {
         let request = self.rng.below_u32(u32::MAX);
         let point =
-            Point { height: Height(self.rng.below(100)), hash: BlockHash(Hash(self.noise())) };
+            Point { height: Height(self.rng.below(100)), hash: BlockHash(self.random_hash()) };
         match self.rng.below(6) {
             0 => Message::Bodies { request, bodies: vec![Vec::new()] },
             1 => Message::Headers { request, headers: Vec::new() },
             2 => Message::Gone { request },
-            3 => Message::Have((0..64).map(|_| TxId(Hash(self.noise()))).collect()),
+            3 => Message::Have((0..64).map(|_| TxId(self.random_hash())).collect()),
             4 => Message::WantHeaders { request, above: point },
             _ => Message::WantBodies { request, points: vec![point; 128] },
         }

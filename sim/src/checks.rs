@@ -1,9 +1,9 @@
-//! What must hold, looked at after every event: of blocks and messages here, of chains, votes and seals in the files below.
+//! The invariants that are checked after every event. This file covers blocks and messages, and its
+//! submodules cover chains, votes and seals.
 //!
-//! A check sees what a host did, its disk and the true time; it believes nothing that the node says of itself, except
-//! where the question is whether it says so.
+//! A check sees a host's effects, its disk and the true time. It does not trust what the node
+//! reports about itself, unless that report is what it checks.
 
-mod byzantine_votes;
 mod chain;
 mod prepares;
 mod seals;
@@ -32,35 +32,35 @@ use hypernode_core::types::tx::{Body, Tx, TxKey};
 use super::host::Host;
 use super::oracle::Oracle;
 use super::participants::Participants;
-pub use byzantine_votes::ByzantineVotes;
-use chain::Held;
-use seals::SealWatch;
+use chain::HeldBlocks;
+use seals::SealTracker;
+pub use votes::ByzantineVotes;
 use votes::Votes;
 
-/// Violations kept: the first ones tell what is wrong.
+/// A run stops after this many violations, since the first ones show what is wrong.
 pub const VIOLATIONS_MAX: usize = 20;
 
-/// Ends of chains above the seal (§8), and the best one.
+/// The most chain tips that a node may hold: 64 forks above its seal (§8), and its best chain.
 const TIPS_MAX: u64 = 64 + 1;
-/// Connections of a node, dialled and accepted.
+/// The most connections that a node may have, dialled and accepted together.
 const CONNECTIONS_MAX: u64 = 128;
 
-/// Something that must never be.
+/// A broken invariant that a check has found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Virtual milliseconds.
+    /// When the violation was found, in virtual milliseconds.
     pub time: u64,
-    /// Nothing where it concerns the whole network.
+    /// The host at fault. `None` if the violation concerns the whole network.
     pub host: Option<usize>,
     pub what: String,
 }
 
-/// A message seen on its way, and when it first was.
+/// A transaction that a host has sent, with the time at which it was first sent.
 #[derive(Debug, Clone, Copy)]
-pub struct Seen {
+pub struct SentTx {
     pub time: u64,
     pub round: Round,
-    /// The first round in which a block may hold it.
+    /// The first round in which a block may include the transaction.
     pub first_round: Round,
     pub sender: PublicKey,
     pub key: TxKey,
@@ -73,65 +73,63 @@ pub struct Checks {
     registered: BTreeSet<PublicKey>,
     pub oracle: Oracle,
     pub violations: Vec<Violation>,
-    /// Signed blocks on the wire, by signer and slot, and further ones by their height.
+    /// The blocks of honest forgers that were sent, by forger and slot. Further blocks of a slot
+    /// also have their height in the key.
     signed: BTreeMap<(PublicKey, Round, Slot, Option<Height>), BlockHash>,
-    /// Headers on the wire whose signatures were looked at.
-    looked_at: BTreeSet<BlockHash>,
+    /// The announced blocks that have been checked already.
+    checked_blocks: BTreeSet<BlockHash>,
     /// Blocks that each host holds whole and may follow.
-    held: Vec<Held>,
-    /// Blocks of which hosts lack something below.
+    held: Vec<HeldBlocks>,
+    /// For each host, the stored blocks whose ancestors it does not all have yet.
     waiting: Vec<BTreeSet<Point>>,
     /// The end of each host's best chain.
     pub tips: Vec<Point>,
     votes: Votes,
-    pub seals: SealWatch,
-    /// Hosts that a scenario expects to halt, and to find their sign state unproven.
+    pub seals: SealTracker,
+    /// The hosts that a scenario expects to halt.
     pub may_halt: BTreeSet<usize>,
+    /// The hosts that a scenario expects to find their sign state unproven.
     pub may_be_unproven: BTreeSet<usize>,
-    /// What became of each host's slots.
+    /// For each slot of each host: `None` if it forged a block, or else why it did not.
     pub duties: BTreeMap<(usize, Round, Slot), Option<MissReason>>,
-    /// When each block was forged: before its slot, where a clock was ahead.
+    /// When each block was really forged. That is before its slot if the forger's clock was ahead.
     pub forged: BTreeMap<BlockHash, u64>,
     /// When each honest host has first signed each of its slots. A crash may have kept it from forging the block.
     pub signed_at: BTreeMap<(usize, Round, Slot), u64>,
-    pub messages: BTreeMap<TxId, Seen>,
-    /// Those of them that hold test reports.
+    pub messages: BTreeMap<TxId, SentTx>,
+    /// The sent transactions that hold test reports.
     pub reports: Vec<Tx>,
-    /// Blocks that honest hosts refused, by code, and slots in which they saw two blocks.
+    /// How often hosts have refused a block, by the code of the reason.
     pub refused: BTreeMap<&'static str, u64>,
+    /// How often a host has seen two blocks for one slot.
     pub two_blocks: u64,
-    /// How often hosts have jumped, and pruned.
+    /// How often a host has jumped to the newest seal.
     pub jumps: u64,
     pub prunings: u64,
     byzantine_votes: ByzantineVotes,
-    /// Keys of messages that honest hosts held when the network healed, with how many did.
-    pub due: BTreeMap<TxKey, u32>,
-    /// What hosts have promised to write: which host, in which round, and the text.
-    pub promised: Vec<(usize, Round, String)>,
+    /// The messages that honest hosts held when the network healed, each with the number of
+    /// holders.
+    pub expected_messages: BTreeMap<TxKey, u32>,
+    /// The writes that hosts have acknowledged: the host, the round and the text.
+    pub acked_writes: Vec<(usize, Round, String)>,
 }
 
 impl Checks {
-    /// Nothing seen yet.
     pub fn new(participants: Rc<Participants>, hosts: &[Host]) -> Checks {
         let oracle = Oracle::new(participants.network.clone(), participants.verifier.clone());
         let start = genesis(&participants.network);
         Checks {
             honest: hosts.iter().filter(|host| host.honest).map(Host::public).collect(),
-            registered: participants
-                .network
-                .founders
-                .iter()
-                .map(|founder| founder.public_key)
-                .collect(),
+            registered: participants.network.founders.iter().map(|it| it.public_key).collect(),
             oracle,
             violations: Vec::new(),
             signed: BTreeMap::new(),
-            looked_at: BTreeSet::new(),
-            held: hosts.iter().map(|_| Held::new(start)).collect(),
+            checked_blocks: BTreeSet::new(),
+            held: hosts.iter().map(|_| HeldBlocks::new(start)).collect(),
             waiting: vec![BTreeSet::new(); hosts.len()],
             tips: vec![start; hosts.len()],
             votes: Votes::default(),
-            seals: SealWatch::default(),
+            seals: SealTracker::default(),
             may_halt: BTreeSet::new(),
             may_be_unproven: BTreeSet::new(),
             duties: BTreeMap::new(),
@@ -144,53 +142,53 @@ impl Checks {
             jumps: 0,
             prunings: 0,
             byzantine_votes: ByzantineVotes::default(),
-            due: BTreeMap::new(),
-            promised: Vec::new(),
+            expected_messages: BTreeMap::new(),
+            acked_writes: Vec::new(),
             participants,
         }
     }
 
-    /// Nothing is expected of this key any more.
+    /// Stops treating this key as honest.
     pub fn distrust(&mut self, key: &PublicKey) {
         self.honest.remove(key);
     }
 
-    /// Whether enough is wrong to stop.
-    pub fn is_full(&self) -> bool {
+    /// Whether so many violations were found that the run should stop.
+    pub fn should_stop(&self) -> bool {
         self.violations.len() >= VIOLATIONS_MAX
     }
 
-    /// Notes a violation.
     pub fn violation(&mut self, time: u64, host: Option<usize>, what: impl Into<String>) {
-        if !self.is_full() {
+        if !self.should_stop() {
             self.violations.push(Violation { time, host, what: what.into() });
         }
     }
 
-    /// A host ends by itself: no key runs twice here.
-    pub fn stopped(&mut self, time: u64, index: usize, host: &Host, reason: StopReason) {
+    /// Reports an honest node that stops itself. It has no reason to, since no key runs on two
+    /// hosts.
+    pub fn on_stopped(&mut self, time: u64, index: usize, host: &Host, reason: StopReason) {
         if host.honest {
             self.violation(time, Some(index), format!("stops: {reason:?}"));
         }
     }
 
-    /// A host sends this.
-    pub fn sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
+    /// Checks a message that a host sends.
+    pub fn on_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
         if let Message::NewBlock { header, .. } = message {
-            self.block_sent(time, index, hosts, header);
+            self.on_block_sent(time, index, hosts, header);
         }
         if let Message::Messages(list) = message {
-            list.iter().for_each(|tx| self.message_sent(time, tx));
+            list.iter().for_each(|tx| self.on_tx_sent(time, tx));
         }
         if let Message::Vote(vote) = message {
-            self.vote_passed(time, index, &hosts[index], vote);
+            self.check_forwarded_vote(time, index, &hosts[index], vote);
         }
-        self.votes_sent(time, index, hosts, message);
+        self.on_votes_sent(time, index, hosts, message);
     }
 
-    fn message_sent(&mut self, time: u64, tx: &Tx) {
+    fn on_tx_sent(&mut self, time: u64, tx: &Tx) {
         let (round, first_round) = (tx.round, tx.first_round());
-        let seen = Seen { time, round, first_round, sender: tx.sender, key: tx.key() };
+        let seen = SentTx { time, round, first_round, sender: tx.sender, key: tx.key() };
         self.messages.entry(tx.id()).or_insert_with(|| {
             if matches!(tx.body, Body::TestReports(_)) {
                 self.reports.push(tx.clone());
@@ -199,28 +197,28 @@ impl Checks {
         });
     }
 
-    fn block_sent(&mut self, time: u64, index: usize, hosts: &[Host], signed: &SignedHeader) {
+    fn on_block_sent(&mut self, time: u64, index: usize, hosts: &[Host], signed: &SignedHeader) {
         let hash = signed.hash();
         let header = &signed.header;
-        if !self.looked_at.insert(hash) || !self.honest.contains(&header.forger) {
+        if !self.checked_blocks.insert(hash) || !self.honest.contains(&header.forger) {
             return;
         }
         if !signed.is_signed(&self.participants.network, &self.participants.verifier) {
             return;
         }
-        let place = (header.round, header.slot);
+        let (round, slot) = (header.round, header.slot);
         let height = header.is_further().then_some(header.height);
-        let other = *self.signed.entry((header.forger, place.0, place.1, height)).or_insert(hash);
-        let name = format!("block {hash} of round {} slot {}", place.0, place.1);
+        let other = *self.signed.entry((header.forger, round, slot, height)).or_insert(hash);
+        let name = format!("block {hash} of round {round} slot {slot}");
         if other != hash {
             self.violation(time, Some(index), format!("{name} is the second, after {other}"));
         }
-        // It may be out through another host, which fetched it after its forger had crashed.
+        // The sender may be another host, which fetched the block before its forger crashed.
         let Some(forger) = self.participants.host_of(&header.forger).map(|host| &hosts[host])
         else {
             return;
         };
-        let guarded = !forger.disk.signed.is_free(place.0, place.1);
+        let guarded = !forger.disk.signed.is_free(round, slot);
         if !guarded {
             self.violation(time, Some(index), format!("{name} is sent and was not guarded"));
         }
@@ -232,15 +230,17 @@ impl Checks {
         }
     }
 
-    /// A host signs a block: only with a clock that it may trust, and for the slot that it shows.
-    pub fn guarded(&mut self, time: u64, index: usize, host: &Host, record: &BlockRecord) {
+    /// Checks that a host signs a block only for the slot that its clock shows, and not right after
+    /// the clock was stepped.
+    pub fn on_block_guarded(&mut self, time: u64, index: usize, host: &Host, record: &BlockRecord) {
         if !host.honest {
             return;
         }
         self.signed_at.entry((index, record.round, record.slot)).or_insert(time);
         let clock = self.participants.network.clock;
         let name = format!("a block of round {} slot {}", record.round, record.slot);
-        // A process that starts after the step cannot know of it.
+        // A process that starts after a clock step cannot know of it, so `stepped_at` is reset
+        // then.
         let recent = host.stepped_at.is_some_and(|at| time < at + clock.slot_ms * 9 / 10);
         if recent {
             let what = format!("signs {name} less than a slot after its clock was set");
@@ -252,11 +252,11 @@ impl Checks {
         }
     }
 
-    /// A host states a fact. The facts about its chain are looked at when the event is over.
-    pub fn note(&mut self, time: u64, index: usize, hosts: &[Host], note: &Note) {
+    /// Records and checks a note of a host. Changes of its chain are checked in `checks/chain.rs`.
+    pub fn on_note(&mut self, time: u64, index: usize, hosts: &[Host], note: &Note) {
         match note {
             Note::BlockRefused { point, why } => {
-                self.block_refused(time, index, hosts, (point, why))
+                self.on_block_refused(time, index, hosts, point, why)
             }
             Note::Forged { point, round, slot, .. } => {
                 self.forged.insert(point.hash, time);
@@ -265,12 +265,14 @@ impl Checks {
             Note::SlotMissed { round, slot, why } => {
                 self.duties.insert((index, *round, *slot), Some(*why));
             }
-            Note::PeerClosed { key, reason, .. } => self.blamed(time, index, hosts, *key, *reason),
+            Note::PeerClosed { key, reason, .. } => {
+                self.check_blame(time, index, hosts, *key, *reason)
+            }
             Note::PeerBanned { key, endpoint, reason, .. } => {
                 let at = hosts.iter().find(|host| host.endpoint == *endpoint).map(Host::public);
-                self.blamed(time, index, hosts, key.or(at), *reason);
+                self.check_blame(time, index, hosts, key.or(at), *reason);
             }
-            Note::MessageAccepted { id } => self.accepted(time, index, &hosts[index], id),
+            Note::MessageAccepted { id } => self.on_tx_accepted(time, index, &hosts[index], id),
             Note::Equivocation(Offence { kind, .. }) => match kind {
                 OffenceKind::Blocks { .. } => self.two_blocks += 1,
                 OffenceKind::Votes { .. } => self.byzantine_votes.equivocations += 1,
@@ -285,7 +287,7 @@ impl Checks {
             }
             Note::Jumped { point, .. } => {
                 self.jumps += 1;
-                self.stored(index, &hosts[index], point);
+                self.on_block_stored(index, &hosts[index], point);
             }
             Note::Pruned { .. } => self.prunings += 1,
             Note::BlockStored { .. }
@@ -314,20 +316,22 @@ impl Checks {
         }
     }
 
-    fn block_refused(
+    fn on_block_refused(
         &mut self,
         time: u64,
         index: usize,
         hosts: &[Host],
-        (point, why): (&Point, &Refusal),
+        point: &Point,
+        why: &Refusal,
     ) {
         *self.refused.entry(why.code()).or_default() += 1;
         let forger = self.signed.iter().find(|(_, hash)| **hash == point.hash);
         // Where agreement is broken, each side refuses what the other builds.
         let whole = self.seals.conflicts().next().is_none();
         let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
-        let parted = conflicting && self.oracle.is_parted();
-        // Who had not heard of the seal yet made a block that conflicts with it, or in the round that the seal closed.
+        let parted = conflicting && self.oracle.has_listing();
+        // A forger that had not heard of the seal yet may have made a block that conflicts with it,
+        // or that lies in the sealed round.
         let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
         let closed = closed && self.held[index].conflicts_with_seal(point, &self.oracle);
         if forger.is_some() && hosts[index].honest && whole && !parted && !closed {
@@ -342,11 +346,12 @@ impl Checks {
         self.registered.insert(key);
     }
 
-    /// What a mempool takes is from an HN, and not for a round that is over or far ahead.
-    fn accepted(&mut self, time: u64, index: usize, host: &Host, id: &TxId) {
-        // What no peer has sent is the host's own, or a client's.
+    /// Checks that a message accepted into a mempool comes from a member, and is at most one round
+    /// old or early.
+    fn on_tx_accepted(&mut self, time: u64, index: usize, host: &Host, id: &TxId) {
+        // A message that was never sent comes from the host itself or from its client.
         let Some(seen) = self.messages.get(id).copied().filter(|_| host.honest) else { return };
-        let Seen { round, sender, key, .. } = seen;
+        let SentTx { round, sender, key, .. } = seen;
         let clock = self.participants.network.clock;
         let now = clock.at(host.clock.now(time).wall).map_or(Round(0), |(round, _)| round);
         if !self.registered.contains(&sender) {
@@ -358,8 +363,8 @@ impl Checks {
         }
     }
 
-    /// Honest hosts do not blame each other.
-    fn blamed(
+    /// Checks that an honest host does not disconnect or ban another honest host for misbehaviour.
+    fn check_blame(
         &mut self,
         time: u64,
         index: usize,
@@ -371,41 +376,27 @@ impl Checks {
         let Some(other) = other.filter(|other| hosts[*other].honest && hosts[index].honest) else {
             return;
         };
-        // Who does not answer because of a fault cannot be told from who does not want to.
-        let disturbed = [index, other].iter().any(|host| time < hosts[*host].disturbed_until);
-        let wrong = match reason {
-            ByeReason::Invalid | ByeReason::Protocol | ByeReason::Identity | ByeReason::Budget => {
-                true
-            }
-            ByeReason::Promise => !disturbed,
-            ByeReason::Stopping
-            | ByeReason::Duplicate
-            | ByeReason::Own
-            | ByeReason::Full
-            | ByeReason::Rotation
-            | ByeReason::Timeout
-            | ByeReason::Banned
-            | ByeReason::Probe => false,
-        };
-        if wrong {
+        // A peer that cannot answer because of a fault looks the same as one that refuses to.
+        let disturbed = [index, other].iter().any(|host| time < hosts[*host].excused_until);
+        if is_misbehaviour(reason) && !(disturbed && reason == ByeReason::Promise) {
             let what = format!("blames honest host {other}: {reason}");
             self.violation(time, Some(index), what);
         }
     }
 
-    /// An answered request must be on disk: in the pool, or in a block.
-    pub fn replied(&mut self, time: u64, index: usize, host: &Host, answer: &Answer, round: Round) {
+    /// Checks that an acknowledged transaction is on disk, in the mempool or in a block.
+    pub fn on_replied(
+        &mut self,
+        time: u64,
+        index: usize,
+        host: &Host,
+        answer: &Answer,
+        round: Round,
+    ) {
         let Answer::Submitted(Ok(id)) = answer else { return };
-        let key = tables::pool_key(round, id);
-        if host.disk.get(tables::Table::Pool, &key).is_none() {
-            let in_chain = self.chain_holds(host, id);
-            if !in_chain {
-                self.violation(
-                    time,
-                    Some(index),
-                    format!("answers for {id}, which is not on disk"),
-                );
-            }
+        let is_pooled = host.disk.get(tables::Table::Pool, &tables::pool_key(round, id)).is_some();
+        if !is_pooled && !self.chain_holds(host, id) {
+            self.violation(time, Some(index), format!("answers for {id}, which is not on disk"));
         }
     }
 
@@ -417,10 +408,10 @@ impl Checks {
         })
     }
 
-    /// The network heals: what honest hosts hold of honest senders, in their chains and beside them, is to be in the
-    /// final chain, unless its round is over.
+    /// Records, when the network heals, the unexpired messages of honest senders that honest hosts
+    /// hold in their chains and mempools. The final chain must include them.
     pub fn expect_messages(&mut self, hosts: &[Host], round: Round) {
-        // With a clock that is off a host holds what no other may take yet.
+        // A host with a wrong clock may hold messages that are too early for all others.
         let sound = |host: &Host| host.honest && !host.clock.is_off();
         for (index, host) in hosts.iter().enumerate().filter(|(_, host)| sound(host)) {
             let Some(node) = host.node() else { continue };
@@ -431,26 +422,23 @@ impl Checks {
             let keys: BTreeSet<TxKey> = chained
                 .flat_map(|block| block.keys.iter().copied())
                 .chain(pooled.map(|seen| seen.key))
-                .filter(|key| said_by(key, round, &self.honest))
+                .filter(|key| is_recent_statement_by(key, round, &self.honest))
                 .collect();
             for key in keys {
-                *self.due.entry(key).or_default() += 1;
+                *self.expected_messages.entry(key).or_default() += 1;
             }
         }
     }
 
-    /// What a node holds is bounded.
-    pub fn bounds(&mut self, time: u64, index: usize, status: &Status) {
+    /// Checks that a node's mempool, forks and connections stay within their limits.
+    pub fn check_limits(&mut self, time: u64, index: usize, status: &Status) {
         let limits = Limits::default();
-        let bounds: [(&str, u64, u64); 4] = [
+        let connections = u64::from(status.peers.dialled) + u64::from(status.peers.accepted);
+        let bounds = [
             ("messages", u64::from(status.mempool.messages), limits.messages as u64),
             ("bytes of messages", status.mempool.bytes, limits.message_bytes as u64),
             ("ends of chains", u64::from(status.chain_tips), TIPS_MAX),
-            (
-                "connections",
-                u64::from(status.peers.dialled) + u64::from(status.peers.accepted),
-                CONNECTIONS_MAX,
-            ),
+            ("connections", connections, CONNECTIONS_MAX),
         ];
         for (what, found, most) in bounds {
             if found > most {
@@ -460,10 +448,26 @@ impl Checks {
     }
 }
 
-/// Whether this is what one of these has said of a round from `from` − 1 on.
-pub fn said_by(key: &TxKey, from: Round, by: &BTreeSet<PublicKey>) -> bool {
-    match key {
-        TxKey::Statement(said) => said.round.next() >= from && by.contains(&said.sender),
-        TxKey::Offence(_) | TxKey::Record { .. } => false,
+/// Whether `key` is a statement that one of the senders in `by` made for round `from` − 1 or later.
+pub fn is_recent_statement_by(key: &TxKey, from: Round, by: &BTreeSet<PublicKey>) -> bool {
+    key.statement().is_some_and(|it| it.round.next() >= from && by.contains(&it.sender))
+}
+
+/// Whether a connection that ends for this reason is held against the peer.
+pub fn is_misbehaviour(reason: ByeReason) -> bool {
+    match reason {
+        ByeReason::Invalid
+        | ByeReason::Protocol
+        | ByeReason::Identity
+        | ByeReason::Budget
+        | ByeReason::Promise => true,
+        ByeReason::Stopping
+        | ByeReason::Duplicate
+        | ByeReason::Own
+        | ByeReason::Full
+        | ByeReason::Rotation
+        | ByeReason::Timeout
+        | ByeReason::Banned
+        | ByeReason::Probe => false,
     }
 }

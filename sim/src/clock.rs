@@ -10,11 +10,11 @@ use hypernode_core::types::rng::Rng;
 pub const OFFSET_MS_MAX: u64 = 300;
 /// Drift of a good wall clock in parts per million: its daemon keeps it near. Half a second in a day.
 const WALL_PPM: u64 = 3;
-/// Drift of the crystal that the monotonic clock counts.
+/// The largest drift of a monotonic clock, in parts per million.
 const MONO_PPM: u64 = 50;
 const MILLION: i64 = 1_000_000;
 
-/// The clocks of a host.
+/// The wall clock and the monotonic clock of a host.
 #[derive(Debug, Clone)]
 pub struct HostClock {
     /// Wall time at virtual time 0, on a perfect clock.
@@ -36,23 +36,23 @@ impl fmt::Display for Elapsed {
     }
 }
 
-fn scaled(time: u64, ppm: i64) -> u64 {
+fn apply_drift(time: u64, ppm: i64) -> u64 {
     let time = i64::try_from(time).expect("virtual times are below 2^53");
     u64::try_from(time + time * ppm / MILLION).expect("drift is far below the time itself")
 }
 
-fn around(rng: &mut Rng, most: u64) -> i64 {
+fn draw_signed(rng: &mut Rng, most: u64) -> i64 {
     i64::try_from(rng.below(2 * most + 1)).expect("small") - i64::try_from(most).expect("small")
 }
 
 impl HostClock {
-    /// A good clock.
+    /// Creates a healthy clock with a small random offset and drift.
     pub fn new(start: Timestamp, rng: &mut Rng) -> HostClock {
         HostClock {
             start,
-            offset_ms: around(rng, OFFSET_MS_MAX),
-            wall_ppm: around(rng, WALL_PPM),
-            mono_ppm: around(rng, MONO_PPM),
+            offset_ms: draw_signed(rng, OFFSET_MS_MAX),
+            wall_ppm: draw_signed(rng, WALL_PPM),
+            mono_ppm: draw_signed(rng, MONO_PPM),
             boot: 0,
             synchronised: true,
         }
@@ -63,9 +63,9 @@ impl HostClock {
         HostClock { start, offset_ms: 0, wall_ppm: 0, mono_ppm: 0, boot: 0, synchronised: true }
     }
 
-    /// What the host reads at a virtual time.
+    /// What the host's clocks show at a virtual time.
     pub fn now(&self, time: u64) -> Now {
-        let perfect = self.start.0 + scaled(time, self.wall_ppm);
+        let perfect = self.start.0 + apply_drift(time, self.wall_ppm);
         Now {
             wall: Timestamp(perfect.saturating_add_signed(self.offset_ms)),
             mono: self.mono(time),
@@ -86,10 +86,10 @@ impl HostClock {
     }
 
     fn mono(&self, time: u64) -> Monotonic {
-        Monotonic(scaled(time - self.boot, self.mono_ppm))
+        Monotonic(apply_drift(time - self.boot, self.mono_ppm))
     }
 
-    /// The process starts: its monotonic clock does too.
+    /// Restarts the monotonic clock at zero, as when the process starts.
     pub fn boot(&mut self, time: u64) {
         self.boot = time;
     }
@@ -104,12 +104,13 @@ impl HostClock {
         self.offset_ms.unsigned_abs() > OFFSET_MS_MAX
     }
 
-    /// Sets a wall clock that is far off to a good time again. By how much, when it was.
+    /// Resets a wall clock that is far off. Returns the size of the step, or `None` if the clock
+    /// was right.
     pub fn correct(&mut self, rng: &mut Rng) -> Option<i64> {
         if !self.is_off() {
             return None;
         }
-        let ms = around(rng, OFFSET_MS_MAX) - self.offset_ms;
+        let ms = draw_signed(rng, OFFSET_MS_MAX) - self.offset_ms;
         self.step(ms);
         Some(ms)
     }

@@ -1,5 +1,5 @@
 //! Runs of small networks behind closed ports, in which homes lose their power or their line. The seed draws the routers, the
-//! rules and the outages. Nothing else goes wrong, so each message to an owner can be judged (`alarms.rs`).
+//! rules and the outages. Nothing else goes wrong, so each message to an owner can be checked (`alarms.rs`).
 
 use std::fmt;
 
@@ -12,29 +12,31 @@ use super::clock::Elapsed;
 use super::faults::Mix;
 use super::report::{Options, Report, report};
 use super::router::{CLOSED_PORTS_NODES_MAX, Router, draw_routers};
-use super::scenario::{Cause, Village};
+use super::village::{Cause, Village};
 
-/// Rounds of a run, unless they are given. A round takes a minute.
+/// The default length of a run in rounds. A round takes a minute.
 const ROUNDS: u32 = 40;
 /// Seconds before the first outage, in which a network for friends goes over to rules 2.
-const LEAD: u64 = 6 * 60;
-/// Seconds without outages between two of them, and at the end: long enough to check that all have found each other again.
-const CALM: u64 = SETTLED_MS / 1000 + 45;
+const LEAD_SECONDS: u64 = 6 * 60;
+/// Seconds between two outages, and after the last one. That is long enough to check that all
+/// members have reconnected.
+const GAP_SECONDS: u64 = SETTLED_MS / 1000 + 45;
 /// Outages last between half and all of one of these numbers of seconds.
-const LENGTHS: [u64; 6] = [20, 120, 360, 400, 500, 1_000];
+const OUTAGE_SECONDS: [u64; 6] = [20, 120, 360, 400, 500, 1_000];
 
-/// What came of a run with closed ports.
+/// The result of a run with closed ports.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct ClosedPortsReport {
-    /// What every run reports. It has no faults besides the outages.
+    /// The general report of the run. Its fault plan is empty.
     pub report: Report,
     /// Whether the network is made `--for friends`. Otherwise it has rules 1.
     pub is_for_friends: bool,
     /// The router of each host.
     pub routers: Vec<Router>,
     pub outages: Vec<Outage>,
-    /// How many of them had to be told, since they were long enough and had a witness.
+    /// The number of outages that required an alert, because they were long enough and had a
+    /// witness.
     pub outages_checked: u64,
     pub mails: Vec<Mail>,
 }
@@ -50,7 +52,7 @@ pub struct Outage {
 }
 
 impl ClosedPortsReport {
-    /// The command that runs this again.
+    /// The command line that repeats this run.
     pub fn command(&self) -> String {
         let options = Options { faults: Mix::Default, ..self.report.options.clone() };
         format!("{} --closed-ports", options.command())
@@ -78,9 +80,9 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
     let mut village = Village::new(seed, &routers, is_for_friends.then_some(Profile::Friends));
     let end = village.world.start_of(u64::from(rounds)) / 1000;
     let outages = draw_outages(routers.len(), end, &mut rng.fork("outages"));
-    live_through(&mut village, &outages, end, &mut rng.fork("writes"));
+    run_outages(&mut village, &outages, end, &mut rng.fork("writes"));
     let mut world = village.world;
-    if !world.checks.is_full() {
+    if !world.checks.should_stop() {
         world.check_records(Round(u64::from(rounds)));
         world.check_disks();
     }
@@ -97,18 +99,18 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
 
 /// Outages until `end`, with calm times between them. A third of them overlap with the outage of another host.
 fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
-    let last = end.saturating_sub(CALM);
+    let last = end.saturating_sub(GAP_SECONDS);
     let draw = |host: usize, from: u64, rng: &mut Rng| {
         let causes =
             [Cause::PowerCut, Cause::PowerCut, Cause::DeadLine, Cause::DeadLine, Cause::Stop];
-        let longest = LENGTHS[rng.index(LENGTHS.len())];
+        let longest = OUTAGE_SECONDS[rng.index(OUTAGE_SECONDS.len())];
         let until = (from + longest - rng.below(longest / 2)).min(last);
         Outage { host, cause: causes[rng.index(causes.len())], from, until }
     };
     let mut outages = Vec::new();
-    let mut from = LEAD + rng.below(60);
+    let mut from = LEAD_SECONDS + rng.below(60);
     while from < last {
-        // Most depends on the founder's open port.
+        // Prefer the founder, because the others depend on its open port.
         let host = if rng.one_in(4) { 0 } else { rng.index(hosts) };
         let first = draw(host, from, rng);
         outages.push(first);
@@ -120,13 +122,13 @@ fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
             outages.push(second);
             until = until.max(second.until);
         }
-        from = until + CALM + rng.below(60);
+        from = until + GAP_SECONDS + rng.below(60);
     }
     outages
 }
 
-/// Lets the time pass, with these outages and a write every few minutes.
-fn live_through(village: &mut Village, outages: &[Outage], end: u64, rng: &mut Rng) {
+/// Runs the network until second `end`, with these outages and a write every few minutes.
+fn run_outages(village: &mut Village, outages: &[Outage], end: u64, rng: &mut Rng) {
     while village.now() < end {
         let now = village.now();
         for outage in outages {

@@ -12,7 +12,6 @@ use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState};
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// A copy.
 #[derive(Clone)]
 struct Backup {
     tables: [Rows; Table::ALL.len()],
@@ -24,21 +23,22 @@ struct Backup {
 #[derive(Clone, Default)]
 pub struct Disk {
     tables: [Rows; Table::ALL.len()],
-    /// What was signed.
+    /// The sign state, which is a file outside the database.
     pub signed: SignState,
-    /// What the tables have seen of that.
+    /// The sign state as of the last write to the database.
     pub seen: SignState,
     /// Whether every write fails now.
     pub full: bool,
-    /// How often an old copy was put back.
+    /// How often the database was replaced by a backup or wiped.
     pub restores: u32,
-    /// What the sign state of an old copy counts as, when it is put back too; nothing where it stays as it is. Where it
-    /// counts as proven, it is put back alone, over the file.
+    /// What restoring a backup does to the sign state. `None` leaves it alone. `Proven` restores
+    /// only the sign state, as if the file were overwritten in place. Any other value restores the
+    /// tables too, and becomes the sign state's protection.
     pub restores_signed: Option<ProtectionState>,
     backup: Option<Box<Backup>>,
 }
 
-/// Why a barrier was not passed.
+/// Why a write to the database or to the sign state has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskError {
     /// No space left.
@@ -64,7 +64,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Notes what is about to be signed.
+    /// Records a signature in the sign state, unless it conflicts with an earlier one.
     pub fn guard(&mut self, record: SignRecord) -> Result<(), DiskError> {
         if self.full {
             return Err(DiskError::Full);
@@ -73,19 +73,19 @@ impl Disk {
         Ok(())
     }
 
-    /// Copies tables and sign state aside.
+    /// Makes a backup of the tables and the sign state.
     pub fn back_up(&mut self) {
         let (tables, signed, seen) = (self.tables.clone(), self.signed, self.seen);
         self.backup = Some(Box::new(Backup { tables, signed, seen }));
     }
 
-    /// Puts the copy back in place.
+    /// Restores the backup, if there is one.
     pub fn restore(&mut self) {
         if let Some(backup) = self.backup.take() {
             let Backup { tables, signed, seen } = *backup;
             self.restores += 1;
             match self.restores_signed {
-                // Written over the file, which the tables are not a part of.
+                // Only the sign state's file is overwritten. The tables stay.
                 Some(ProtectionState::Proven) => self.signed = signed,
                 Some(protection) => {
                     (self.tables, self.seen) = (tables, seen);
@@ -96,13 +96,13 @@ impl Disk {
         }
     }
 
-    /// Puts back a copy from before the seal with this index came. Nothing else has been written since.
+    /// Deletes the seals from `index` on, as if a backup from just before that seal were restored.
     pub fn restore_to_before_seal(&mut self, index: u64) {
         self.tables[Table::Seals as usize].retain(|key, _| key[..] < tables::index_key(index)[..]);
         self.restores += 1;
     }
 
-    /// A new database; the sign state stays, since it lives elsewhere.
+    /// Empties the database. The sign state stays, since it is stored elsewhere.
     pub fn wipe(&mut self) {
         (self.tables, self.seen) = Default::default();
         self.restores += 1;

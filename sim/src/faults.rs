@@ -1,30 +1,29 @@
 //! Faults as data: what goes wrong, when and to whom, drawn from a seed. A plan can be cut down fault by fault.
 
-mod draw;
-
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
-pub use draw::{draw, may_break};
+use hypernode_core::types::rng::Rng;
 
-/// Faults of one kind in a plan: more would leave nothing to observe.
+/// The most faults of one kind in a plan. With more, the network would do nothing that could be
+/// checked.
 const AMOUNT_MAX: u32 = 1_000;
-/// Of the usual number of faults.
+/// The largest value of `Mix::Percent`.
 const PERCENT_MAX: u32 = 1_000;
 
 /// What can go wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
-    /// Frames of a host meet lost packets.
+    /// A host's connections lose packets.
     Loss,
-    /// A host's connections are slow to answer.
+    /// A host's connections have extra latency.
     Delay,
     /// A host's gossip arrives twice.
     Duplicate,
-    /// A host sends few bytes a second.
+    /// A host's upload bandwidth is very low.
     Slow,
-    /// The network falls in two.
+    /// The network splits into two parts.
     Partition,
     /// What one host sends, to another or to all, does not arrive.
     OneWay,
@@ -32,7 +31,7 @@ pub enum FaultKind {
     Crash,
     /// A host's clock is off from the start.
     Skew,
-    /// A host's clock is set, wrongly.
+    /// A host's wall clock jumps to a wrong time.
     Step,
     /// A host's clock is hours ahead, for seconds or some slots.
     Ahead,
@@ -40,19 +39,19 @@ pub enum FaultKind {
     FullDisk,
     /// A host crashes after it forged and comes back with an old database.
     Restore,
-    /// A host starts later than the others, with nothing.
+    /// A host starts later than the others, with an empty database.
     Late,
-    /// An HN signs two blocks for each of its slots.
+    /// A member signs two blocks for each of its slots.
     TwoBlocks,
-    /// An HN keeps its blocks, or their messages, to itself.
+    /// A member keeps its blocks, or their messages, to itself.
     Withhold,
-    /// An HN sends blocks and messages that are not valid.
+    /// A member sends blocks and messages that are not valid.
     BadBlock,
-    /// An HN claims a better chain than it has.
+    /// A member claims a better chain than it has.
     Lie,
-    /// An HN votes twice, proposes two values, votes for what is not its own, withholds votes, or says nothing.
+    /// A member signs conflicting votes or proposals, sends invalid votes, or withholds its votes.
     Byzantine,
-    /// The network falls in two just when a step of an instance begins.
+    /// The network splits into two parts just when a step of the voting begins.
     VoteCut,
     /// Someone who is not registered sends blocks and messages.
     Stranger,
@@ -62,9 +61,9 @@ pub enum FaultKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mix {
     None,
-    /// Of all kinds, as many as suit the number of hosts and rounds.
+    /// Faults of all kinds, in numbers that suit the size and length of the run.
     Default,
-    /// Of all kinds, so many percent of that.
+    /// This percentage of the default number of faults of each kind.
     Percent(u32),
     Of(BTreeMap<FaultKind, u32>),
 }
@@ -80,11 +79,11 @@ pub struct Fault {
     pub seed: u64,
 }
 
-/// Where and when faults can be: what a plan is drawn for.
+/// The hosts and the period for which a fault plan is drawn.
 #[derive(Debug, Clone)]
 pub struct FaultScope {
     pub nodes: usize,
-    /// Of each node.
+    /// The voting weight of each node.
     pub weights: Vec<u64>,
     /// Whether members that are away may lose their vote before the end.
     pub voters_go: bool,
@@ -147,35 +146,15 @@ impl FaultKind {
         }
     }
 
-    /// Whether it makes an HN break the protocol on purpose.
+    /// Whether it makes a member break the protocol on purpose.
     pub fn is_byzantine(self) -> bool {
-        match self {
-            FaultKind::TwoBlocks
-            | FaultKind::Withhold
-            | FaultKind::BadBlock
-            | FaultKind::Lie
-            | FaultKind::Byzantine => true,
-            FaultKind::Loss
-            | FaultKind::Delay
-            | FaultKind::Duplicate
-            | FaultKind::Slow
-            | FaultKind::Partition
-            | FaultKind::OneWay
-            | FaultKind::Crash
-            | FaultKind::Skew
-            | FaultKind::Step
-            | FaultKind::Ahead
-            | FaultKind::FullDisk
-            | FaultKind::Restore
-            | FaultKind::Late
-            | FaultKind::VoteCut
-            | FaultKind::Stranger => false,
-        }
+        use FaultKind::{BadBlock, Byzantine, Lie, TwoBlocks, Withhold};
+        matches!(self, TwoBlocks | Withhold | BadBlock | Lie | Byzantine)
     }
 
-    /// Faults of this kind in a default plan: per ten hosts and four rounds where it concerns one host, per four rounds
-    /// where it concerns all.
-    fn usual(self, scope: &FaultScope) -> u32 {
+    /// The number of faults of this kind in a default plan. It grows with the hosts, the rounds or
+    /// both.
+    fn default_count(self, scope: &FaultScope) -> u32 {
         let rounds = scope.heal.saturating_sub(scope.start) / scope.round_ms;
         if rounds == 0 {
             return 0;
@@ -192,7 +171,7 @@ impl FaultKind {
             FaultKind::Slow | FaultKind::Skew | FaultKind::Late => 1 + scope.nodes as u64 / 20,
             FaultKind::Partition => rounds.div_ceil(3),
             FaultKind::VoteCut => rounds.div_ceil(2),
-            // All that may be: fewer than a third.
+            // `draw` limits this number to less than a third of the weight.
             FaultKind::Byzantine => scope.nodes as u64,
             FaultKind::TwoBlocks
             | FaultKind::Withhold
@@ -220,7 +199,7 @@ impl FromStr for Mix {
             _ => {}
         }
         if let Some(percent) = text.strip_suffix('%') {
-            return number(percent, PERCENT_MAX).map(Mix::Percent);
+            return parse_count(percent, PERCENT_MAX).map(Mix::Percent);
         }
         let mut amounts = BTreeMap::new();
         for part in text.split(',') {
@@ -231,7 +210,7 @@ impl FromStr for Mix {
                 let names = FaultKind::ALL.map(FaultKind::name).join(", ");
                 format!("{name:?} is no fault; there are {names}")
             })?;
-            let count = number(amount, AMOUNT_MAX)?;
+            let count = parse_count(amount, AMOUNT_MAX)?;
             if amounts.insert(kind, count).is_some() {
                 return Err(format!("{name} is there twice"));
             }
@@ -240,24 +219,25 @@ impl FromStr for Mix {
     }
 }
 
-fn number(text: &str, most: u32) -> Result<u32, String> {
+fn parse_count(text: &str, most: u32) -> Result<u32, String> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let number = text.parse().ok().filter(|number| digits && *number <= most);
     number.ok_or_else(|| format!("{text:?} is not a number up to {most}"))
 }
 
 impl Mix {
-    /// Faults of a kind that a plan for this scope has.
+    /// The number of faults of a kind in a plan for `scope`.
     fn amount(&self, kind: FaultKind, scope: &FaultScope) -> u32 {
         match self {
             Mix::None => 0,
-            Mix::Default => kind.usual(scope),
-            Mix::Percent(percent) => kind.usual(scope) * percent / 100,
+            Mix::Default => kind.default_count(scope),
+            Mix::Percent(percent) => kind.default_count(scope) * percent / 100,
             Mix::Of(amounts) => amounts.get(&kind).copied().unwrap_or(0),
         }
     }
 
-    /// Whether it asks for a number of Byzantine voters, even if these are a third or more. Otherwise they stay below that.
+    /// Whether a third of the weight or more may be Byzantine. Only an explicit number of faults
+    /// allows that.
     fn may_break(&self) -> bool {
         matches!(self, Mix::Of(_))
     }
@@ -278,6 +258,130 @@ impl fmt::Display for Mix {
     }
 }
 
+/// Draws a fault plan. Each `Stranger` fault adds one host, numbered after the members.
+pub fn draw(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
+    let mut plan = Vec::new();
+    let (order, most) = byzantine_order(scope, rng);
+    // One draw decides for all Byzantine voters whether they collude, and how.
+    let together = rng.below(3);
+    for kind in FaultKind::ALL {
+        let amount = mix.amount(kind, scope);
+        // Each kind has its own generator, so that adding faults of one kind does not change the
+        // others.
+        let mut rng = rng.fork(kind.name());
+        for number in 0..amount as usize {
+            let host = match kind {
+                FaultKind::Stranger => scope.nodes + number,
+                FaultKind::Byzantine => {
+                    // Exceed the safe number of Byzantine voters only if the mix asks for that.
+                    let host = order.get(number).filter(|_| mix.may_break() || number < most);
+                    let Some(host) = host else { break };
+                    *host
+                }
+                kind if kind.is_byzantine() => {
+                    let Some(host) = pick(&order[..most], &mut rng) else { break };
+                    host
+                }
+                // A round that is sealed ahead of time stays sealed, and the network must wait for
+                // it. With up to three members few wrong clocks cause that, and `check_progress`
+                // expects the nodes to report it. In larger networks we keep the wrong clocks too
+                // few.
+                FaultKind::Ahead if scope.nodes > 3 => {
+                    let few = &order[order.len() - most..];
+                    let Some(host) = pick(few, &mut rng) else { break };
+                    host
+                }
+                _ => rng.index(scope.nodes),
+            };
+            let mut fault = draw_fault(kind, host, scope, &mut rng);
+            if kind == FaultKind::Byzantine {
+                fault.amount = i64::try_from(together).expect("small");
+            }
+            plan.push(fault);
+        }
+    }
+    plan.sort_by_key(|fault| (fault.at, fault.kind, fault.host));
+    plan
+}
+
+fn pick(from: &[usize], rng: &mut Rng) -> Option<usize> {
+    (!from.is_empty()).then(|| from[rng.index(from.len())])
+}
+
+/// Whether the hosts in `bad` can break agreement, which takes a third of the weight. If absent
+/// members can lose their vote during the run, as little as two thirds of the total weight may
+/// remain (`docs/protocol.md` §6).
+pub fn may_break(weights: &[u64], voters_go: bool, bad: &BTreeSet<usize>) -> bool {
+    let weight: u64 = bad.iter().map(|host| weights[*host]).sum();
+    let all: u64 = weights.iter().sum();
+    if voters_go { 9 * weight >= 2 * all } else { 3 * weight >= all }
+}
+
+/// Returns all members in the random order in which they turn Byzantine, and how many of the first
+/// together cannot break agreement.
+fn byzantine_order(scope: &FaultScope, rng: &mut Rng) -> (Vec<usize>, usize) {
+    let mut order: Vec<usize> = (0..scope.nodes).collect();
+    for at in (1..order.len()).rev() {
+        order.swap(at, rng.index(at + 1));
+    }
+    let mut chosen = BTreeSet::new();
+    // A host that would make the Byzantine weight too large moves to the end.
+    let (mut bad, mut rest) = (Vec::new(), Vec::new());
+    for host in order {
+        chosen.insert(host);
+        if may_break(&scope.weights, scope.voters_go, &chosen) {
+            chosen.remove(&host);
+            rest.push(host);
+        } else {
+            bad.push(host);
+        }
+    }
+    let most = bad.len();
+    bad.extend(rest);
+    (bad, most)
+}
+
+fn draw_fault(kind: FaultKind, host: usize, scope: &FaultScope, rng: &mut Rng) -> Fault {
+    let (slot, round) = (scope.slot_ms, scope.round_ms);
+    let phase = scope.heal.saturating_sub(scope.start).max(1);
+    let at = scope.start + rng.below(phase);
+    let sign = if rng.one_in(2) { 1 } else { -1 };
+    let steps = [300, 600, 5_000, 60_000, slot, 5 * slot, round];
+    let (at, length, amount) = match kind {
+        FaultKind::Loss => (at, slot + rng.below(round), 20 + rng.below(300)),
+        FaultKind::Delay => (at, slot + rng.below(round), 500 + rng.below(10_000)),
+        FaultKind::Duplicate => (at, slot + rng.below(2 * round), 100 + rng.below(500)),
+        FaultKind::Slow => (at, slot + rng.below(round), [1, 200, 2_000, 20_000][rng.index(4)]),
+        FaultKind::Partition => (at, slot + rng.below(3 * round / 2), 0),
+        FaultKind::OneWay => (at, 10_000 + rng.below(4 * slot), rng.below(3)),
+        // Half of the restarts are soon enough to be in the same slot.
+        FaultKind::Crash => {
+            let down = if rng.one_in(2) { 500 + rng.below(slot / 2) } else { rng.below(round) };
+            (at, round, down)
+        }
+        FaultKind::Skew => (0, scope.heal, 1_000 + rng.below(20_000)),
+        FaultKind::Step => (at, 1, steps[rng.index(steps.len())]),
+        FaultKind::Ahead => {
+            let length = [slot / 6, slot, 3 * slot, round][rng.index(4)];
+            (at, length, round + rng.below(12 * round))
+        }
+        FaultKind::FullDisk => (at, slot / 4 + rng.below(round), 0),
+        FaultKind::Restore => (at, round, 500 + rng.below(slot / 4)),
+        FaultKind::Late => (0, scope.start + rng.below(phase), 0),
+        // The cut waits for its voting step. The fault's seed decides the step and the duration.
+        FaultKind::VoteCut => (at, phase, 0),
+        FaultKind::TwoBlocks
+        | FaultKind::Withhold
+        | FaultKind::BadBlock
+        | FaultKind::Lie
+        | FaultKind::Byzantine
+        | FaultKind::Stranger => (scope.start, phase, 0),
+    };
+    let until = (at + length).min(scope.heal).max(at);
+    let amount = sign * i64::try_from(amount).expect("amounts are small");
+    Fault { kind, at, until, host, amount, seed: rng.next_u64() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -292,5 +396,30 @@ mod tests {
         {
             assert!(text.parse::<Mix>().is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn fault_plan_stays_in_its_phase_with_fewer_than_a_third_byzantine() {
+        let scope = FaultScope {
+            nodes: 10,
+            weights: vec![1; 10],
+            voters_go: false,
+            slot_ms: 1000,
+            round_ms: 20_000,
+            start: 500,
+            heal: 80_500,
+        };
+        let plan = draw(&Mix::Default, &scope, &mut Rng::from_text("plan"));
+        assert_eq!(plan, draw(&Mix::Default, &scope, &mut Rng::from_text("plan")));
+        let mut byzantine = BTreeSet::new();
+        for fault in &plan {
+            assert!(fault.at <= fault.until && fault.until <= scope.heal, "{fault:?}");
+            if fault.kind.is_byzantine() {
+                byzantine.insert(fault.host);
+            }
+        }
+        assert_eq!(byzantine.len(), 3);
+        let kinds: BTreeSet<FaultKind> = plan.iter().map(|fault| fault.kind).collect();
+        assert_eq!(kinds.len(), FaultKind::ALL.len());
     }
 }

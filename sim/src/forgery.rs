@@ -2,7 +2,7 @@
 
 use hypernode_core::contract::tables;
 use hypernode_core::types::block::{Block, messages_root};
-use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::{SecretKey, Signature};
@@ -11,15 +11,15 @@ use hypernode_core::types::record::Record;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::{Body, Tx};
 
-use super::host_view::HostView;
 use super::participants::Participants;
+use super::script::HostView;
 
 /// What is wrong with a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Forgery {
-    /// Nothing, except that the slot has another one.
+    /// The block is valid, but its forger has signed another one for the slot.
     SecondBlock,
-    /// Nothing, except that nobody gets its messages.
+    /// The header is announced, but the body is never served.
     MissingBody,
     Reveal,
     Seal,
@@ -29,21 +29,21 @@ pub enum Forgery {
     Order,
     /// Two heartbeats of one sender.
     DuplicateKey,
-    /// A heartbeat that the chain has already, in other words.
+    /// Another heartbeat of the forger for this round, which may have one already.
     SecondHeartbeat,
     Expired,
     TooEarly,
     Unregistered,
     /// A record whose predecessors nobody has seen.
     RecordGap,
-    /// The forger's first record, once more if there is one.
+    /// A record with number 1, which is a duplicate if the forger has written before.
     FirstRecord,
     MessageSignature,
     HeaderSignature,
 }
 
 impl Forgery {
-    /// Those that a forger can put in the place of its own block.
+    /// The forgeries that a forger can send in place of its own block.
     pub const OWN_SLOT: [Forgery; 15] = [
         Forgery::Reveal,
         Forgery::Seal,
@@ -63,12 +63,12 @@ impl Forgery {
     ];
 }
 
-fn capacity(rng: &mut Rng) -> u16 {
+fn random_capacity(rng: &mut Rng) -> u16 {
     u16::try_from(rng.below(1 << 16)).expect("below 2^16")
 }
 
 /// A key that nobody has registered.
-fn stranger(number: u16) -> SecretKey {
+fn unregistered_key(number: u16) -> SecretKey {
     SecretKey::from_seed([number.to_be_bytes()[1] | 1; 32])
 }
 
@@ -94,7 +94,7 @@ pub fn forge(
     let Block { header, mut messages } = block;
     let mut header: Header = header.header;
     let round = header.round.0;
-    let any = capacity(rng);
+    let any = random_capacity(rng);
     match forgery {
         Forgery::SecondBlock => {
             if rng.one_in(2) {
@@ -117,16 +117,12 @@ pub fn forge(
             messages.push(heartbeat(round, any, key, participants));
         }
         Forgery::Expired => {
-            messages.push(heartbeat(
-                round.saturating_sub(2 + u64::from(any % 2)),
-                any,
-                key,
-                participants,
-            ));
+            let expired = round.saturating_sub(2 + u64::from(any % 2));
+            messages.push(heartbeat(expired, any, key, participants));
         }
         Forgery::TooEarly => messages.push(heartbeat(round + 1, any, key, participants)),
         Forgery::Unregistered => {
-            messages.push(heartbeat(round, any, &stranger(any), participants));
+            messages.push(heartbeat(round, any, &unregistered_key(any), participants));
         }
         Forgery::RecordGap => messages.push(record(round, 1_000_000, key, participants)),
         Forgery::FirstRecord => messages.push(record(round, 1, key, participants)),
@@ -152,7 +148,7 @@ pub fn forge(
     Block { header, messages }
 }
 
-/// A block of `key` on top of the chain, in the present slot, which is most likely another's.
+/// Signs a block on `tip` for the current slot, which most likely belongs to another member.
 pub fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block> {
     let Participants { network, anchor, verifier, .. } = view.participants;
     let (round, slot) = network.clock.at(view.now.wall)?;
@@ -176,17 +172,13 @@ pub fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block
 }
 
 /// A message that no mempool may take: too old, too early, or of someone not registered.
-pub fn stray_message(
-    wall: Timestamp,
-    key: &SecretKey,
-    participants: &Participants,
-    rng: &mut Rng,
-) -> Tx {
-    let round = participants.network.clock.at(wall).map_or(0, |(round, _)| round.0);
-    let any = capacity(rng);
+pub fn stray_message(key: &SecretKey, view: &HostView, rng: &mut Rng) -> Tx {
+    let participants = view.participants;
+    let round = participants.network.clock.at(view.now.wall).map_or(0, |(round, _)| round.0);
+    let any = random_capacity(rng);
     match rng.below(3) {
         0 => heartbeat(round.saturating_sub(2 + u64::from(any % 3)), any, key, participants),
         1 => heartbeat(round + 1 + u64::from(any % 3), any, key, participants),
-        _ => heartbeat(round, any, &stranger(any), participants),
+        _ => heartbeat(round, any, &unregistered_key(any), participants),
     }
 }

@@ -26,84 +26,89 @@ use super::disk::{Disk, DiskError};
 use super::router::Router;
 use super::script::Script;
 
-/// A wall clock set by more than this must stop signatures (§3).
-const STEP_MS: u64 = 500;
+/// A node must pause signing when its wall clock jumps by more than this (§3).
+const TOLERATED_STEP_MS: u64 = 500;
 
 /// A simulated machine.
 pub struct Host {
     pub key: SecretKey,
-    /// Where others dial it.
+    /// The address at which other hosts dial this one.
     pub endpoint: Endpoint,
-    /// Which of their dials arrive.
+    /// The router in front of the host, which decides which incoming dials arrive.
     pub router: Router,
-    /// Nothing goes between it and the internet.
+    /// Whether the host's internet connection is down.
     pub is_line_dead: bool,
-    /// `public` in its configuration.
+    /// The setting `public` of the node's configuration.
     pub public_host: Option<HostPort>,
     pub disk: Disk,
-    /// Its network file, when that is not the one of all.
+    /// The host's network file, if it differs from the common one.
     pub network: Option<Rc<Network>>,
     pub clock: HostClock,
-    /// For the seeds of its node.
+    /// Generates a seed for each start of the node.
     pub rng: Rng,
-    /// The wrapper that bends what the node says, where there is one.
+    /// The wrapper that tampers with the node's messages, if the fault plan makes the host
+    /// Byzantine.
     pub byzantine: Option<Byzantine>,
-    /// What it does in a scenario that it is the villain of.
+    /// The script with which a scenario changes what the host receives and sends.
     pub script: Option<Box<dyn Script>>,
-    /// It closes a connection as soon as it has sent bodies over it.
+    /// Whether the host closes a connection as soon as it has sent block bodies over it.
     pub drops_after_bodies: bool,
-    /// Its owner pays for traffic.
+    /// Whether the host's owner pays for traffic.
     pub is_metered: bool,
-    /// How long a flush of its disk takes, and when the last one ends. What it sends leaves no earlier.
+    /// How long one flush of the disk takes.
     pub(crate) flush_ms: u64,
+    /// When the last flush ends. No frame leaves the host earlier.
     pub(crate) flushed_at: u64,
-    /// For how long it keeps blocks.
+    /// How long the node keeps blocks.
     pub retention: Retention,
-    /// Registered, and never breaks the protocol on purpose.
+    /// Whether the host is a member that never breaks the protocol on purpose.
     pub honest: bool,
     /// The process, while it runs. Its node may have failed.
     pub supervisor: Option<Supervisor<DiskError>>,
-    /// Number of the node's run; tasks of an earlier one are void.
-    pub life: u32,
-    /// A crash to come.
+    /// Grows by one whenever the node ends. Tasks of an earlier incarnation are ignored.
+    pub incarnation: u32,
+    /// The next scheduled crash.
     pub crash: Option<Crash>,
-    /// When the wall clock was last set by more than a node must bear, while the process ran.
+    /// When the running node last saw its wall clock jump by more than `TOLERATED_STEP_MS`.
     pub stepped_at: Option<u64>,
-    /// By how much it was set since in steps that a node must bear; a larger one back may come to no more.
-    borne_ms: i64,
-    /// When it was set last, and by how much since the process last looked: there and back between two events is nothing.
-    unseen: Option<(u64, i64)>,
-    /// Until when faults may be to blame for what it does late or not at all.
-    pub disturbed_until: u64,
-    /// Whether it is meant to run: not before it joins, not in the pause after a crash.
-    pub wanted: bool,
+    /// The sum of the tolerated clock steps since `stepped_at`. They may cancel out a later, larger
+    /// step.
+    tolerated_steps_ms: i64,
+    /// The time of the last clock step, and the sum of all steps since the node last read its
+    /// clock.
+    unseen_steps: Option<(u64, i64)>,
+    /// Until this time, a fault excuses late or missing answers of this host.
+    pub excused_until: u64,
+    /// Whether the process should run. It is false before a late start and after the host was
+    /// switched off.
+    pub should_run: bool,
 }
 
-/// A crash that waits for its moment.
+/// A scheduled crash, which waits for a trigger.
 #[derive(Debug, Clone, Copy)]
 pub struct Crash {
-    pub moment: Moment,
-    /// Effects still to happen when the moment has come.
+    pub trigger: CrashTrigger,
+    /// How many effects are still carried out after the trigger.
     pub effects_left: u64,
-    /// Void after this.
+    /// The crash is cancelled if it has not happened by this time.
     pub until: u64,
     pub down_ms: u64,
-    /// Power is lost: what is in flight is too, and nobody is told.
+    /// Whether the crash is a power cut, so that frames in flight are lost and peers must time out.
     pub power: bool,
-    /// The old database comes back.
+    /// Whether the host restarts from its backup.
     pub restore: bool,
 }
 
 /// What a crash waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Moment {
+pub enum CrashTrigger {
     /// Effects are counted from now on.
     Any,
     /// The event in which the host forges.
     Forging,
-    /// The event in which it votes or proposes.
+    /// The event in which the host votes or proposes.
     Voting,
-    /// The event in which it writes down the prepare quorum that its commit will rest on. The commit comes right after.
+    /// The event in which the host stores a prepare quorum, right before it commits.
     Locking,
 }
 
@@ -129,75 +134,75 @@ impl Host {
             retention: Retention::default(),
             honest: true,
             supervisor: None,
-            life: 0,
+            incarnation: 0,
             crash: None,
             stepped_at: None,
-            borne_ms: 0,
-            unseen: None,
-            disturbed_until: 0,
-            wanted: false,
+            tolerated_steps_ms: 0,
+            unseen_steps: None,
+            excused_until: 0,
+            should_run: false,
         }
     }
 
-    /// Its node, while that runs.
+    /// The host's node, if it is running.
     pub fn node(&self) -> Option<&Node> {
         self.supervisor.as_ref()?.node().ok()
     }
 
-    /// Its node is opened: of what was before it cannot know.
-    pub fn clock_begun(&mut self) {
-        (self.stepped_at, self.borne_ms, self.unseen) = (None, 0, None);
+    /// Forgets all clock steps, because a node that has just started cannot know of them.
+    pub fn forget_clock_steps(&mut self) {
+        (self.stepped_at, self.tolerated_steps_ms, self.unseen_steps) = (None, 0, None);
     }
 
-    /// Its clock was set by this at the time.
-    pub fn clock_set(&mut self, time: u64, ms: i64) {
-        let before = self.unseen.map_or(0, |(_, before)| before);
-        self.unseen = Some((time, before + ms));
+    /// Records that the wall clock was stepped by `ms` at `time`.
+    pub fn record_clock_step(&mut self, time: u64, ms: i64) {
+        let before = self.unseen_steps.map_or(0, |(_, before)| before);
+        self.unseen_steps = Some((time, before + ms));
     }
 
-    /// Its process looks at the clock.
-    pub fn clock_seen(&mut self) {
-        let Some((time, ms)) = self.unseen.take() else { return };
-        let moved = self.borne_ms + ms;
-        if ms.unsigned_abs() > STEP_MS && moved.unsigned_abs() > STEP_MS {
-            (self.stepped_at, self.borne_ms) = (Some(time), 0);
+    /// Records that the node reads its clock, and so can notice the steps since its last reading.
+    pub fn on_clock_read(&mut self) {
+        let Some((time, ms)) = self.unseen_steps.take() else { return };
+        let moved = self.tolerated_steps_ms + ms;
+        if ms.unsigned_abs() > TOLERATED_STEP_MS && moved.unsigned_abs() > TOLERATED_STEP_MS {
+            (self.stepped_at, self.tolerated_steps_ms) = (Some(time), 0);
         } else {
-            self.borne_ms = moved;
+            self.tolerated_steps_ms = moved;
         }
     }
 
-    /// Its public key.
     pub fn public(&self) -> PublicKey {
         self.key.public()
     }
 
-    /// The checkpoints with new voters that its network file lists.
-    fn listings(&self) -> impl Iterator<Item = &Checkpoint> {
+    /// The checkpoints with new voters that the host's network file lists.
+    fn listed_checkpoints(&self) -> impl Iterator<Item = &Checkpoint> {
         let listed = self.network.iter().flat_map(|network| &network.checkpoints);
         listed.filter(|listed| listed.voters.is_some()).map(|listed| &listed.checkpoint)
     }
 
-    /// Whether its network file lists a checkpoint after a seal: until it is there, certificates may be discarded.
+    /// Whether the host's network file lists a checkpoint after seal `adopted`. Until it reaches
+    /// that one, the host may discard certificates.
     pub fn has_trusted_checkpoint_after(&self, adopted: u64) -> bool {
         let network = self.network.as_deref();
         let last = network.and_then(|network| network.checkpoints.last());
         last.is_some_and(|last| last.checkpoint.index > adopted)
     }
 
-    /// Whether its network file lists a checkpoint of this index that brings voters.
+    /// Whether the host's network file lists a checkpoint with new voters at this index.
     pub fn lists(&self, index: u64) -> bool {
-        self.listings().any(|listed| listed.index == index)
+        self.listed_checkpoints().any(|listed| listed.index == index)
     }
 
-    /// The seal that a block counts as naming because it is listed so.
+    /// The listed checkpoint with new voters whose block is `block`, if there is one.
     pub fn listed_at(&self, block: &Point) -> Option<SealRef> {
-        let mut listings = self.listings();
-        listings.find(|listed| listed.point() == *block).map(Checkpoint::seal)
+        let mut listed_checkpoints = self.listed_checkpoints();
+        listed_checkpoints.find(|listed| listed.point() == *block).map(Checkpoint::seal)
     }
 
-    /// Whether its seal of an index rests on a listed checkpoint that brings voters, or is one.
-    pub fn rests_on_listed(&self, index: u64) -> bool {
-        let mut below = self.listings().filter(|listed| listed.index <= index);
+    /// Whether the host's seal `index` is a listed checkpoint with new voters, or follows one.
+    pub fn follows_listed_checkpoint(&self, index: u64) -> bool {
+        let mut below = self.listed_checkpoints().filter(|listed| listed.index <= index);
         below.any(|listed| {
             let held = tables::seal(&self.disk, listed.index);
             held.map_or(Floor::of(&self.disk).seal > listed.index, |held| {
@@ -206,28 +211,28 @@ impl Host {
         })
     }
 
-    /// Looks whether the moment that a crash waits for is in these outputs.
-    pub fn foresee_crash(&mut self, outputs: &[Output], time: u64) {
+    /// Starts the countdown of the scheduled crash if `outputs` contain its trigger.
+    pub fn trigger_crash(&mut self, outputs: &[Output], time: u64) {
         let own = self.public();
         let Some(crash) = &mut self.crash else { return };
         if time > crash.until {
             self.crash = None;
             return;
         }
-        let comes = |effect: &Effect| match crash.moment {
-            Moment::Any => true,
-            Moment::Forging => is_forging(effect, &own),
-            Moment::Voting => is_voting(effect, &own),
-            Moment::Locking => is_locking(effect),
+        let comes = |effect: &Effect| match crash.trigger {
+            CrashTrigger::Any => true,
+            CrashTrigger::Forging => is_forging(effect, &own),
+            CrashTrigger::Voting => is_voting(effect, &own),
+            CrashTrigger::Locking => is_locking(effect),
         };
         if effects_of(outputs).any(comes) {
-            crash.moment = Moment::Any;
+            crash.trigger = CrashTrigger::Any;
         }
     }
 
-    /// Whether a crash comes before the next effect. Counts it off.
-    pub fn crashes(&mut self) -> Option<Crash> {
-        let crash = self.crash.as_mut().filter(|crash| crash.moment == Moment::Any)?;
+    /// Counts down one effect. Returns the crash if it happens before that effect.
+    pub fn count_down_crash(&mut self) -> Option<Crash> {
+        let crash = self.crash.as_mut().filter(|crash| crash.trigger == CrashTrigger::Any)?;
         if crash.effects_left > 0 {
             crash.effects_left -= 1;
             return None;
@@ -236,7 +241,6 @@ impl Host {
     }
 }
 
-/// Those of these outputs that are effects.
 pub fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + Clone {
     outputs.iter().filter_map(|output| {
         let Output::Effect(effect) = output else { return None };
@@ -245,54 +249,20 @@ pub fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + Clone {
 }
 
 fn is_forging(effect: &Effect, own: &PublicKey) -> bool {
-    match effect {
-        Effect::Guard(SignRecord::Block(_)) | Effect::Note(Note::Forged { .. }) => true,
-        Effect::Send { message, .. } => {
-            matches!(&**message, Message::NewBlock { header, .. } if header.header.forger == *own)
-        }
-        Effect::Guard(
-            SignRecord::Vote(_) | SignRecord::Heartbeat(_) | SignRecord::Correction(_),
-        )
-        | Effect::Persist(_)
-        | Effect::Dial { .. }
-        | Effect::Resolve { .. }
-        | Effect::Close { .. }
-        | Effect::Reply { .. }
-        | Effect::Stop(_)
-        | Effect::Note(_) => false,
+    if let Effect::Send { message, .. } = effect {
+        return matches!(&**message, Message::NewBlock { header, .. } if header.header.forger == *own);
     }
+    matches!(effect, Effect::Guard(SignRecord::Block(_)) | Effect::Note(Note::Forged { .. }))
 }
 
 fn is_voting(effect: &Effect, own: &PublicKey) -> bool {
-    match effect {
-        Effect::Guard(SignRecord::Vote(_)) => true,
-        Effect::Send { message, .. } => message.votes().iter().any(|vote| vote.voter == *own),
-        Effect::Guard(
-            SignRecord::Block(_) | SignRecord::Heartbeat(_) | SignRecord::Correction(_),
-        )
-        | Effect::Persist(_)
-        | Effect::Dial { .. }
-        | Effect::Resolve { .. }
-        | Effect::Close { .. }
-        | Effect::Reply { .. }
-        | Effect::Stop(_)
-        | Effect::Note(_) => false,
+    if let Effect::Send { message, .. } = effect {
+        return message.votes().iter().any(|vote| vote.voter == *own);
     }
+    matches!(effect, Effect::Guard(SignRecord::Vote(_)))
 }
 
 fn is_locking(effect: &Effect) -> bool {
-    match effect {
-        Effect::Persist(batch) => {
-            let written = batch.0.iter().filter(|(_, value)| value.is_some());
-            written.into_iter().any(|((table, _), _)| *table == Table::Prepared)
-        }
-        Effect::Guard(_)
-        | Effect::Send { .. }
-        | Effect::Dial { .. }
-        | Effect::Resolve { .. }
-        | Effect::Close { .. }
-        | Effect::Reply { .. }
-        | Effect::Stop(_)
-        | Effect::Note(_) => false,
-    }
+    let Effect::Persist(batch) = effect else { return false };
+    batch.0.iter().any(|((table, _), value)| *table == Table::Prepared && value.is_some())
 }

@@ -1,7 +1,16 @@
-//! The simulator: the other shell. Whole networks of the shipped node in one process, in virtual time, from one seed.
+//! The simulator runs whole networks of the shipped node in one process, in virtual time, from one
+//! seed.
 //!
-//! The same seed gives the same run, event by event, and so the same trace hash. What goes wrong is drawn from the seed
-//! as data; after two thirds of the rounds the network heals and must get on. `checks`, `verdict` and `alarms` say what must hold.
+//! The same seed gives the same run, event by event, and so the same trace hash. The seed also
+//! determines a plan of faults. After two thirds of the rounds the faults end, and the network must
+//! recover. `checks`, `final_checks` and `alarms` say what must hold.
+//!
+//! The default feature `scenarios` adds the module `scenario`, which only tests and benchmarks use.
+
+#![cfg_attr(
+    not(feature = "scenarios"),
+    allow(dead_code, reason = "the world has controls that only scenarios use")
+)]
 
 mod alarms;
 mod byzantine;
@@ -10,14 +19,14 @@ mod clock;
 mod closed_ports;
 mod disk;
 mod faults;
+mod final_checks;
 mod forgery;
+mod honest_network;
 mod host;
-mod host_view;
 mod load;
 mod network;
 mod oracle;
 mod participants;
-mod prebuilt_chain;
 mod pruning;
 mod queue;
 mod report;
@@ -26,11 +35,11 @@ mod script;
 mod signed_ahead;
 mod trace;
 mod traffic;
-mod verdict;
+mod village;
 mod watch_client;
 mod world;
 
-/// Runs that are about one thing, with what they measure.
+#[cfg(feature = "scenarios")]
 pub mod scenario;
 
 pub use alarms::Mail;
@@ -39,3 +48,4 @@ pub use closed_ports::{ClosedPortsReport, Outage, run_closed_ports};
 pub use faults::{Fault, FaultKind, FaultScope, Mix};
 pub use report::{NODES_MAX, Options, ROUNDS_MAX, Report, fault_scope, run, run_plan, shrink};
 pub use router::{CLOSED_PORTS_NODES_MAX, Router};
+pub use village::Cause;

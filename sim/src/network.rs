@@ -17,25 +17,25 @@ use hypernode_core::types::rng::Rng;
 
 /// Latency of a pair of hosts, one way, in milliseconds.
 const LATENCY_MS: std::ops::RangeInclusive<u64> = 5..=150;
-/// Bytes a second, each way, of a connection without trouble: 10 Mbit.
-const RATE: u64 = 1_250_000;
-/// Bytes that wait in a host for one peer before it counts as stuck.
+/// The bandwidth of a healthy connection in bytes per second, in each direction: 10 Mbit/s.
+const BYTES_PER_SECOND: u64 = 1_250_000;
+/// A peer counts as stuck when more than this many bytes are queued for it.
 const BACKLOG_MAX: u64 = 8 * 1024 * 1024;
-/// A connection ends when a cut lasts this long or longer, up to twice as long.
+/// A connection across a cut times out after a random time between this and twice this.
 pub const CUT_TIMEOUT_MS: u64 = 30_000;
-/// A dial into a cut fails after this.
+/// How long an unanswered dial takes to fail.
 pub const DIAL_TIMEOUT_MS: u64 = 10_000;
 
-/// What travels. The message is encoded once and shared.
+/// A message in transit. All its receivers share the content.
 #[derive(Debug, Clone)]
 pub struct Frame {
     pub content: Content,
     pub bytes: u32,
-    /// Of the world, counted from the start.
+    /// The frame's sequence number among all frames of the run.
     pub number: u64,
 }
 
-/// What a frame says.
+/// The payload of a frame.
 #[derive(Debug, Clone)]
 pub enum Content {
     Message(Rc<Message>),
@@ -50,7 +50,6 @@ impl Content {
         }
     }
 
-    /// Nothing for an extension.
     pub fn message(&self) -> Option<&Message> {
         match self {
             Content::Message(message) => Some(message),
@@ -61,46 +60,53 @@ impl Content {
 
 /// What becomes of a frame handed to a connection. Times are virtual milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sent {
+pub enum Delivery {
     Arrives(u64),
     Twice(u64, u64),
-    /// Waits for the end of a cut.
+    /// The frame is held back until a cut heals.
     Held,
     /// The connection is closed.
     Dropped,
-    /// Too much waits already: the sender's shell gives the peer up.
+    /// The send queue is full, so the sender drops the peer.
     Stuck,
-    /// A loss that TCP did not survive.
+    /// Packet loss has reset the connection.
     Reset,
 }
 
 /// What is wrong with the connections of a host.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Trouble {
-    /// Of 1,000 frames, so many meet a lost packet.
+pub struct Impairment {
+    /// How many frames in 1,000 are hit by packet loss.
     pub loss: u64,
-    /// Milliseconds more for each frame.
+    /// Extra latency for each frame.
     pub delay_ms: u64,
-    /// Of 1,000 frames of gossip, so many arrive twice.
+    /// How many gossip frames in 1,000 arrive twice.
     pub duplicate: u64,
-    /// Bytes a second that the host can send on a connection; 0: no trouble.
+    /// The bytes per second that the host can send on a connection. 0 means the normal rate.
     pub rate: u64,
+}
+
+/// One run of a host's node, from its start until it ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Process {
+    pub host: usize,
+    pub incarnation: u32,
 }
 
 /// One end of a connection.
 #[derive(Debug, Clone, Copy)]
 pub struct End {
     pub host: usize,
-    /// Which run of the host's process.
-    pub life: u32,
+    /// The incarnation of the node that owns this end.
+    pub incarnation: u32,
     pub open: bool,
 }
 
 struct Link {
     ends: [End; 2],
     lanes: [Lane; 2],
-    /// The relay, and the run of its process.
-    relay: Option<(usize, u32)>,
+    /// The relaying host and its incarnation, if the connection is relayed.
+    relay: Option<Process>,
 }
 
 /// One direction of a connection: from the end of the same index to the other.
@@ -110,7 +116,7 @@ struct Lane {
     free_at: u64,
     last_arrival: u64,
     held: Vec<Frame>,
-    /// What is in flight does not arrive.
+    /// Whether all frames in this direction are lost, including those in flight.
     lost: bool,
 }
 
@@ -118,27 +124,28 @@ struct Lane {
 pub struct Net {
     hosts: usize,
     latency: Vec<u64>,
-    /// How many faults cut the way from one host to another.
+    /// For each ordered pair of hosts, how many faults currently cut the path between them.
     cuts: Vec<u16>,
-    pub trouble: Vec<Trouble>,
+    pub impairments: Vec<Impairment>,
     links: Vec<Link>,
+    /// For each host, exactly those of its ends whose `End::open` is set.
     open: Vec<BTreeSet<PeerId>>,
-    /// Those of the open ends whose connection is relayed.
+    /// The open ends of relayed connections.
     relayed: BTreeSet<PeerId>,
     rng: Rng,
 }
 
-/// The number of the other end's peer.
-pub fn other(peer: PeerId) -> PeerId {
+/// The id of the opposite end of a connection.
+pub fn other_end(peer: PeerId) -> PeerId {
     PeerId(peer.0 ^ 1)
 }
 
-fn place(peer: PeerId) -> (usize, usize) {
+fn link_and_side(peer: PeerId) -> (usize, usize) {
     ((peer.0 >> 1) as usize, (peer.0 & 1) as usize)
 }
 
 impl Net {
-    /// No connections yet between this many hosts; latencies are drawn.
+    /// Creates a network without connections, with a random latency for each pair of hosts.
     pub fn new(hosts: usize, mut rng: Rng) -> Net {
         let mut latency = vec![0; hosts * hosts];
         for from in 0..hosts {
@@ -153,7 +160,7 @@ impl Net {
             hosts,
             latency,
             cuts: vec![0; hosts * hosts],
-            trouble: vec![Trouble::default(); hosts],
+            impairments: vec![Impairment::default(); hosts],
             links: Vec::new(),
             open: vec![BTreeSet::new(); hosts],
             relayed: BTreeSet::new(),
@@ -162,25 +169,21 @@ impl Net {
     }
 
     /// Gives all pairs the same latency.
-    pub fn level(&mut self, ms: u64) {
+    pub fn set_latency(&mut self, ms: u64) {
         self.latency.fill(ms);
     }
 
-    /// A connection about to stand: the peer numbers of the dialling and of the accepting end.
-    pub fn connect(
-        &mut self,
-        ends: [(usize, u32); 2],
-        relay: Option<(usize, u32)>,
-    ) -> (PeerId, PeerId) {
+    /// Creates a connection whose ends are not open yet. Returns the id of the dialling end.
+    pub fn connect(&mut self, ends: [Process; 2], relay: Option<Process>) -> PeerId {
         let number = self.links.len() as u64;
-        let ends = ends.map(|(host, life)| End { host, life, open: false });
+        let ends = ends.map(|Process { host, incarnation }| End { host, incarnation, open: false });
         self.links.push(Link { ends, lanes: Default::default(), relay });
-        (PeerId(2 * number), PeerId(2 * number + 1))
+        PeerId(2 * number)
     }
 
-    /// Marks an end as standing from `now` on: nothing reaches it earlier.
+    /// Opens one end of a connection. No frame reaches it before `now`.
     pub fn open(&mut self, peer: PeerId, now: u64) {
-        let (link, side) = place(peer);
+        let (link, side) = link_and_side(peer);
         let link = &mut self.links[link];
         link.ends[side].open = true;
         link.lanes[1 - side].last_arrival = link.lanes[1 - side].last_arrival.max(now);
@@ -188,25 +191,23 @@ impl Net {
         self.relayed.extend(link.relay.map(|_| peer));
     }
 
-    /// Keeps frames to an end that is about to open behind that moment.
-    pub fn not_before(&mut self, peer: PeerId, time: u64) {
-        let (link, side) = place(peer);
+    /// Makes sure that no frame reaches an end before `time`, at which it will open.
+    pub fn hold_frames_until(&mut self, peer: PeerId, time: u64) {
+        let (link, side) = link_and_side(peer);
         self.links[link].lanes[1 - side].last_arrival = time;
     }
 
-    /// The end with this number.
     pub fn end(&self, peer: PeerId) -> End {
-        let (link, side) = place(peer);
+        let (link, side) = link_and_side(peer);
         self.links[link].ends[side]
     }
 
     /// The host at the other end.
     pub fn host_of(&self, peer: PeerId) -> usize {
-        self.end(other(peer)).host
+        self.end(other_end(peer)).host
     }
 
-    /// The connections of a host.
-    pub fn of(&self, host: usize) -> Vec<PeerId> {
+    pub fn connections(&self, host: usize) -> Vec<PeerId> {
         self.open[host].iter().copied().collect()
     }
 
@@ -215,38 +216,38 @@ impl Net {
         self.open[from].iter().copied().filter(|peer| self.host_of(*peer) == to).collect()
     }
 
-    /// The relay of a connection, and the run of its process.
-    pub fn relay(&self, peer: PeerId) -> Option<(usize, u32)> {
-        self.links[place(peer).0].relay
+    /// The host that relays a connection, and its incarnation.
+    pub fn relay(&self, peer: PeerId) -> Option<Process> {
+        self.links[link_and_side(peer).0].relay
     }
 
     /// Both ends of the connections that a host relays.
-    pub fn through(&self, relay: usize) -> Vec<PeerId> {
-        let is_its = |peer: &PeerId| self.relay(*peer).is_some_and(|(host, _)| host == relay);
+    pub fn relayed_by(&self, relay: usize) -> Vec<PeerId> {
+        let is_its = |peer: &PeerId| self.relay(*peer).is_some_and(|it| it.host == relay);
         self.relayed.iter().copied().filter(is_its).collect()
     }
 
-    /// The ends whose frames take the way from one host to another.
-    pub fn over(&self, from: usize, to: usize) -> Vec<PeerId> {
+    /// The ends whose frames travel from host `from` to host `to`, directly or as one hop.
+    pub fn ends_on_path(&self, from: usize, to: usize) -> Vec<PeerId> {
         let ends = self.open[from].union(&self.relayed).copied();
         ends.filter(|peer| self.hops(*peer).any(|hop| hop == (from, to))).collect()
     }
 
-    /// The ways that the frames of an end take.
+    /// The one or two hops, as pairs of hosts, that the frames of an end take.
     fn hops(&self, peer: PeerId) -> impl Iterator<Item = (usize, usize)> + use<> {
         let (from, to) = (self.end(peer).host, self.host_of(peer));
-        let relay = self.relay(peer).map(|(host, _)| host);
+        let relay = self.relay(peer).map(|it| it.host);
         std::iter::once((from, relay.unwrap_or(to))).chain(relay.map(|relay| (relay, to)))
     }
 
-    /// Milliseconds that a byte needs from this end to the other one now.
+    /// Draws the latency from this end to the other one, in milliseconds.
     pub fn delay(&mut self, peer: PeerId) -> u64 {
-        self.hops(peer).map(|(from, to)| self.way(from, to)).sum()
+        self.hops(peer).map(|(from, to)| self.draw_latency(from, to)).sum()
     }
 
-    /// The same there and back.
+    /// Draws the round-trip time of a connection, in milliseconds.
     pub fn round_trip(&mut self, peer: PeerId) -> u64 {
-        self.delay(peer) + self.delay(other(peer))
+        self.delay(peer) + self.delay(other_end(peer))
     }
 
     /// Whether a cut holds back what this end sends.
@@ -256,59 +257,61 @@ impl Net {
 
     /// Whether a connection is cut in either direction.
     pub fn is_broken(&self, peer: PeerId) -> bool {
-        self.is_held(peer) || self.is_held(other(peer))
+        self.is_held(peer) || self.is_held(other_end(peer))
     }
 
-    /// Milliseconds that a byte needs from one host to another now.
-    pub fn way(&mut self, from: usize, to: usize) -> u64 {
+    /// Draws the latency from one host to another in milliseconds, including jitter and faults.
+    pub fn draw_latency(&mut self, from: usize, to: usize) -> u64 {
         let base = self.latency[from * self.hosts + to];
-        let trouble = self.trouble[from].delay_ms + self.trouble[to].delay_ms;
-        base + self.rng.below(base / 5 + 1) + trouble
+        let impairments = self.impairments[from].delay_ms + self.impairments[to].delay_ms;
+        base + self.rng.below(base / 5 + 1) + impairments
     }
 
     /// Hands a frame to the connection.
-    pub fn send(&mut self, peer: PeerId, frame: &Frame, now: u64) -> Sent {
-        let (link, side) = place(peer);
+    pub fn send(&mut self, peer: PeerId, frame: &Frame, now: u64) -> Delivery {
+        let (link, side) = link_and_side(peer);
         let ends = self.links[link].ends;
         if !ends[side].open {
-            return Sent::Dropped;
+            return Delivery::Dropped;
         }
-        let mut way = self.delay(peer);
-        let loss_of = |(from, to): (usize, usize)| self.trouble[from].loss + self.trouble[to].loss;
+        let mut delay = self.delay(peer);
+        let loss_of =
+            |(from, to): (usize, usize)| self.impairments[from].loss + self.impairments[to].loss;
         let loss: u64 = self.hops(peer).map(loss_of).sum();
         if loss > 0 && self.rng.below(1000) < loss {
             if self.rng.one_in(30) {
                 // TCP delivers in order: behind a frame that is lost for good, no other one arrives.
                 self.links[link].lanes[side].lost = true;
-                return Sent::Reset;
+                return Delivery::Reset;
             }
-            way += 200 << self.rng.below(4);
+            delay += 200 << self.rng.below(4);
         }
-        let twice = frame.content.message().is_some_and(|it| self.is_twice(it, ends[side].host));
-        let rates = self.hops(peer).map(|(from, _)| self.trouble[from].rate);
-        let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(RATE);
+        let twice =
+            frame.content.message().is_some_and(|it| self.draw_duplicate(it, ends[side].host));
+        let rates = self.hops(peer).map(|(from, _)| self.impairments[from].rate);
+        let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(BYTES_PER_SECOND);
         let cut = self.is_held(peer);
         let lane = &mut self.links[link].lanes[side];
         if cut || !lane.held.is_empty() {
             lane.held.push(frame.clone());
-            return Sent::Held;
+            return Delivery::Held;
         }
         let start = lane.free_at.max(now);
         if (start - now).saturating_mul(rate) / 1000 > BACKLOG_MAX {
-            return Sent::Stuck;
+            return Delivery::Stuck;
         }
         lane.free_at = start + u64::from(frame.bytes) * 1000 / rate;
-        let arrival = (lane.free_at + way).max(lane.last_arrival);
+        let arrival = (lane.free_at + delay).max(lane.last_arrival);
         if !twice {
             lane.last_arrival = arrival;
-            return Sent::Arrives(arrival);
+            return Delivery::Arrives(arrival);
         }
-        lane.last_arrival = arrival + way;
-        Sent::Twice(arrival, arrival + way)
+        lane.last_arrival = arrival + delay;
+        Delivery::Twice(arrival, arrival + delay)
     }
 
-    fn is_twice(&mut self, message: &Message, from: usize) -> bool {
-        let often = self.trouble[from].duplicate;
+    fn draw_duplicate(&mut self, message: &Message, from: usize) -> bool {
+        let often = self.impairments[from].duplicate;
         let gossip =
             matches!(message, Message::Tip(_) | Message::Have(_) | Message::NewBlock { .. });
         often > 0 && gossip && self.rng.below(1000) < often
@@ -316,16 +319,17 @@ impl Net {
 
     /// Whether what was sent to this end still reaches it.
     pub fn reaches(&self, peer: PeerId) -> bool {
-        let (link, side) = place(peer);
+        let (link, side) = link_and_side(peer);
         self.links[link].ends[side].open && !self.links[link].lanes[1 - side].lost
     }
 
-    /// Closes an end at once; nothing of what it sent arrives any more when `lose`. The time at which the other end
-    /// learns of it.
+    /// Closes an end, and returns the time at which the other end learns of that. If `lose` is set,
+    /// its frames in flight are lost.
     pub fn close(&mut self, peer: PeerId, now: u64, lose: bool) -> u64 {
-        let (link, side) = place(peer);
-        let (way, cut) = (self.delay(peer), self.is_held(peer));
+        let (link, side) = link_and_side(peer);
+        let (delay, cut) = (self.delay(peer), self.is_held(peer));
         let link = &mut self.links[link];
+        debug_assert!(link.ends[side].open, "only an open end is closed");
         link.ends[side].open = false;
         self.open[link.ends[side].host].remove(&peer);
         self.relayed.remove(&peer);
@@ -335,24 +339,24 @@ impl Net {
         if cut {
             return now + CUT_TIMEOUT_MS;
         }
-        // A slow sender's backlog does not leave before it closes: "as far as it goes at once".
+        // Closing does not wait for the long backlog of a slow sender, so the backlog is lost.
         if lane.last_arrival > now + CUT_TIMEOUT_MS {
             lane.lost = true;
-            return now + way;
+            return now + delay;
         }
-        lane.last_arrival.max(now + way)
+        lane.last_arrival.max(now + delay)
     }
 
-    /// Nothing of what an end has sent, or sends from now on, arrives.
-    pub fn lose(&mut self, peer: PeerId) {
-        let (link, side) = place(peer);
+    /// Drops all frames that an end has in flight or sends from now on.
+    pub fn drop_frames(&mut self, peer: PeerId) {
+        let (link, side) = link_and_side(peer);
         self.links[link].lanes[side].lost = true;
     }
 
-    /// Connections of a host on which something waits longer than a second to leave.
-    pub fn clogged(&self, host: usize, now: u64) -> Vec<PeerId> {
+    /// The connections of a host whose send queue takes more than a second to drain.
+    pub fn congested(&self, host: usize, now: u64) -> Vec<PeerId> {
         let waits = |peer: &&PeerId| {
-            let (link, side) = place(**peer);
+            let (link, side) = link_and_side(**peer);
             self.links[link].lanes[side].free_at > now + 1000
         };
         self.open[host].iter().filter(waits).copied().collect()
@@ -363,26 +367,27 @@ impl Net {
         self.cuts[from * self.hosts + to] > 0
     }
 
-    /// Whether the way between two hosts is cut in either direction.
-    pub fn is_parted(&self, one: usize, other: usize) -> bool {
+    /// Whether the path between two hosts is cut in either direction.
+    pub fn is_partitioned(&self, one: usize, other: usize) -> bool {
         self.is_cut(one, other) || self.is_cut(other, one)
     }
 
-    /// Cuts the way from one host to another. Cuts add up.
+    /// Cuts the path from one host to another. Each cut must be healed separately.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.cuts[from * self.hosts + to] += 1;
     }
 
-    /// Takes one cut back; when it was the last, the connections that frames wait on, and those frames.
-    pub fn mend(&mut self, from: usize, to: usize) -> Vec<(PeerId, Vec<Frame>)> {
+    /// Heals one cut. If it was the last one of this path, returns the frames that were held back,
+    /// by connection.
+    pub fn heal(&mut self, from: usize, to: usize) -> Vec<(PeerId, Vec<Frame>)> {
         let cuts = &mut self.cuts[from * self.hosts + to];
         *cuts -= 1;
         if *cuts > 0 {
             return Vec::new();
         }
         let mut waiting = Vec::new();
-        for peer in self.over(from, to) {
-            let (link, side) = place(peer);
+        for peer in self.ends_on_path(from, to) {
+            let (link, side) = link_and_side(peer);
             let held = &mut self.links[link].lanes[side].held;
             if !held.is_empty() {
                 waiting.push((peer, std::mem::take(held)));

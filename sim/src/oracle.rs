@@ -1,7 +1,9 @@
-//! The rules once more, slow and obvious: what the checks believe instead of the code under test.
+//! A second, slow and simple implementation of the rules, which the checks trust instead of the
+//! code under test.
 //!
-//! Written from `docs/protocol.md` §6 to §10 and nothing else; it shares types, hashes and signatures with the core, and
-//! none of its rules. Every block seen is judged once, on its chain; every seal from genesis.
+//! It is written from `docs/protocol.md` §6 to §10 alone. It shares types, hashes and signatures
+//! with the core, but none of its rules. Each block is validated once, on its own chain, and the
+//! state of each seal is computed from genesis.
 
 mod beats;
 mod blocks;
@@ -12,7 +14,6 @@ mod listed;
 mod quick;
 mod records;
 mod seals;
-mod span;
 mod state;
 
 use std::cmp::Ordering;
@@ -40,46 +41,48 @@ pub use seals::{Certified, Sealed};
 use draw::Draw;
 use listed::Listing;
 pub(crate) use records::CALLS;
-use records::{Written, written};
+use records::{ChainRecord, record_of};
 
-/// A block judged.
+/// What the oracle knows about a block, including whether it is valid.
 #[derive(Debug, Clone)]
-pub struct Judged {
+pub struct CheckedBlock {
     pub point: Point,
     pub previous: BlockHash,
     pub round: Round,
     pub slot: Slot,
     pub timestamp: Timestamp,
-    /// Whether its parent is of the same slot.
+    /// Whether the block is in the same slot as its parent.
     pub is_further: bool,
     pub forger: PublicKey,
-    /// The seal that it names.
+    /// The seal that the block's header names.
     pub seal: SealRef,
     pub reveal: Option<Hash>,
-    /// Distinct forgers summed over rounds.
+    /// The weight of the chain up to this block: the number of distinct forgers in each beat,
+    /// summed.
     pub weight: u64,
-    /// Whether its round is a beat.
+    /// Whether the block's round is a beat.
     is_beat: bool,
     pub keys: Vec<TxKey>,
-    /// Who sent them.
+    /// The senders of the block's messages.
     pub senders: BTreeSet<PublicKey>,
-    /// Commitments made in heartbeats, by the round in which the secret is due and the sender.
+    /// The commitments in the block's heartbeats: the round in which the secret must be revealed,
+    /// the sender, and the hash.
     pub commitments: Vec<(Round, PublicKey, Hash)>,
-    /// In the order of the messages, with round and sender.
+    /// The block's ballots in their order, each with its round and sender.
     pub ballots: Vec<(Round, PublicKey, Vec<Decision>)>,
-    pub records: Vec<Written>,
+    pub records: Vec<ChainRecord>,
     /// Reports on the tests of the round before, with their senders.
     reports: Vec<(Address, TestReport)>,
-    /// What was drawn for the round before.
+    /// The jurors and tests of the previous round.
     draw_before: Option<Rc<Draw>>,
-    /// What is drawn for its round; nothing when the anchor is not known.
+    /// The jurors and tests of the block's round. `None` if its anchor is unknown.
     draw: Option<Rc<Draw>>,
-    /// Why it is not valid, or the first below it that is not.
+    /// Why the block, or its first invalid ancestor, is invalid. `None` for a valid block.
     pub fault: Option<&'static str>,
 }
 
-impl Judged {
-    /// Its beats, as the core takes them.
+impl CheckedBlock {
+    /// The beat schedules of the block's round and the previous one, as the core's type.
     pub fn beats(&self) -> BlockBeats {
         let [present, before] = [&self.draw, &self.draw_before]
             .map(|it| Beats::every(it.as_ref().map_or(1, |it| it.beat_rounds)));
@@ -87,34 +90,37 @@ impl Judged {
     }
 }
 
-/// What is true of the blocks of a network.
+/// Validates all blocks and seals of a run, independently of the core.
 pub struct Oracle {
     network: Rc<Network>,
     verifier: Verifier,
     genesis: Point,
     /// Seal 0 as blocks name it.
     seal_0: SealRef,
-    blocks: BTreeMap<BlockHash, Judged>,
-    /// By the identity of their checkpoints; genesis is one.
+    blocks: BTreeMap<BlockHash, CheckedBlock>,
+    /// The valid seals, including genesis, by checkpoint id.
     seals: BTreeMap<Hash, Sealed>,
-    /// Certificates of which something below is not known yet.
+    /// Certificates that cannot be validated yet, because their block or the previous seal is
+    /// unknown.
     waiting: BTreeMap<Hash, Quorum>,
-    /// What is wrong with certificates, until it is asked for.
-    wrong: Vec<(Hash, &'static str)>,
-    /// By anchor and round.
+    /// Waiting certificates that turned out to be invalid, with the reason, until the checks
+    /// collect them.
+    invalid_certificates: Vec<(Hash, &'static str)>,
+    /// A cache of draws, by the anchor's checkpoint id and the round.
     draws: BTreeMap<(Hash, Round), Rc<Draw>>,
-    /// What network files list, where they do.
+    /// The checkpoint with new voters that operators last added to network files.
     listed: Option<Listing>,
     /// The registries that the PoW ledger has had, where there is one.
     pub ledger: Vec<Vec<Registered>>,
-    /// Blocks above the listed one that count it as naming the listed checkpoint, as its own network file says.
-    renamed: BTreeSet<BlockHash>,
-    /// What a seal of a block would seal, by block and seal before.
+    /// The descendants of the listed block that were forged with a network file that lists it.
+    follows_listing: BTreeSet<BlockHash>,
+    /// A cache of computed states, by block and id of the previous seal.
     states: BTreeMap<(BlockHash, Hash), Rc<SealedState>>,
 }
 
 impl Oracle {
-    /// Knows genesis alone. The verifier remembers a pure function.
+    /// Creates an oracle that knows only genesis. It can share the hosts' verifier, which is only a
+    /// cache.
     pub fn new(network: Rc<Network>, verifier: Verifier) -> Oracle {
         let sealed = seals::genesis_seal(&network);
         Oracle {
@@ -123,23 +129,21 @@ impl Oracle {
             blocks: BTreeMap::new(),
             seals: BTreeMap::from([(sealed.checkpoint.id(), sealed)]),
             waiting: BTreeMap::new(),
-            wrong: Vec::new(),
+            invalid_certificates: Vec::new(),
             draws: BTreeMap::new(),
             listed: None,
             ledger: Vec::new(),
-            renamed: BTreeSet::new(),
+            follows_listing: BTreeSet::new(),
             states: BTreeMap::new(),
             network,
             verifier,
         }
     }
 
-    /// A block judged before.
-    pub fn get(&self, hash: &BlockHash) -> Option<&Judged> {
+    pub fn get(&self, hash: &BlockHash) -> Option<&CheckedBlock> {
         self.blocks.get(hash)
     }
 
-    /// Whether this is genesis.
     pub fn is_genesis(&self, hash: &BlockHash) -> bool {
         *hash == self.genesis.hash
     }
@@ -150,40 +154,40 @@ impl Oracle {
         before.filter(|seal| seal.has_rules_2()).count() as u64
     }
 
-    /// The start of all chains.
     pub fn genesis(&self) -> Point {
         self.genesis
     }
 
-    /// Judges a block whose parent is judged.
-    pub fn judge(&mut self, signed: &SignedHeader, messages: &[Tx]) -> &Judged {
+    /// Validates a block and remembers the result. Its parent must have been added before.
+    pub fn add_block(&mut self, signed: &SignedHeader, messages: &[Tx]) -> &CheckedBlock {
         let point = signed.point();
         if !self.blocks.contains_key(&point.hash) {
             let header = &signed.header;
-            let fault = self.fault_of(signed, messages).err();
+            let fault = self.check_block(signed, messages).err();
             let again = self
-                .round_of(&header.previous, header.round)
+                .blocks_of_round(&header.previous, header.round)
                 .iter()
                 .any(|block| block.forger == header.forger);
-            if self.is_renamed(header) {
-                self.renamed.insert(point.hash);
+            if self.is_on_listed_chain(header) {
+                self.follows_listing.insert(point.hash);
             }
             let below = self.blocks.get(&header.previous).map_or(0, |parent| parent.weight);
             let with_sender = |tx: &Tx| {
                 std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
             };
             let reports = messages.iter().flat_map(with_sender).collect();
-            let [draw, draw_before] = [header.round, header.round.previous()]
-                .map(|round| self.draw_on(&header.previous, round, self.is_renamed(header)));
+            let [draw, draw_before] = [header.round, header.round.previous()].map(|round| {
+                self.draw_on(&header.previous, round, self.is_on_listed_chain(header))
+            });
             let beat_rounds = |round: Round| {
                 let draw = if round == header.round { &draw } else { &draw_before };
                 draw.as_ref().map_or(1, |draw| draw.beat_rounds)
             };
             let is_beat = header.round.0 % beat_rounds(header.round) == 0;
             let due = |(round, key, commitment)| {
-                Some((beats::due(round, beat_rounds(round))?, key, commitment))
+                Some((beats::reveal_round(round, beat_rounds(round))?, key, commitment))
             };
-            let judged = Judged {
+            let checked = CheckedBlock {
                 point,
                 previous: header.previous,
                 round: header.round,
@@ -200,26 +204,26 @@ impl Oracle {
                 senders: messages.iter().map(|message| message.sender).collect(),
                 commitments: messages.iter().filter_map(commitment).filter_map(due).collect(),
                 ballots: messages.iter().filter_map(ballot).collect(),
-                records: messages.iter().filter_map(written).collect(),
+                records: messages.iter().filter_map(record_of).collect(),
                 draw,
                 reports,
                 draw_before,
                 fault,
             };
-            self.blocks.insert(point.hash, judged);
+            self.blocks.insert(point.hash, checked);
             self.retry_seals();
         }
         &self.blocks[&point.hash]
     }
 
-    /// Blocks of a round at the end of the chain up to `tip`, newest first; those of later rounds are passed over.
-    fn round_of(&self, tip: &BlockHash, round: Round) -> Vec<&Judged> {
-        let from = self.down(tip).take_while(|block| block.round >= round);
+    /// The blocks of `round` on the chain of `tip`, newest first.
+    fn blocks_of_round(&self, tip: &BlockHash, round: Round) -> Vec<&CheckedBlock> {
+        let from = self.ancestors(tip).take_while(|block| block.round >= round);
         from.filter(|block| block.round == round).collect()
     }
 
-    /// The chain from a block down to the first one.
-    pub fn down(&self, tip: &BlockHash) -> impl Iterator<Item = &Judged> {
+    /// Iterates over `tip` and its ancestors, newest first, without genesis.
+    pub fn ancestors(&self, tip: &BlockHash) -> impl Iterator<Item = &CheckedBlock> {
         let mut at = self.blocks.get(tip);
         std::iter::from_fn(move || {
             let block = at?;
@@ -228,34 +232,34 @@ impl Oracle {
         })
     }
 
-    /// The chain below a block, from the first block up to it.
-    pub fn chain(&self, tip: &BlockHash) -> Vec<&Judged> {
-        let mut chain: Vec<&Judged> = self.down(tip).collect();
+    /// The chain that ends at `tip`, oldest block first.
+    pub fn chain(&self, tip: &BlockHash) -> Vec<&CheckedBlock> {
+        let mut chain: Vec<&CheckedBlock> = self.ancestors(tip).collect();
         chain.reverse();
         chain
     }
 
     /// Whether the chain of `tip` goes through a point.
     pub fn goes_through(&self, tip: &BlockHash, point: &Point) -> bool {
-        let found = self.down(tip).find(|block| block.point.height <= point.height);
+        let found = self.ancestors(tip).find(|block| block.point.height <= point.height);
         found.map_or(self.genesis.hash, |block| block.point.hash) == point.hash
     }
 
     /// The last block before a round on the chain of `tip`; nothing when that is genesis.
-    pub fn last_before(&self, tip: &BlockHash, round: Round) -> Option<&Judged> {
-        self.down(tip).find(|block| block.round < round)
+    pub fn last_before(&self, tip: &BlockHash, round: Round) -> Option<&CheckedBlock> {
+        self.ancestors(tip).find(|block| block.round < round)
     }
 
-    /// A block for people.
+    /// Describes a block for the text of a violation.
     pub fn describe(&self, hash: &BlockHash) -> String {
         let Some(block) = self.blocks.get(hash) else { return "genesis".to_owned() };
-        let Judged { point, round, slot, weight, .. } = block;
+        let CheckedBlock { point, round, slot, weight, .. } = block;
         let short = hash.0.short();
         format!("{short} (height {}, weight {weight}, round {round} slot {slot})", point.height)
     }
 
     /// Whether the slot of a block has begun.
-    pub fn has_begun(&self, block: &Judged, now: Timestamp) -> bool {
+    pub fn has_begun(&self, block: &CheckedBlock, now: Timestamp) -> bool {
         self.network.clock.start_of(block.round, block.slot) <= now
     }
 
@@ -271,7 +275,7 @@ impl Oracle {
         let (mut a, mut b) = (self.blocks.get(a), self.blocks.get(b));
         while let (Some(left), Some(right)) = (a, b) {
             if left.previous == right.previous {
-                let place = |block: &Judged| (block.round, block.slot, block.point.hash);
+                let place = |block: &CheckedBlock| (block.round, block.slot, block.point.hash);
                 return place(right).cmp(&place(left));
             }
             (a, b) = (self.blocks.get(&left.previous), self.blocks.get(&right.previous));
@@ -281,24 +285,30 @@ impl Oracle {
 }
 
 fn commitment(message: &Tx) -> Option<(Round, PublicKey, Hash)> {
-    match &message.body {
-        Body::Heartbeat { commitment, .. } => {
-            (commitment.0 != [0; 32]).then_some((message.round, message.sender, *commitment))
-        }
-        Body::TestReports(_) | Body::Equivocation(_) | Body::Ballot(_) | Body::Record(_) => None,
-    }
+    let Body::Heartbeat { commitment, .. } = &message.body else { return None };
+    (commitment.0 != [0; 32]).then_some((message.round, message.sender, *commitment))
 }
 
 fn ballot(message: &Tx) -> Option<(Round, PublicKey, Vec<Decision>)> {
-    match &message.body {
-        Body::Ballot(decisions) => Some((message.round, message.sender, decisions.clone())),
-        Body::Heartbeat { .. } | Body::TestReports(_) | Body::Equivocation(_) | Body::Record(_) => {
-            None
-        }
-    }
+    let Body::Ballot(decisions) = &message.body else { return None };
+    Some((message.round, message.sender, decisions.clone()))
 }
 
 /// The test reports in a message; none in messages of other kinds.
 fn reports(message: &Tx) -> &[TestReport] {
     if let Body::TestReports(reports) = &message.body { reports } else { &[] }
+}
+
+/// The blocks of `chain` after `seals[at]`, up to and including the block of the next seal.
+fn blocks_after_seal<'a>(
+    chain: &[&'a CheckedBlock],
+    seals: &[&Sealed],
+    at: usize,
+) -> Vec<&'a CheckedBlock> {
+    let from = seals[at].checkpoint.height;
+    let to = seals.get(at + 1).map(|next| next.checkpoint.height);
+    let of = |block: &&&CheckedBlock| {
+        block.point.height > from && to.is_none_or(|to| block.point.height <= to)
+    };
+    chain.iter().filter(of).copied().collect()
 }

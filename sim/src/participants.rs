@@ -7,6 +7,7 @@ use std::rc::Rc;
 use hypernode_core::rules::plan::{Plan, Plans};
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::validity::Rules;
+use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
@@ -25,15 +26,15 @@ pub struct Participants {
     pub keys: Vec<SecretKey>,
     pub nodes: usize,
     pub plans: Plans,
-    /// Genesis.
+    /// The anchor of genesis.
     pub anchor: Rc<Anchor>,
-    /// Shared by all hosts: it remembers a pure function.
+    /// A cache of signature checks, which all hosts share.
     pub verifier: Verifier,
 }
 
 /// What may differ between simulated networks.
 #[derive(Debug, Clone, Copy)]
-pub struct Shape {
+pub struct NetworkSpec {
     pub nodes: usize,
     pub strangers: usize,
     pub slot_seconds: u64,
@@ -41,26 +42,26 @@ pub struct Shape {
     pub seal_slots: u32,
     pub dial_count: u32,
     pub forge_peers_min: u32,
-    /// Weights 1 to 3 instead of 1.
+    /// Whether members have random weights from 1 to 3, instead of 1.
     pub weighted: bool,
     pub activity_rounds: u32,
     pub voting_rounds: u32,
-    /// Messages in a block at most.
+    /// The most messages in a block.
     pub messages_max: u32,
     pub tests_per_slot: u32,
     pub record_bytes: u32,
-    /// Whether a PoW ledger says who is registered, two blocks deep.
+    /// Whether the members are registered on a PoW ledger, with two confirmations.
     pub ledger: bool,
-    /// What the founders vote for by themselves.
+    /// The profile of settings that the founders' nodes vote for automatically.
     pub profile: Option<Profile>,
     /// Whether the network file has the endpoint of each founder, or only that of the first.
     pub lists_all_endpoints: bool,
 }
 
-impl Shape {
-    /// 19 + 1 slots of 180 s and values like those of the main network.
-    pub fn new(nodes: usize) -> Shape {
-        Shape {
+impl NetworkSpec {
+    /// A network like the main one: 19 forging slots and one seal slot, of 180 s each.
+    pub fn new(nodes: usize) -> NetworkSpec {
+        NetworkSpec {
             nodes,
             strangers: 0,
             slot_seconds: 180,
@@ -80,7 +81,7 @@ impl Shape {
         }
     }
 
-    /// The weights of the nodes, from the generator that the keys are drawn with afterwards.
+    /// Draws the nodes' weights without advancing `rng`.
     pub fn weights(&self, rng: &Rng) -> Vec<u64> {
         let mut rng = rng.clone().fork("weights");
         (0..self.nodes).map(|_| if self.weighted { 1 + rng.below(3) } else { 1 }).collect()
@@ -98,19 +99,21 @@ pub fn endpoint(host: usize) -> Endpoint {
     Endpoint { ip: ip(host).into(), port: PORT }
 }
 
+pub fn random_bytes(rng: &mut Rng) -> [u8; 32] {
+    let mut bytes = [0; 32];
+    bytes.chunks_mut(8).for_each(|part| part.copy_from_slice(&rng.next_u64().to_be_bytes()));
+    bytes
+}
+
 impl Participants {
     /// Draws keys and weights, and makes the network of them.
-    pub fn new(shape: &Shape, rng: &mut Rng) -> Participants {
-        let weights = shape.weights(rng);
-        let mut seed = || {
-            let mut seed = [0; 32];
-            seed.chunks_mut(8).for_each(|part| part.copy_from_slice(&rng.next_u64().to_be_bytes()));
-            SecretKey::from_seed(seed)
-        };
-        let keys: Vec<SecretKey> = (0..shape.nodes + shape.strangers).map(|_| seed()).collect();
+    pub fn new(spec: &NetworkSpec, rng: &mut Rng) -> Participants {
+        let weights = spec.weights(rng);
+        let hosts = 0..spec.nodes + spec.strangers;
+        let keys: Vec<SecretKey> = hosts.map(|_| SecretKey::from_seed(random_bytes(rng))).collect();
         let founders = keys.iter().zip(weights).enumerate();
         let founders = founders.map(|(host, (key, weight))| (key.public(), weight, endpoint(host)));
-        let network = network(shape, founders);
+        let network = build_network(spec, founders);
         let network = Rc::new(network);
         let anchor = Rc::new(Anchor::genesis(&network));
         Participants {
@@ -118,7 +121,7 @@ impl Participants {
             anchor,
             network,
             keys,
-            nodes: shape.nodes,
+            nodes: spec.nodes,
             verifier: Verifier::default(),
         }
     }
@@ -133,16 +136,30 @@ impl Participants {
         self.plans.of(&self.anchor, round)
     }
 
+    /// The member address of a host.
+    pub fn address(&self, host: usize) -> Address {
+        self.network.address_of(&self.keys[host].public())
+    }
+
+    /// The secret key of the host with this member address.
+    pub fn key_of(&self, address: &Address) -> &SecretKey {
+        let host = (0..self.keys.len()).find(|host| self.address(*host) == *address);
+        &self.keys[host.expect("members are participants")]
+    }
+
     /// The host that has this key.
     pub fn host_of(&self, key: &PublicKey) -> Option<usize> {
         self.keys.iter().position(|own| own.public() == *key)
     }
 }
 
-fn network(shape: &Shape, founders: impl Iterator<Item = (PublicKey, u64, Endpoint)>) -> Network {
-    let Shape { slot_seconds, slots, seal_slots, dial_count, forge_peers_min, .. } = shape;
-    let Shape { activity_rounds, voting_rounds, messages_max, ledger, .. } = shape;
-    let Shape { tests_per_slot, record_bytes, .. } = shape;
+fn build_network(
+    spec: &NetworkSpec,
+    founders: impl Iterator<Item = (PublicKey, u64, Endpoint)>,
+) -> Network {
+    let NetworkSpec { slot_seconds, slots, seal_slots, dial_count, forge_peers_min, .. } = spec;
+    let NetworkSpec { activity_rounds, voting_rounds, messages_max, ledger, .. } = spec;
+    let NetworkSpec { tests_per_slot, record_bytes, .. } = spec;
     let voting_rounds = voting_rounds.max(activity_rounds);
     let source = if *ledger { "ledger" } else { "members" };
     let mut text = format!(
@@ -174,11 +191,11 @@ record_bytes = {record_bytes}
         )
         .expect("a string takes all");
     }
-    text.extend(shape.profile.map(Profile::line));
+    text.extend(spec.profile.map(Profile::line));
     for (host, (key, weight, endpoint)) in founders.enumerate() {
         writeln!(text, "[[founders]]\npublic_key = \"{key}\"\nweight = {weight}")
             .expect("a string takes all");
-        if host == 0 || shape.lists_all_endpoints {
+        if host == 0 || spec.lists_all_endpoints {
             writeln!(text, "endpoint = \"{endpoint}\"").expect("a string takes all");
         }
     }
@@ -191,10 +208,10 @@ mod tests {
 
     #[test]
     fn network_lists_founders_in_order_of_hosts() {
-        let mut shape = Shape::new(300);
-        shape.strangers = 2;
-        shape.weighted = true;
-        let participants = Participants::new(&shape, &mut Rng::from_text("cast"));
+        let mut spec = NetworkSpec::new(300);
+        spec.strangers = 2;
+        spec.weighted = true;
+        let participants = Participants::new(&spec, &mut Rng::from_text("cast"));
         assert_eq!(participants.network.founders.len(), 300);
         for (host, founder) in participants.network.founders.iter().enumerate() {
             assert_eq!(participants.host_of(&founder.public_key), Some(host));

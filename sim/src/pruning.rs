@@ -18,15 +18,17 @@ use hypernode_core::types::tx::{Body, Tx};
 
 use super::disk::Disk;
 use super::faults::{Fault, FaultKind, FaultScope};
-use super::oracle::{CALLS, Judged};
+use super::oracle::{CALLS, CheckedBlock};
 use super::world::World;
 
-/// Networks of so many rounds prune. In shorter ones there would be nothing to prune: the last ten seals always stay.
+/// Hosts prune only in runs of at least this many rounds. Shorter runs have nothing to prune, since
+/// the last ten seals always stay.
 pub const PRUNING_ROUNDS: u32 = 24;
-/// A host that is away for so many rounds comes back below the floor of the others.
+/// After an absence of this many rounds, the others have pruned blocks that the returning host
+/// lacks.
 const AWAY_ROUNDS: u64 = 15;
 
-/// Lets most hosts keep as little as they can. In some networks one keeps all.
+/// Makes all hosts prune as early as they can. In a third of the runs, one host keeps more.
 pub fn draw_settings(world: &mut World, rng: &mut Rng) {
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     if rng.one_in(3) {
@@ -35,7 +37,7 @@ pub fn draw_settings(world: &mut World, rng: &mut Rng) {
     }
 }
 
-/// A host that starts late with nothing, or is down for long with its old database.
+/// Draws a fault in which a host starts late with an empty database, or is down for long.
 pub fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
     let away_ms = AWAY_ROUNDS * scope.round_ms;
     let at = scope.start + rng.below((scope.heal - scope.start).saturating_sub(away_ms).max(1));
@@ -50,8 +52,9 @@ pub fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
 }
 
 impl World {
-    /// A host that lacks old blocks has all others, can prove every sealed record, and can be exported and imported.
-    pub fn check_pruned(&self, index: usize, chain: &[&Judged]) -> Result<(), String> {
+    /// Checks that a host that has pruned still has the blocks it must keep, can prove every sealed
+    /// record, and can be exported and imported.
+    pub fn check_pruned(&self, index: usize, chain: &[&CheckedBlock]) -> Result<(), String> {
         let host = &self.hosts[index];
         let network = host.network.as_ref().unwrap_or(&self.participants.network);
         let Some(sealed) = self.checks.seals.adopted(index) else { return Ok(()) };
@@ -74,7 +77,7 @@ impl World {
         disk: &Disk,
         network: &Network,
         sealed: &Checkpoint,
-        chain: &[&Judged],
+        chain: &[&CheckedBlock],
     ) -> Result<(), String> {
         let floor = Floor::of(disk);
         for index in floor.seal.max(1)..=sealed.index {
@@ -118,7 +121,7 @@ impl World {
     }
 }
 
-/// All items of an export.
+/// Exports a disk into a list of items.
 pub fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> {
     let (export, mut items) = (Export::new(disk, network)?, Vec::new());
     let mut sink = |item, _| {
@@ -130,7 +133,7 @@ pub fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> 
     Ok(items)
 }
 
-/// A new disk with these items.
+/// Imports the items of an export into a new disk.
 pub fn import(items: Vec<Item>, network: &Rc<Network>, now: Now) -> Result<Disk, ImportError> {
     let mut disk = Disk::default();
     let mut import = Import::new(network.clone(), None, &disk);

@@ -1,4 +1,4 @@
-//! What is to happen, by (virtual time, sequence), and one timer per host.
+//! The event queue: tasks ordered by virtual time and then by insertion, and one timer per host.
 //!
 //! Hosts wake once a second and move their timer with every event: a tree of timers is updated in place, so that no
 //! dead entries pile up in the heap.
@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// No timer runs.
+/// The time of a timer that is not set.
 pub const NEVER: u64 = u64::MAX;
 
 /// Tasks and timers of the world.
@@ -16,10 +16,10 @@ pub struct Queue<T> {
     timers: Timers,
 }
 
-/// What comes next.
+/// The earliest entry of the queue.
 pub enum Next<T> {
     Task(T),
-    /// The timer of this host.
+    /// The timer of this host has fired.
     Wake(usize),
 }
 
@@ -50,7 +50,6 @@ impl<T> Ord for Entry<T> {
 }
 
 impl<T> Queue<T> {
-    /// Nothing to do, for this many hosts.
     pub fn new(hosts: usize) -> Queue<T> {
         Queue { tasks: BinaryHeap::new(), sequence: 0, timers: Timers::new(hosts) }
     }
@@ -66,8 +65,8 @@ impl<T> Queue<T> {
         self.timers.set(host, time);
     }
 
-    /// Takes out what comes next, at or before `until`. Tasks come before timers of the same time. A timer that has
-    /// come is off until it is set again.
+    /// Removes the earliest task or timer, if it is not after `until`. Tasks come before timers of
+    /// the same time. A timer fires once each time it is set.
     pub fn pop(&mut self, until: u64) -> Option<(u64, Next<T>)> {
         let (wake, host) = self.timers.first();
         let task = self.tasks.peek().map_or(NEVER, |Reverse(entry)| entry.time);

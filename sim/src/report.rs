@@ -1,4 +1,5 @@
-//! A run from its options to its report, and the smallest plan that still shows what is wrong.
+//! Runs a random network from its options to its report, and shrinks the fault plan of a failed
+//! run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,44 +12,44 @@ use hypernode_core::types::rng::Rng;
 use super::checks::{ByzantineVotes, Violation};
 use super::clock::Elapsed;
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw, may_break};
-use super::load::{Switch, submit};
-use super::participants::{Participants, Shape};
+use super::honest_network::{LEAD_MS, START_MS};
+use super::load::{RulesSwitch, schedule_workload};
+use super::participants::{NetworkSpec, Participants};
 use super::pruning::{self, PRUNING_ROUNDS};
 use super::router::{CLOSED_PORTS_NODES_MAX, draw_routers};
 use super::traffic::Traffic;
 use super::world::{Task, World};
 
-/// Hosts in a network: a registry holds no more.
+/// The most nodes in a run, which is the capacity of a registry.
 pub const NODES_MAX: u32 = 4_096;
-/// Rounds in a run: forty days of the main network.
+/// The most rounds in a run: forty days of the main network.
 pub const ROUNDS_MAX: u32 = 1_000;
-/// Networks whose shape is drawn from the seed: nodes, and rounds at least and at most.
+/// The most nodes in a network whose size the seed decides.
 const DRAWN_NODES_MAX: u32 = 25;
-const DRAWN_ROUNDS: (u32, u32) = (4, 40);
-/// Of so many draws the lowest counts: small networks are simulated fast, so that most seeds are of such.
-const DRAWS: (u32, u32) = (4, 3);
-/// Faults in them, in percent of the usual number.
+const DRAWN_ROUNDS_MIN: u32 = 4;
+const DRAWN_ROUNDS_MAX: u32 = 40;
+/// The numbers of nodes and of rounds are each the lowest of this many draws. That favours small
+/// runs, which are fast.
+const NODE_DRAWS: u32 = 4;
+const ROUND_DRAWS: u32 = 3;
+/// The amounts of faults that a seed chooses from, in percent of the default.
 const DRAWN_FAULTS: [u32; 6] = [25, 50, 100, 100, 200, 300];
-/// Virtual time before round 0, in which hosts find each other.
-const LEAD_MS: u64 = 60_000;
-/// In networks of so many nodes each may be needed for a seal.
+/// With at most this many nodes, a seal may need every one of them.
 const FEW_NODES: usize = 3;
-/// The last seal may take so many slots more than the others.
+/// The extra slots that the seal of the last round may take.
 const LAST_SEAL_SLOTS: u64 = 5;
-/// Hosts start within this time.
-const START_MS: u64 = 20_000;
 
 /// What to simulate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
-    /// Any text.
+    /// The text from which all random choices are derived.
     pub seed: String,
     pub nodes: u32,
     pub rounds: u32,
     pub faults: Mix,
 }
 
-/// What came of it.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
     pub options: Options,
@@ -59,27 +60,31 @@ pub struct Report {
     pub trace_hash: Hash,
     pub violations: Vec<Violation>,
     pub plan: Vec<Fault>,
-    /// Slots of honest HNs that they filled, and why they did not fill the others.
+    /// The number of slots in which honest members forged their block.
     pub forged: u64,
+    /// How often honest members missed a slot, by the name of the reason.
     pub missed: BTreeMap<&'static str, u64>,
-    /// Blocks that hosts refused, by code, and how often they saw two blocks for a slot.
+    /// How often hosts refused a block, by the code of the reason.
     pub refused: BTreeMap<&'static str, u64>,
+    /// How often a host saw two blocks for one slot.
     pub two_blocks: u64,
-    /// What Byzantine voters said.
     pub byzantine_votes: ByzantineVotes,
-    /// Seals that the network ends with, and the views that it took to decide them.
+    /// The index of the newest seal that all honest hosts have adopted.
     pub seals: u64,
+    /// The views that all seals took together.
     pub views: u64,
-    /// Seals for which two checkpoints were certified: the Byzantine were too many.
+    /// The number of seals for which two checkpoints were certified, which takes a third of
+    /// Byzantine weight.
     pub conflicts: u64,
-    /// Honest HNs that halted.
+    /// Honest members that halted.
     pub halted: u64,
-    /// How often hosts have pruned, and jumped to the newest seal.
+    /// How often a host has pruned.
     pub prunings: u64,
+    /// How often a host has jumped to the newest seal.
     pub jumps: u64,
     /// Seals that were decided under rules 2.
     pub seals_of_rules_2: u64,
-    /// Those of them that are quick.
+    /// The number of quick seals, which are included in `seals_of_rules_2`.
     pub quick_seals: u64,
     pub traffic: Traffic,
 }
@@ -98,8 +103,8 @@ impl Options {
             let draws = (0..draws).map(|_| least + rng.below_u32(most - least + 1));
             draws.min().expect("there is a draw")
         };
-        let nodes = lowest(DRAWS.0, 1, DRAWN_NODES_MAX);
-        let rounds = lowest(DRAWS.1, DRAWN_ROUNDS.0, DRAWN_ROUNDS.1);
+        let nodes = lowest(NODE_DRAWS, 1, DRAWN_NODES_MAX);
+        let rounds = lowest(ROUND_DRAWS, DRAWN_ROUNDS_MIN, DRAWN_ROUNDS_MAX);
         let faults = match DRAWN_FAULTS[rng.index(DRAWN_FAULTS.len())] {
             100 => Mix::Default,
             percent => Mix::Percent(percent),
@@ -107,7 +112,7 @@ impl Options {
         Options { seed, nodes, rounds, faults }
     }
 
-    /// The command that runs this again.
+    /// The command line that repeats this run.
     pub fn command(&self) -> String {
         let Options { seed, nodes, rounds, faults } = self;
         let faults = match faults {
@@ -156,7 +161,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Runs a network.
+/// Runs a network with the faults that its seed determines.
 pub fn run(options: &Options) -> Report {
     let scope = fault_scope(options);
     let mut plan = draw(&options.faults, &scope, &mut options.rng().fork("plan"));
@@ -169,13 +174,13 @@ pub fn run(options: &Options) -> Report {
 
 /// Where and when a plan for these options may have faults.
 pub fn fault_scope(options: &Options) -> FaultScope {
-    let shape = shape(options);
-    let clock_ms = shape.slot_seconds * 1000;
-    let round_ms = clock_ms * u64::from(shape.slots + shape.seal_slots);
+    let spec = draw_spec(options);
+    let clock_ms = spec.slot_seconds * 1000;
+    let round_ms = clock_ms * u64::from(spec.slots + spec.seal_slots);
     FaultScope {
-        nodes: shape.nodes,
-        weights: shape.weights(&options.rng().fork("cast")),
-        voters_go: shape.voting_rounds < options.rounds,
+        nodes: spec.nodes,
+        weights: spec.weights(&options.rng().fork("cast")),
+        voters_go: spec.voting_rounds < options.rounds,
         slot_ms: clock_ms,
         round_ms,
         start: LEAD_MS,
@@ -183,7 +188,8 @@ pub fn fault_scope(options: &Options) -> FaultScope {
     }
 }
 
-/// Cuts the plan of a run down, as long as something is wrong, in at most so many runs: the faults that matter.
+/// Removes faults from the plan of a failed run as long as it still fails, in at most `runs_max`
+/// runs. Returns the report of the smallest failing plan.
 pub fn shrink(report: &Report, runs_max: u32) -> Report {
     let mut best = report.clone();
     let mut runs = 0;
@@ -206,31 +212,32 @@ pub fn shrink(report: &Report, runs_max: u32) -> Report {
     best
 }
 
-/// The network of a seed: its weights and the peers that forging asks for differ.
-fn shape(options: &Options) -> Shape {
+/// Draws the parameters of a seed's network.
+fn draw_spec(options: &Options) -> NetworkSpec {
     let mut rng = options.rng().fork("shape");
     let nodes = options.nodes as usize;
-    let mut shape = Shape::new(nodes);
-    shape.weighted = rng.one_in(2);
-    shape.forge_peers_min = if nodes >= 8 { rng.below_u32(3) } else { 0 };
-    shape.activity_rounds = 1 + rng.below_u32(3);
-    // In half of the networks members that are away lose their vote: once, so that two thirds of the votes are left.
+    let mut spec = NetworkSpec::new(nodes);
+    spec.weighted = rng.one_in(2);
+    spec.forge_peers_min = if nodes >= 8 { rng.below_u32(3) } else { 0 };
+    spec.activity_rounds = 1 + rng.below_u32(3);
+    // In half of the networks absent members lose their vote. It can happen only once per run, so
+    // two thirds of the weight remain.
     if rng.one_in(2) {
-        shape.voting_rounds = options.rounds.div_ceil(2).max(shape.activity_rounds);
+        spec.voting_rounds = options.rounds.div_ceil(2).max(spec.activity_rounds);
     }
-    shape
+    spec
 }
 
 /// Runs a network with these faults instead of those of its seed.
 pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
-    let mut shape = shape(options);
+    let mut spec = draw_spec(options);
     let strangers = plan.iter().filter(|fault| fault.kind == FaultKind::Stranger);
-    shape.strangers = strangers.map(|fault| fault.host + 1 - shape.nodes).max().unwrap_or(0);
+    spec.strangers = strangers.map(|fault| fault.host + 1 - spec.nodes).max().unwrap_or(0);
     let rounds = u64::from(options.rounds);
     let healed = rounds - options.healed_rounds();
-    let switch = Switch::draw((healed, rounds), &mut options.rng().fork("switch"));
+    let switch = RulesSwitch::draw(healed, rounds, &mut options.rng().fork("switch"));
     let mut rng = options.rng();
-    let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
+    let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
     if options.rounds >= PRUNING_ROUNDS {
@@ -248,26 +255,26 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     close_ports(&mut world, options, heal);
     world.add(heal, Task::Heal);
     world.add(LEAD_MS, Task::Inspect);
-    submit(&mut world, rounds, switch.as_ref(), &mut rng.fork("load"));
+    schedule_workload(&mut world, rounds, switch.as_ref(), &mut rng.fork("load"));
     let ahead = plan.iter().filter(|fault| fault.kind == FaultKind::Ahead);
     let ahead: BTreeSet<usize> = ahead.map(|fault| fault.host).collect();
-    // Villains may say nothing at all.
+    // Byzantine hosts may not vote at all.
     let silent = ahead.union(&bad).copied().collect();
     let are_needed = may_break(&scope.weights, scope.voters_go, &silent);
     let waits = are_needed || !ahead.is_empty() && scope.nodes <= FEW_NODES;
-    judge(&mut world, healed, rounds, waits);
+    run_and_check(&mut world, healed, rounds, waits);
     report(options, plan, &world)
 }
 
 /// Closes ports in one of three small networks that have faults of all kinds. These faults keep members apart that are up, so
-/// alarms are judged only from `heal` on.
+/// alarms are checked only from `heal` on.
 fn close_ports(world: &mut World, options: &Options, heal: u64) {
     let mut rng = options.rng().fork("routers");
     let is_small = (2..=CLOSED_PORTS_NODES_MAX).contains(&options.nodes);
     if !is_small || !matches!(options.faults, Mix::Default | Mix::Percent(_)) || !rng.one_in(3) {
         return;
     }
-    // A villain may be banned, so the others need an open port that is not a villain's.
+    // A Byzantine host may be banned, so an honest host must have an open port.
     let Some(open) = world.hosts.iter().position(|host| host.honest) else { return };
     let routers = draw_routers(options.nodes as usize, open, &mut rng);
     for (host, router) in world.hosts.iter_mut().zip(routers) {
@@ -276,11 +283,13 @@ fn close_ports(world: &mut World, options: &Options, heal: u64) {
     world.watch_members(heal);
 }
 
-/// Lets the time pass, and looks at what has become of the network. `waits_for_ahead` says whether it can seal nothing without the hosts
-/// whose clocks were hours ahead: these are silent until the slots that they signed then are over.
-fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
+/// Runs the world to its end, and checks that the network has recovered. `waits_for_ahead` says
+/// whether seals need the hosts whose clocks were hours ahead. These sign nothing until the slots
+/// that they signed in advance are over.
+fn run_and_check(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     let clock = world.participants.network.clock;
-    // Two rounds after healing, and at the end: in the middle of the seal slots, when the last block has come.
+    // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
+    // the last block has arrived.
     let quiet = |world: &World, round: u64| {
         world.start_of(round) + clock.slot_ms * (2 * u64::from(clock.slots) + 1) / 2
     };
@@ -290,11 +299,11 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     let waits = world.newest_sealed_round() >= Round(healed);
     for round in [healed + 1, rounds - 1] {
         world.run_until(quiet(world, round));
-        if !world.checks.is_full() && !world.checks.seals.may_break {
+        if !world.checks.should_stop() && !world.checks.seals.may_break {
             world.check_progress(Round(round));
         }
     }
-    if !world.checks.is_full() && !world.checks.seals.may_break {
+    if !world.checks.should_stop() && !world.checks.seals.may_break {
         if !waits {
             world.check_messages(heal, Round(healed), Round(rounds - 1));
             world.check_records(Round(rounds - 1));
@@ -304,9 +313,9 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     }
     // The seal of the last round comes after its last block.
     world.run_until(world.start_of(rounds));
-    // Voters that have given up their faults and cannot sign yet may be the first proposers: each takes a view, and views
-    // become long.
-    let allowed = (LAST_SEAL_SLOTS * clock.slot_ms).max(world.lost_to_proposers_ms());
+    // The first proposers may be formerly Byzantine hosts that cannot sign yet. Each costs a view,
+    // and the timeouts grow.
+    let allowed = (LAST_SEAL_SLOTS * clock.slot_ms).max(world.time_to_honest_proposer_ms());
     let extra = if waits_for_ahead { clock.round_ms() } else { 0 };
     // A clock that was ahead twice can make the silence longer than a round.
     let mut free = world.now;
@@ -314,17 +323,17 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
         free += clock.slot_ms;
     }
     let late = free.max(world.start_of(rounds) + extra) + allowed;
-    let may_go_on = |world: &World| world.now < late && !world.checks.is_full();
+    let may_go_on = |world: &World| world.now < late && !world.checks.should_stop();
     while may_go_on(world) && !world.all_have_sealed(Round(rounds - 1)) {
         world.run_until(world.now + clock.slot_ms);
     }
-    if !world.checks.is_full() && !world.checks.seals.may_break {
+    if !world.checks.should_stop() && !world.checks.seals.may_break {
         world.check_seals_or_reason(Round(rounds - 1));
     }
-    world.check_broken();
+    world.check_halts_on_conflict();
 }
 
-/// What has come of a world that has run to its end.
+/// Builds the report of a finished run.
 pub fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
     let mut missed: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut forged = 0;
@@ -337,9 +346,9 @@ pub fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
     }
     Report {
         options: options.clone(),
-        events: world.events(),
-        blocks: world.best_honest().map_or(0, |tip| tip.height.0),
-        trace_hash: world.trace_hash(),
+        events: world.trace.events(),
+        blocks: world.honest_tip().map_or(0, |tip| tip.height.0),
+        trace_hash: world.trace.finish(),
         violations: world.checks.violations.clone(),
         plan,
         forged,

@@ -10,7 +10,8 @@ use hypernode_core::types::rng::Rng;
 
 /// The most members of a network with closed ports. Up to this size, every two are expected to be connected.
 pub const CLOSED_PORTS_NODES_MAX: u32 = 9;
-/// How long a router expects an answer to a dial. Real ones may let only dials through that overlap, which the village tests.
+/// How long a router keeps a hole open after a dial. Some real routers let only simultaneous dials
+/// through, which the system tests cover.
 const HOLE_MS: u64 = 120_000;
 
 /// What the router in front of a host does.
@@ -49,14 +50,14 @@ pub struct Holes {
 
 struct Hole {
     dialled_at: u64,
-    /// The run of the process that still waits for the result of this dial.
+    /// The incarnation of the node that still waits for the result of this dial.
     waiting: Option<u32>,
 }
 
 impl Holes {
-    /// A process dials from its listening port, and nothing answers yet.
-    pub fn punch(&mut self, from: Endpoint, to: Endpoint, life: u32, now: u64) {
-        self.dials.insert((from, to), Hole { dialled_at: now, waiting: Some(life) });
+    /// Opens a hole for a dial from the listening port that has not been answered yet.
+    pub fn punch(&mut self, from: Endpoint, to: Endpoint, incarnation: u32, now: u64) {
+        self.dials.insert((from, to), Hole { dialled_at: now, waiting: Some(incarnation) });
     }
 
     /// Whether the router of `at` lets a dial from `from` in.
@@ -64,13 +65,20 @@ impl Holes {
         self.dials.get(&(at, from)).is_some_and(|hole| now < hole.dialled_at + HOLE_MS)
     }
 
-    /// Ends a dial, unless it began after `dialled_by`. Returns whether this run of the process was still waiting for it.
-    pub fn end_dial(&mut self, from: Endpoint, to: Endpoint, life: u32, dialled_by: u64) -> bool {
+    /// Ends a dial, unless it began after `dialled_by`. Returns whether this incarnation was still
+    /// waiting for it.
+    pub fn end_dial(
+        &mut self,
+        from: Endpoint,
+        to: Endpoint,
+        incarnation: u32,
+        dialled_by: u64,
+    ) -> bool {
         let hole = self.dials.get_mut(&(from, to)).filter(|hole| hole.dialled_at <= dialled_by);
-        hole.is_some_and(|hole| hole.waiting.take() == Some(life))
+        hole.is_some_and(|hole| hole.waiting.take() == Some(incarnation))
     }
 
-    /// The router of this endpoint has lost its power.
+    /// Closes all holes of the router at this endpoint, as a power cut does.
     pub fn forget(&mut self, at: Endpoint) {
         self.dials.retain(|(from, _), _| *from != at);
     }

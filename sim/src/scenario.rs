@@ -1,10 +1,10 @@
-//! Runs that are about one thing, with what they measure. They lie in folders by what goes wrong;
-//! `runner` and `honest_network` set their networks up.
+//! Scripted runs that each test one situation and return measurements. The folders group them by
+//! what goes wrong. `runner` and `honest_network` set up their networks.
 
 pub mod attack;
 pub mod fault;
-pub(super) mod honest_network;
 pub mod membership;
+mod prebuilt_chain;
 #[cfg(test)]
 mod programs;
 #[cfg(test)]
@@ -37,11 +37,12 @@ use hypernode_core::types::sign::ProtectionState;
 
 use super::checks::Violation;
 use super::faults::{Fault, FaultKind};
-use super::participants::{Participants, Shape};
-use super::prebuilt_chain::PrebuiltChain;
+use super::participants::{NetworkSpec, Participants};
 use super::traffic::Traffic;
 use super::world::World;
+use prebuilt_chain::PrebuiltChain;
 
+pub use crate::village::{Cause, Route, Village};
 pub use attack::bodyless::{Bait, Bodyless, bodyless};
 pub use attack::late::{LateBlocks, Moment, late_block};
 pub use attack::past::{Newcomer, Past, old_keys};
@@ -60,22 +61,21 @@ pub use membership::outages::ListedOutage;
 pub use membership::outdated::{Outdated, outdated};
 pub use membership::registry::{LateRegistry, late_registry};
 pub use membership::vanish::{Vanished, vanish};
-pub use membership::village::{Cause, Route, Village};
 pub use sealing::{Sealing, Trial, sealing, sealing_with_loss};
 pub use stored::stored;
 
 /// How a newcomer caught up.
 #[derive(Debug)]
 pub struct Sync {
-    /// Blocks of the best chain, and its bytes.
+    /// The number of blocks in the best chain.
     pub blocks: u64,
     pub chain_bytes: u64,
-    /// Whether the newcomer ends at its tip, after so many virtual milliseconds.
+    /// Whether the newcomer reached the tip of the best chain.
     pub reached: bool,
     pub took_ms: u64,
-    /// All bytes that it received.
+    /// All bytes that the newcomer received.
     pub bytes_received: u64,
-    /// Headers that it held ahead of their bodies, at most.
+    /// The most headers that the newcomer held ahead of their bodies.
     pub ahead_max: u64,
     pub violations: Vec<Violation>,
 }
@@ -88,13 +88,13 @@ pub struct Relay {
     pub messages: u64,
     /// Bodies of messages that all nodes together received.
     pub bodies_received: u64,
-    /// Bytes that all nodes together received to announce, ask for and deliver messages, and in all.
+    /// The bytes that all nodes together received to announce, request and deliver messages.
     pub message_bytes: u64,
     pub bytes: u64,
     pub violations: Vec<Violation>,
 }
 
-/// Peers of the newcomer, by number of host.
+/// The host that catches up in `sync`. The hosts after it are its peers.
 const NEWCOMER: usize = 0;
 const STALLER: usize = 1;
 const LIAR: usize = 2;
@@ -107,15 +107,15 @@ const FULL: usize = 5;
 pub fn sync(seed: &str) -> Sync {
     const ROUNDS: u64 = 527;
     let mut rng = Rng::from_text(seed);
-    let participants = Rc::new(Participants::new(&Shape::new(6), &mut rng.fork("cast")));
-    let best = PrebuiltChain::empty().extend(&participants, 0, 0..ROUNDS, |_, _| true);
+    let participants = Rc::new(Participants::new(&NetworkSpec::new(6), &mut rng.fork("cast")));
+    let best = PrebuiltChain::default().extend(&participants, 0, 0..ROUNDS, |_, _| true);
     let kept = best.blocks.len() - 1_000;
     let from = best.blocks[kept].header.header.round.0 + 1;
     let shorter = best.extend(&participants, kept, from..ROUNDS, |_, slot| slot.0 % 3 != 1);
     let length = 3_600_000;
     let fault = |kind, host, amount| Fault { kind, at: 0, until: length, host, amount, seed: 1 };
     let plan = vec![fault(FaultKind::Slow, STALLER, 1), fault(FaultKind::Lie, LIAR, 0)];
-    // In a seal slot: the chain stays as it is for a while.
+    // Start in a seal slot, so that the chain does not grow for a while.
     let seal_slot = Slot(participants.network.clock.slots);
     let start = participants.network.clock.start_of(Round(ROUNDS - 1), seal_slot);
     let mut world = World::new(participants.clone(), plan, start, rng.fork("world"));
@@ -124,7 +124,7 @@ pub fn sync(seed: &str) -> Sync {
     }
     world.hosts[FORKED].disk = shorter.disk(&participants);
     for host in &mut world.hosts {
-        // The chain has blocks of theirs, which nobody has signed here.
+        // The prebuilt chain has blocks of these keys that their sign states do not know.
         host.disk.signed.protection = ProtectionState::Waiting;
     }
     // The jurors of the fork have signed two blocks for their slots, and the newcomer may find that out.
@@ -159,10 +159,11 @@ pub fn sync(seed: &str) -> Sync {
     }
 }
 
-/// A hundred HNs, eight dialled by each and a juror's fellow jurors besides, for some rounds.
+/// Measures the gossip traffic of a network without faults. Each node dials eight others, and
+/// jurors also dial each other.
 pub fn relay(seed: &str, nodes: usize, rounds: u64) -> Relay {
     let mut rng = Rng::from_text(seed);
-    let participants = Rc::new(Participants::new(&Shape::new(nodes), &mut rng.fork("cast")));
+    let participants = Rc::new(Participants::new(&NetworkSpec::new(nodes), &mut rng.fork("cast")));
     let start = participants.network.clock.start_of(Round(0), Slot(0));
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     for host in 0..nodes {

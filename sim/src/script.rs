@@ -6,23 +6,45 @@
 
 use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::types::clock::Now;
 
-use super::host_view::HostView;
+use super::disk::Disk;
+use super::network::Net;
+use super::oracle::Oracle;
+use super::participants::Participants;
 
-/// What a villain does besides its node.
+/// Changes what a host receives and sends, to play the attacker of a scenario.
 pub trait Script {
-    /// Whether its node is not to hear of this: what others repeat of signatures that only the script has made would
-    /// tell the node that its key signs elsewhere.
-    fn hides(&mut self, _event: &Event, _scene: &Scene) -> bool {
+    /// Whether to keep an event from the node. For example, a node that saw a signature made by its
+    /// script would conclude that its key is in use elsewhere.
+    fn hides(&mut self, _event: &Event, _scene: &ScriptContext) -> bool {
         false
     }
 
-    /// What the host does instead of what its node asked for.
-    fn bend(&mut self, event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect>;
+    /// Replaces the node's effects with those that the host carries out.
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        effects: Vec<Effect>,
+        _scene: &ScriptContext,
+    ) -> Vec<Effect> {
+        effects
+    }
+}
+
+/// What a Byzantine wrapper or a script can read of its host and of the world.
+pub struct HostView<'a> {
+    pub participants: &'a Participants,
+    pub disk: &'a Disk,
+    pub oracle: &'a Oracle,
+    pub net: &'a Net,
+    pub now: Now,
+    /// The true time, in virtual milliseconds.
+    pub time: u64,
 }
 
 /// What a script sees.
-pub struct Scene<'a> {
+pub struct ScriptContext<'a> {
     pub view: HostView<'a>,
     /// The peers that have proven who they are.
     pub ready: Vec<PeerId>,
@@ -30,15 +52,15 @@ pub struct Scene<'a> {
 
 /// What an event observer sees: an event of a host, and what the host is about to do.
 pub struct ObservedEvent<'a> {
-    /// Virtual milliseconds.
+    /// The true time, in virtual milliseconds.
     pub time: u64,
     pub host: usize,
     pub outputs: &'a [Output],
-    /// The input as a script sees it: `Wake` stands for all that is no event.
+    /// The input of the node. An input that is not an `Event` appears as `Wake`.
     pub event: &'a Event,
     /// Those of the outputs that are effects.
     pub effects: &'a [Effect],
 }
 
-/// Is called with every event of every host.
+/// A callback that sees every event of every host.
 pub type EventObserver = Box<dyn FnMut(&ObservedEvent)>;

@@ -14,11 +14,11 @@ use hypernode_core::types::clock::Round;
 
 use super::world::World;
 
-/// Voters need so many slots for a seal after a silence, because the first views may fail.
+/// The slots that voters may need for a seal after a silence, because the first views may fail.
 const SEALING_SLOTS: usize = 5;
 
 impl World {
-    /// If a host may be silent at this time: when that ends.
+    /// If a host has an excuse to sign nothing at `time`, returns when that excuse ends.
     pub fn silent_until(&self, host: usize, time: u64) -> Option<u64> {
         let clock = self.participants.network.clock;
         let own = self.checks.signed_at.iter().filter(|((signer, ..), _)| *signer == host);
@@ -35,8 +35,7 @@ impl World {
         let clock = self.participants.network.clock;
         let start = self.start_of(round.0);
         let end = start + clock.slot_ms * u64::from(clock.slots);
-        let mut honest = (0..self.hosts.len()).filter(|host| self.hosts[*host].honest);
-        honest.all(|host| self.silent_until(host, start) >= Some(end))
+        self.honest_hosts().all(|host| self.silent_until(host, start) >= Some(end))
     }
 
     /// Whether a seal needs a host that may be silent at this time.
@@ -53,12 +52,10 @@ impl World {
         past.filter(|time| !self.needs_silent_voter(*time)).count() >= SEALING_SLOTS
     }
 
-    /// Whether the honest voters on the next seal are a quorum with these hosts, and none without them. Villains need not vote.
+    /// Whether the honest voters on the next seal form a quorum with the hosts that `is_one`
+    /// selects, but not without them.
     pub fn needs_one_of(&self, is_one: impl Fn(usize) -> bool) -> bool {
-        let honest = (0..self.hosts.len()).filter(|host| self.hosts[*host].honest);
-        let adopted = honest.filter_map(|host| self.checks.seals.adopted(host));
-        let newest = adopted.max_by_key(|checkpoint| checkpoint.index);
-        let sealed = newest.and_then(|newest| self.checks.oracle.sealed(&newest.id()));
+        let sealed = self.newest_honest_seal();
         let voters = sealed.map_or(&self.participants.anchor.state.voters, |it| &it.state.voters);
         let (mut total, mut with, mut without) = (0, 0, 0);
         for voter in voters.iter() {
@@ -92,7 +89,7 @@ mod tests {
     use hypernode_core::types::clock::Slot;
 
     use super::*;
-    use crate::scenario::honest_network::{honest_network, small};
+    use crate::honest_network::{honest_network, small};
 
     #[test]
     fn gap_of_a_whole_round_ends_a_silence() {
@@ -104,7 +101,7 @@ mod tests {
         let mut world = honest_network("silent", &small(4));
         let (during, after) = (world.start_of(3), world.start_of(4));
         world.checks.signed_at.insert((0, Round(3), Slot(0)), 0);
-        // This one was signed on time.
+        // This slot was signed on time.
         world.checks.signed_at.insert((0, Round(4), Slot(0)), after);
         assert!(!world.needs_silent_voter(during), "three of four are enough");
         world.hosts[1].honest = false;

@@ -10,7 +10,7 @@ use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::{Hash, Hasher};
 
 /// Bytes gathered before the hash function is called.
-const BUFFER: usize = 64 * 1024;
+const BUFFER_BYTES: usize = 64 * 1024;
 
 /// The hash of all that has happened.
 pub struct Trace {
@@ -21,7 +21,11 @@ pub struct Trace {
 
 impl Default for Trace {
     fn default() -> Trace {
-        Trace { hasher: Hasher::new("trace"), buffer: Vec::with_capacity(BUFFER + 1024), events: 0 }
+        Trace {
+            hasher: Hasher::new("trace"),
+            buffer: Vec::with_capacity(BUFFER_BYTES + 1024),
+            events: 0,
+        }
     }
 }
 
@@ -31,14 +35,14 @@ impl Trace {
         self.events
     }
 
-    /// An input, at a time; `frame` is the number of the frame that it delivers.
+    /// Adds an input of a node. `frame` is the number of the frame that it delivers, if any.
     pub fn input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
         self.events += 1;
         if let Input::Event(event) = input {
             return self.event(time, host, event, frame);
         }
-        self.head(7, time, host);
-        self.number(if let Input::Relayed { peer, .. } = input { peer.0 } else { frame });
+        self.push_header(7, time, host);
+        self.push_number(if let Input::Relayed { peer, .. } = input { peer.0 } else { frame });
         self.flush();
     }
 
@@ -60,77 +64,78 @@ impl Trace {
             Event::Request { id, .. } => (5, id.0),
             Event::Ledger(_) | Event::LedgerSummary(_) | Event::Discovery(_) => (6, 0),
         };
-        self.head(kind, time, host);
-        self.number(detail);
+        self.push_header(kind, time, host);
+        self.push_number(detail);
         self.flush();
     }
 
-    /// A frame with this number and these bytes is about to be sent.
+    /// Adds a frame that is about to be sent.
     pub fn frame(&mut self, host: usize, peers: &[PeerId], number: u64, bytes: &[u8]) {
-        self.head(18, 0, host);
+        self.push_header(18, 0, host);
         for peer in peers {
-            self.number(peer.0);
+            self.push_number(peer.0);
         }
-        self.number(number);
-        self.bytes(bytes);
+        self.push_number(number);
+        self.push_bytes(bytes);
         self.flush();
     }
 
-    /// An effect is about to happen. What is sent goes to `frame` instead.
+    /// Adds an effect that is about to be carried out. Sent messages are added by `frame` instead.
     pub fn effect(&mut self, host: usize, effect: &Effect) {
         match effect {
             Effect::Guard(record) => {
-                self.head(16, 0, host);
-                self.bytes(&codec::encode(record));
+                self.push_header(16, 0, host);
+                self.push_bytes(&codec::encode(record));
             }
             Effect::Persist(batch) => {
-                self.head(17, 0, host);
+                self.push_header(17, 0, host);
                 for ((table, key), value) in &batch.0 {
-                    self.bytes(table.name().as_bytes());
-                    self.bytes(key);
-                    self.bytes(value.as_deref().unwrap_or_default());
+                    self.push_bytes(table.name().as_bytes());
+                    self.push_bytes(key);
+                    self.push_bytes(value.as_deref().unwrap_or_default());
                     self.buffer.push(u8::from(value.is_some()));
                 }
             }
             Effect::Send { .. } => {}
             Effect::Dial { endpoint } => {
-                self.head(19, 0, host);
-                self.bytes(&codec::encode(endpoint));
+                self.push_header(19, 0, host);
+                self.push_bytes(&codec::encode(endpoint));
             }
             Effect::Resolve { name, .. } => {
-                self.head(24, 0, host);
-                self.bytes(name.as_str().as_bytes());
+                self.push_header(24, 0, host);
+                self.push_bytes(name.as_str().as_bytes());
             }
             Effect::Close { peer, reason } => {
-                self.head(20, peer.0, host);
-                self.bytes(&codec::encode(reason));
+                self.push_header(20, peer.0, host);
+                self.push_bytes(&codec::encode(reason));
             }
             Effect::Reply { id, answer } => {
-                self.head(21, id.0, host);
-                self.bytes(&codec::encode(answer));
+                self.push_header(21, id.0, host);
+                self.push_bytes(&codec::encode(answer));
             }
             Effect::Stop(reason) => {
-                self.head(23, 0, host);
-                self.bytes(&codec::encode(reason));
+                self.push_header(23, 0, host);
+                self.push_bytes(&codec::encode(reason));
             }
             Effect::Note(note) => {
-                self.head(22, 0, host);
-                self.bytes(&codec::encode(note));
+                self.push_header(22, 0, host);
+                self.push_bytes(&codec::encode(note));
             }
         }
         self.flush();
     }
 
-    /// A host opens a relay, or dials one.
+    /// Adds the ticket with which a host opens or dials a relay.
     pub fn ticket(&mut self, host: usize, ticket: Ticket) {
-        self.head(25, 0, host);
-        self.bytes(&ticket.to_bytes());
+        self.push_header(25, 0, host);
+        self.push_bytes(&ticket.to_bytes());
     }
 
-    /// A crash, a restart or the start of a fault: what the world does to a host by itself.
+    /// Adds something that the world does to a host, such as a crash, a restart or the start of a
+    /// fault.
     pub fn mark(&mut self, time: u64, host: usize, what: &str) {
-        self.head(32, time, host);
-        self.bytes(what.as_bytes());
+        self.push_header(32, time, host);
+        self.push_bytes(what.as_bytes());
     }
 
     /// The hash of all events and effects so far.
@@ -140,14 +145,14 @@ impl Trace {
         hasher.finish()
     }
 
-    fn head(&mut self, kind: u8, time: u64, host: usize) {
+    fn push_header(&mut self, kind: u8, time: u64, host: usize) {
         self.buffer.push(kind);
-        self.number(host as u64);
-        self.number(time);
+        self.push_number(host as u64);
+        self.push_number(time);
     }
 
-    /// Seven bits a byte, as postcard does.
-    fn number(&mut self, mut value: u64) {
+    /// Appends a number as a varint of seven bits per byte.
+    fn push_number(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.buffer.push(value.to_le_bytes()[0] | 0x80);
             value >>= 7;
@@ -155,13 +160,13 @@ impl Trace {
         self.buffer.push(value.to_le_bytes()[0]);
     }
 
-    fn bytes(&mut self, bytes: &[u8]) {
-        self.number(bytes.len() as u64);
+    fn push_bytes(&mut self, bytes: &[u8]) {
+        self.push_number(bytes.len() as u64);
         self.buffer.extend_from_slice(bytes);
     }
 
     fn flush(&mut self) {
-        if self.buffer.len() >= BUFFER {
+        if self.buffer.len() >= BUFFER_BYTES {
             self.hasher.update(&self.buffer);
             self.buffer.clear();
         }

@@ -6,7 +6,7 @@ use hypernode_core::types::message::Message;
 
 use super::network::Frame;
 
-/// Kinds of frames of the open instance (`docs/protocol.md` §11).
+/// The kinds of frames that carry or request votes and proposals (`docs/protocol.md` §11).
 pub const VOTING_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
 
 /// Frames and their bytes.
@@ -56,63 +56,27 @@ impl Traffic {
         sum
     }
 
-    /// A frame goes to one peer.
+    /// Counts a frame that is sent to one peer.
     pub fn sent(&mut self, frame: &Frame) {
         add(&mut self.sent, frame);
     }
 
-    /// A frame between two others goes through this host, which cannot read it.
+    /// Counts a frame that this host relays between two others.
     pub(crate) fn relayed(&mut self, frame: &Frame) {
         add(&mut self.received, frame);
         add(&mut self.sent, frame);
     }
 
-    /// A frame has come.
+    /// Counts a received frame.
     pub fn received(&mut self, frame: &Frame) {
         add(&mut self.received, frame);
         let Some(message) = frame.content.message() else { return };
         self.votes_received += message.votes().len() as u64;
-        self.bodies_received += match message {
-            Message::Messages(list) => list.len() as u64,
-            Message::Bodies { bodies, .. } => bodies.iter().map(|body| body.len() as u64).sum(),
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::NewBlock { .. }
-            | Message::WantBodies { .. }
-            | Message::Find { .. }
-            | Message::Intersect { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::Headers { .. }
-            | Message::Gone { .. }
-            | Message::Proposal(_)
-            | Message::Vote(_)
-            | Message::WantVotes { .. }
-            | Message::Votes(_)
-            | Message::Prepared(_)
-            | Message::WantSeals { .. }
-            | Message::Seals { .. }
-            | Message::WantState { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::Past { .. }
-            | Message::WantPast { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_) => 0,
-        };
+        if let Message::Messages(list) = message {
+            self.bodies_received += list.len() as u64;
+        } else if let Message::Bodies { bodies, .. } = message {
+            self.bodies_received += bodies.iter().map(|body| body.len() as u64).sum::<u64>();
+        }
     }
 
     /// Bytes sent, of all kinds.

@@ -6,11 +6,11 @@
 mod controls;
 mod cut;
 mod driver;
+mod injection;
 mod link;
 mod operator;
 mod relay;
 mod submit;
-mod trouble;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -18,138 +18,89 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::contract::discovery::{DialFailure, Discovery};
-use hypernode_core::contract::event::{Answer, Event, Fault as Breach, PeerId, RequestId};
+use hypernode_core::contract::event::{Answer, Event, Fault as PeerFault, PeerId, RequestId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
-use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::network::Setting;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
 use super::alarms::Alarms;
-use super::byzantine::{Byzantine, Ring};
+use super::byzantine::{Byzantine, Coalition};
 use super::checks::Checks;
 use super::clock::HostClock;
 use super::faults::{Fault, FaultKind};
 use super::host::Host;
-use super::host_view::HostView;
-use super::network::{Frame, Net};
+use super::network::{Frame, Net, Process};
 use super::participants::Participants;
 use super::queue::{Next, Queue};
 use super::router::Holes;
-use super::script::{EventObserver, Scene, Script};
+use super::script::{EventObserver, HostView, Script, ScriptContext};
 use super::trace::Trace;
 use super::traffic::Traffic;
 use super::watch_client::WatchClient;
 
-pub use controls::{Loss, Sides};
+pub use controls::Loss;
 use cut::StepCut;
 use link::Origin;
-use relay::{Holder, OpenTicket};
+use relay::{OpenTicket, TicketHolder};
 
-/// What happens by itself, at a time.
+/// Something that is scheduled to happen at a virtual time.
 pub enum Task {
-    /// A host's process starts, unless it has started otherwise since.
-    Start {
-        host: usize,
-        life: u32,
-    },
-    /// The dialling end of a connection stands.
-    Open {
-        peer: PeerId,
-        origin: Origin,
-    },
-    /// The accepting end stands.
-    Accept {
-        peer: PeerId,
-        origin: Origin,
-    },
+    /// A host's process starts, unless it was started or ended since this was scheduled.
+    Start(Process),
+    /// The dialling end of a connection finishes its handshake.
+    Open { peer: PeerId, origin: Origin },
+    /// The accepting end of a connection finishes its handshake.
+    Accept { peer: PeerId, origin: Origin },
     /// Nothing has answered a dial from the listening port.
-    PunchFailed {
-        host: usize,
-        life: u32,
-        endpoint: Endpoint,
-    },
+    PunchFailed { process: Process, endpoint: Endpoint },
     /// A ticket arrives at a relay.
-    ShowTicket {
-        relay: usize,
-        ticket: Ticket,
-        holder: Holder,
-    },
-    DialFailed {
-        host: usize,
-        life: u32,
-        endpoint: Endpoint,
-        why: DialFailure,
-    },
+    ShowTicket { relay: usize, ticket: Ticket, holder: TicketHolder },
+    /// A node learns that its dial has failed.
+    DialFailed { process: Process, endpoint: Endpoint, why: DialFailure },
     /// The name server answers.
-    Resolved {
-        host: usize,
-        name: HostName,
-    },
-    Arrive {
-        peer: PeerId,
-        frame: Frame,
-    },
-    /// The other end is gone.
-    Gone {
-        peer: PeerId,
-        fault: Breach,
-    },
-    /// A cut has lasted long.
-    TimeOut {
-        peer: PeerId,
-    },
+    Resolved { host: usize, name: HostName },
+    /// A frame reaches one end of a connection.
+    Arrive { peer: PeerId, frame: Frame },
+    /// One end of a connection learns that it is closed.
+    ConnectionLost { peer: PeerId, fault: PeerFault },
+    /// A connection times out if it is still cut.
+    TimeOut { peer: PeerId },
+    /// The fault with this index in the plan begins.
     FaultStarts(usize),
+    /// The fault with this index in the plan ends.
     FaultEnds(usize),
     /// The faulty phase is over.
     Heal,
-    /// A Byzantine host or a stranger may do something.
-    Impulse(usize),
-    /// A colluding host does its part.
-    Plot(usize),
-    /// A client submits reports on the tests of this round. The number decides for which host, and what they say.
-    Submit {
-        round: Round,
-        draw: u64,
-    },
+    /// A Byzantine host or a stranger may send an unsolicited message.
+    SendUnsolicited(usize),
+    /// A colluding host takes part in a fork attack.
+    ForkAttack(usize),
+    /// A client submits reports on the tests of this round. `draw` decides the host and the
+    /// outcomes.
+    Submit { round: Round, draw: u64 },
     /// The operator of a host votes for a value of a parameter.
-    VoteOnSetting {
-        host: usize,
-        round: Round,
-        setting: Setting,
-    },
-    /// The operator of a host votes on what is talked about in this round.
-    Vote {
-        host: usize,
-        round: Round,
-        draw: u64,
-    },
-    /// Clients of a host have something written.
-    Write {
-        host: usize,
-        round: Round,
-        draw: u64,
-    },
-    /// `hypernode watch` on a host asks its node.
+    VoteOnSetting { host: usize, round: Round, setting: Setting },
+    /// The operator of a host votes on renaming a member.
+    Vote { host: usize, round: Round, draw: u64 },
+    /// Clients of a host write records.
+    Write { host: usize, round: Round, count: usize },
+    /// `hypernode watch` on a host polls its node.
     Watch(usize),
-    /// Operators mend what nodes cannot.
-    Operate,
-    /// The checks that are not bound to an event.
+    /// Operators repair what nodes cannot recover from by themselves.
+    RecoverByOperators,
+    /// The periodic checks run.
     Inspect,
-    /// A host had a better chain than the one it follows.
-    Better {
-        host: usize,
-        life: u32,
-        than: Point,
-    },
+    /// A host held a better chain than its tip `than`, and must have switched by now.
+    CheckTipSwitched { process: Process, than: Point },
 }
 
-/// Hosts, connections, time.
+/// A simulated network: its hosts, their connections, and virtual time.
 pub struct World {
     pub participants: Rc<Participants>,
     pub hosts: Vec<Host>,
@@ -157,7 +108,7 @@ pub struct World {
     holes: Holes,
     tickets: BTreeMap<Ticket, OpenTicket>,
     pub checks: Checks,
-    /// Both are about nobody until `watch_members` is called.
+    /// Tracks no member until `watch_members` is called.
     pub alarms: Alarms,
     clients: Vec<WatchClient>,
     pub traffic: Vec<Traffic>,
@@ -165,37 +116,38 @@ pub struct World {
     start: Timestamp,
     pub plan: Vec<Fault>,
     pub(super) queue: Queue<Task>,
-    trace: Trace,
+    pub trace: Trace,
     rng: Rng,
     frames: u64,
-    requests: Vec<Round>,
+    request_rounds: Vec<Round>,
     /// The answer to the request of `ask`.
     answer: Option<Answer>,
-    /// What each request wants to have written.
+    /// The text of each write request.
     texts: BTreeMap<RequestId, String>,
-    /// Who colludes.
-    ring: Rc<Ring>,
-    /// Cuts that wait for a step of an instance, or have come with it.
+    coalition: Rc<Coalition>,
+    /// The partitions that wait for a voting step, or were triggered by one and still last.
     step_cuts: Vec<StepCut>,
-    /// Votes that a scenario loses, and how many were lost in all: by it, or on connections that ended.
+    /// The votes that a scenario drops.
     pub losses: Vec<Loss>,
+    /// The votes that `losses` has dropped, or that were in flight on a lost connection.
     pub votes_lost: u64,
     /// When the operators have restarted all hosts at once, to list a checkpoint.
     pub all_restarted_at: Option<u64>,
     /// Since when the operators see that a voter has lost the prepare quorum of its lock.
     quorum_lost_since: Option<u64>,
-    /// Of each host: since when events are counted, and how many there were.
-    storms: Vec<(u64, u32)>,
-    /// Is shown every event, where a scenario wants that.
+    /// For each host, the start of the current window and the events in it, to detect busy loops.
+    event_counts: Vec<(u64, u32)>,
+    /// A scenario's callback, which sees every event.
     pub event_observer: Option<EventObserver>,
-    /// What every node may hold.
+    /// The memory limits of every node.
     pub limits: Limits,
     /// The addresses that the name server knows.
     pub names: BTreeMap<HostName, Vec<IpAddr>>,
 }
 
 impl World {
-    /// A world in which nothing runs yet, with what will go wrong in it; its time starts at `start`.
+    /// Creates a world with this fault plan, in which no host runs yet. Virtual time 0 is the wall
+    /// time `start`.
     pub fn new(
         participants: Rc<Participants>,
         plan: Vec<Fault>,
@@ -204,9 +156,10 @@ impl World {
     ) -> World {
         let mut clocks = rng.fork("clocks");
         let colludes = |fault: &&Fault| fault.kind == FaultKind::Byzantine && fault.amount != 0;
-        let ring = plan.iter().filter(colludes).map(|fault| participants.keys[fault.host].clone());
-        let plots = plan.iter().any(|fault| colludes(&fault) && fault.amount == 2);
-        let ring = Ring::new(ring.collect(), plots);
+        let coalition =
+            plan.iter().filter(colludes).map(|fault| participants.keys[fault.host].clone());
+        let plans_forks = plan.iter().any(|fault| colludes(&fault) && fault.amount == 2);
+        let coalition = Coalition::new(coalition.collect(), plans_forks);
         let hosts: Vec<Host> = participants
             .keys
             .iter()
@@ -215,13 +168,13 @@ impl World {
                 let clock = HostClock::new(start, &mut clocks);
                 let endpoint = super::participants::endpoint(index);
                 let mut host = Host::new(key.clone(), endpoint, clock, rng.fork("host"));
-                let habits =
+                let is_byzantine =
                     plan.iter().any(|fault| fault.host == index && fault.kind.is_byzantine());
-                host.honest = index < participants.nodes && !habits;
-                let shared = ring.keys.iter().any(|other| other.public() == key.public());
-                let ring = if shared { ring.clone() } else { Rc::default() };
-                host.byzantine =
-                    (!host.honest).then(|| Byzantine::new(key.clone(), ring, rng.fork("wrapper")));
+                host.honest = index < participants.nodes && !is_byzantine;
+                let shared = coalition.keys.iter().any(|other| other.public() == key.public());
+                let coalition = if shared { coalition.clone() } else { Rc::default() };
+                host.byzantine = (!host.honest)
+                    .then(|| Byzantine::new(key.clone(), coalition, rng.fork("wrapper")));
                 host
             })
             .collect();
@@ -239,16 +192,16 @@ impl World {
             start,
             plan,
             frames: 0,
-            requests: Vec::new(),
+            request_rounds: Vec::new(),
             answer: None,
             texts: BTreeMap::new(),
-            ring,
+            coalition,
             step_cuts: Vec::new(),
             losses: Vec::new(),
             votes_lost: 0,
             all_restarted_at: None,
             quorum_lost_since: None,
-            storms: vec![(0, 0); hosts.len()],
+            event_counts: vec![(0, 0); hosts.len()],
             event_observer: None,
             limits: Limits::default(),
             names: BTreeMap::new(),
@@ -256,7 +209,7 @@ impl World {
             hosts,
             rng,
         };
-        world.expect_faults();
+        world.schedule_faults();
         world
     }
 
@@ -265,7 +218,12 @@ impl World {
         self.participants.network.clock.at(self.start.plus(self.now)).map(|(round, _)| round)
     }
 
-    /// Makes a host the villain of a scenario: it is not honest from the start, and does what the script says.
+    pub fn honest_hosts(&self) -> impl Iterator<Item = usize> {
+        (0..self.hosts.len()).filter(|host| self.hosts[*host].honest)
+    }
+
+    /// Makes a host the attacker of a scenario. It follows `script`, and no longer counts as
+    /// honest.
     pub fn corrupt(&mut self, host: usize, script: Box<dyn Script>) {
         self.hosts[host].honest = false;
         self.hosts[host].script = Some(script);
@@ -274,18 +232,17 @@ impl World {
 
     /// Starts a host's process at a time.
     pub fn start_at(&mut self, host: usize, time: u64) {
-        self.hosts[host].wanted = true;
-        self.queue.add(time, Task::Start { host, life: self.hosts[host].life });
+        self.hosts[host].should_run = true;
+        self.queue.add(time, Task::Start(self.process(host)));
     }
 
-    /// Adds a task.
     pub fn add(&mut self, time: u64, task: Task) {
         self.queue.add(time, task);
     }
 
-    /// Lets everything happen up to and at this time, or until too much is wrong.
+    /// Runs all events up to and including `time`. Stops early if there are too many violations.
     pub fn run_until(&mut self, time: u64) {
-        while !self.checks.is_full() {
+        while !self.checks.should_stop() {
             let Some((now, next)) = self.queue.pop(time) else { break };
             self.now = now;
             match next {
@@ -293,7 +250,8 @@ impl World {
                 Next::Task(task) => self.perform_task(task),
             }
         }
-        // Also where too much is wrong to go on: whoever waits for a time is not to wait for ever.
+        // Advance the time even after stopping early, so that callers that wait for a time do not
+        // loop forever.
         self.now = time;
     }
 
@@ -308,51 +266,35 @@ impl World {
         self.start_of(round) + clock.slot_ms * u64::from(clock.slots)
     }
 
-    /// What a host's node says of itself, when it runs.
+    /// The status of a host's node, if it is running.
     pub fn status(&self, host: usize) -> Option<Status> {
         let host = &self.hosts[host];
         host.node().map(|node| node.status(host.clock.now(self.now)))
-    }
-
-    /// The hash of all that has happened.
-    pub fn trace_hash(&self) -> Hash {
-        self.trace.finish()
-    }
-
-    /// Events delivered.
-    pub fn events(&self) -> u64 {
-        self.trace.events()
     }
 
     /// What a host's wrapper sees.
     fn view(&self, host: usize) -> HostView<'_> {
         let now = self.hosts[host].clock.now(self.now);
         let (disk, oracle) = (&self.hosts[host].disk, &self.checks.oracle);
-        HostView {
-            participants: &self.participants,
-            disk,
-            oracle,
-            net: &self.net,
-            now,
-            time: self.now,
-        }
+        let participants = &self.participants;
+        HostView { participants, disk, oracle, net: &self.net, now, time: self.now }
     }
 
     /// What a host's script sees.
-    fn scene(&self, host: usize) -> Scene<'_> {
-        Scene { view: self.view(host), ready: self.ready(host) }
+    fn context(&self, host: usize) -> ScriptContext<'_> {
+        ScriptContext { view: self.view(host), ready: self.ready_peers(host) }
     }
 
     fn perform_task(&mut self, task: Task) {
         match task {
-            Task::Start { host, life } => self.start(host, life),
+            Task::Start(Process { host, incarnation }) => self.start(host, incarnation),
             Task::Open { peer, origin } => self.open(peer, origin),
             Task::Accept { peer, origin } => self.accept(peer, origin),
-            Task::PunchFailed { host, life, endpoint } => self.punch_failed(host, life, endpoint),
+            Task::PunchFailed { process, endpoint } => self.punch_failed(process, endpoint),
             Task::ShowTicket { relay, ticket, holder } => self.show_ticket(relay, ticket, holder),
-            Task::DialFailed { host, life, endpoint, why } => {
-                if self.hosts[host].life == life {
-                    self.deliver(host, Event::DialFailed { endpoint, why }, 0);
+            Task::DialFailed { process, endpoint, why } => {
+                if self.process(process.host) == process {
+                    self.deliver(process.host, Event::DialFailed { endpoint, why }, 0);
                 }
             }
             Task::Resolved { host, name } => {
@@ -360,26 +302,27 @@ impl World {
                 self.deliver(host, Event::Discovery(Discovery::Resolved { name, ips }), 0);
             }
             Task::Arrive { peer, frame } => self.arrive(peer, frame),
-            Task::Gone { peer, fault } => self.gone(peer, fault),
+            Task::ConnectionLost { peer, fault } => self.on_connection_lost(peer, fault),
             Task::TimeOut { peer } => self.time_out(peer),
             Task::FaultStarts(index) => self.start_fault(index),
             Task::FaultEnds(index) => self.end_fault(index),
             Task::Heal => self.heal(),
-            Task::Impulse(host) => self.impulse(host),
-            Task::Plot(host) => self.show_plot(host),
+            Task::SendUnsolicited(host) => self.send_unsolicited(host),
+            Task::ForkAttack(host) => self.send_fork_attack(host),
             Task::Submit { round, draw } => self.submit(round, draw),
             Task::VoteOnSetting { host, round, setting } => {
                 self.vote_on_setting(host, round, setting)
             }
             Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
-            Task::Write { host, round, draw } => self.write(host, round, draw),
+            Task::Write { host, round, count } => self.write_texts(host, round, count),
             Task::Watch(host) => self.watch(host),
-            Task::Operate => self.operate(),
+            Task::RecoverByOperators => self.recover_by_operators(),
             Task::Inspect => self.inspect(),
-            Task::Better { host, life, than } => {
-                let stays = self.hosts[host].life == life && self.checks.tips[host] == than;
+            Task::CheckTipSwitched { process: Process { host, incarnation }, than } => {
+                let stays =
+                    self.hosts[host].incarnation == incarnation && self.checks.tips[host] == than;
                 if let Some(better) =
-                    self.checks.better_held(host, &self.hosts[host], self.now).filter(|_| stays)
+                    self.checks.find_better_tip(host, &self.hosts[host], self.now).filter(|_| stays)
                 {
                     let oracle = &self.checks.oracle;
                     let [worse, better] = [than.hash, better].map(|hash| oracle.describe(&hash));

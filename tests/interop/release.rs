@@ -25,7 +25,7 @@ fn on_small_disk(mesh: &Mesh) {
 
 #[test]
 fn released_program_catches_up_and_is_not_left_behind_unless_room_is_short() {
-    let mut mesh = Mesh::new(4, (1, 2, ROUNDS));
+    let mut mesh = Mesh::new(4, 1, 2, ROUNDS);
     mesh.close(OLD);
     mesh.pass(ROUNDS);
     (0..OLD).for_each(|node| mesh.close(node));

@@ -25,7 +25,7 @@ struct Minio {
 impl Minio {
     fn new() -> Minio {
         let folder = tempfile::tempdir_in("/dev/shm").unwrap();
-        // A directory there is a bucket.
+        // MinIO treats each directory as a bucket.
         fs::create_dir_all(folder.path().join("data/bucket")).unwrap();
         Minio {
             folder,
@@ -62,7 +62,7 @@ impl Minio {
         json(&self.command(mesh, node, arguments).output().unwrap())
     }
 
-    /// That of the error; empty without one.
+    /// Runs a command and returns its error code, or an empty string if it succeeds.
     fn code(&self, mesh: &Mesh, node: usize, arguments: &[&str]) -> String {
         self.run(mesh, node, arguments)["error"]["code"].as_str().unwrap_or_default().to_owned()
     }
@@ -97,7 +97,7 @@ impl Minio {
 
 /// Four members that have written a record in each round, and are stopped.
 fn past(rounds: u64) -> Mesh {
-    let mut mesh = Mesh::new(NODES, (1, 2, rounds));
+    let mut mesh = Mesh::new(NODES, 1, 2, rounds);
     for round in 0..rounds {
         mesh.write(0, format!("{round:0>1000}"));
         mesh.pass(1);
@@ -139,7 +139,7 @@ fn network_seals_again_from_an_archive_of_more_than_a_thousand_objects() {
 
     wait_until("more seals", || seal(&mesh, 1) > first["seal"].as_u64().unwrap() + 1);
     drop(nodes);
-    // The members may have stopped in the middle of a seal. That with the newest one must push.
+    // The members may have stopped in the middle of a seal. The one with the newest seal must push.
     let pushes =
         (0..NODES).map(|node| minio.run(&mesh, node, &push)).filter(|it| it["error"].is_null());
     let last = pushes

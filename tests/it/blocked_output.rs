@@ -29,7 +29,7 @@ fn full_pipe() -> (File, OwnedFd) {
 }
 
 /// Waits until a node forges two more blocks.
-fn goes_on(node: &mut TestNode) {
+fn wait_for_more_blocks(node: &mut TestNode) {
     let forged = node.wait("an answer", |_| true).duties.forged;
     node.wait("more blocks", |status| status.duties.forged >= forged + 2);
 }
@@ -41,7 +41,7 @@ fn node_whose_log_is_not_read_goes_on_and_stops_when_asked() {
     peer.start();
     let (mut reader, writer) = full_pipe();
     node.start_logging_to(writer.into());
-    goes_on(&mut node);
+    wait_for_more_blocks(&mut node);
     // Somebody reads again: the log says how much of it is missing.
     let mut said = String::new();
     let mut piece = vec![0; 16 * 1024];
@@ -61,7 +61,7 @@ fn node_in_a_terminal_that_is_stopped_by_ctrl_s_forges_on() {
     node.start_in_terminal();
     node.wait("an answer", |_| true);
     node.type_in(b"\x13");
-    goes_on(&mut node);
+    wait_for_more_blocks(&mut node);
     // Ctrl-C.
     node.type_in(b"\x03");
     node.end();
@@ -78,7 +78,7 @@ fn service_manager_that_hangs_does_not_stop_a_node() {
     sender.set_nonblocking(true).unwrap();
     while sender.send_to(b"x", &path).is_ok() {}
     node.start_watched(&[("NOTIFY_SOCKET", path.to_str().unwrap()), ("WATCHDOG_USEC", "400000")]);
-    goes_on(&mut node);
+    wait_for_more_blocks(&mut node);
     node.stop();
 }
 

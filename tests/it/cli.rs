@@ -11,7 +11,7 @@ use std::process::{Command, Output, Stdio};
 use hypernode_sim::Options;
 use serde_json::Value;
 
-/// A run of the binary with nothing of ours in its environment.
+/// A command that runs the binary with an empty environment.
 pub fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
     command.args(arguments).env_clear().stdin(Stdio::null());
@@ -30,7 +30,7 @@ pub fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("messages are text")
 }
 
-/// What a command prints that ends well.
+/// Runs a command that must succeed, and returns its output.
 pub fn good(arguments: &[&str]) -> String {
     let output = run(arguments);
     assert_eq!(output.status.code(), Some(0), "{arguments:?}: {}", stderr(&output));
@@ -44,7 +44,7 @@ pub fn bad(code: i32, arguments: &[&str]) -> String {
     assert_eq!(stdout(&output), "", "{arguments:?}");
     let text = stderr(&output);
     assert_eq!(text.lines().count(), 1, "{arguments:?}: {text}");
-    // What is wrong, and what to do about it.
+    // The message must say what is wrong, and what to do about it.
     assert!(text.contains("; "), "{arguments:?}: {text}");
     text
 }
@@ -441,7 +441,8 @@ fn simulation_reports_seals_in_json() {
         fields
     };
     assert_eq!(fields("1", 3, "none"), [3, 3, 0], "each round in its first view");
-    // Half of the voters lie. A change of the rules may ask for another seed with which it comes to that.
+    // Half of the voters are Byzantine. After a change of the rules, another seed may be needed to
+    // break agreement.
     let [seals, views, halted] = fields("42", 4, "byzantine=2");
     assert!(views > seals && halted > 0, "{seals} seals, {views} views, {halted} halted");
 }

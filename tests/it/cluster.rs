@@ -45,7 +45,7 @@ impl Devnet {
         Devnet { dir, process, _folder: folder }
     }
 
-    /// Goes on with the devnet that stands in a folder.
+    /// Resumes the devnet whose files are in `folder`.
     #[cfg_attr(
         target_pointer_width = "32",
         allow(dead_code, reason = "the databases have 64 bits")
@@ -66,7 +66,7 @@ impl Devnet {
         self.wait("a seal", |net| has_seal(net).success().then_some(()));
     }
 
-    /// Runs another in the same directory.
+    /// Starts a new devnet process in the same directory.
     fn again(&mut self, arguments: &[&str]) {
         self.process = devnet(&self.dir, arguments);
     }
@@ -75,7 +75,7 @@ impl Devnet {
         self.dir.join(format!("node-{node}/hypernode.toml")).display().to_string()
     }
 
-    /// Waits for something that only a devnet that runs can bring.
+    /// Waits until `look` returns a value. Panics if the devnet ends first.
     fn wait<T>(&mut self, what: &str, look: impl Fn(&Devnet) -> Option<T>) -> T {
         wait_for(what, || {
             let found = look(self);
@@ -98,13 +98,13 @@ impl Devnet {
         self.wait("an answer", |net| net.ask(node))
     }
 
-    /// The status of a node as soon as its tip is so high.
+    /// Waits until a node's tip has reached `height`, and returns its status.
     pub fn wait_for_height(&mut self, node: usize, height: u64) -> Value {
         let is_high = |status: &Value| status["tip"]["height"].as_u64() >= Some(height);
         self.wait("a block", |net| net.ask(node).filter(is_high))
     }
 
-    /// The status of a node, if it answers: the exit code says how well it is.
+    /// The status of a node, if it answers. An unhealthy node answers with exit code 1.
     fn ask(&self, node: usize) -> Option<Value> {
         let output = hypernode(&["status", "--json", "--config", &self.config(node)]);
         matches!(output.status.code(), Some(0 | 1)).then(|| json(&output))
@@ -121,7 +121,7 @@ impl Devnet {
         wait_for("the end of all nodes", || self.left().is_empty().then_some(()));
     }
 
-    /// Waits for its end, which it comes to by itself or by a signal.
+    /// Waits until the devnet has exited, and returns its output.
     fn finish(&mut self) -> Output {
         let finished = |child: &mut Child| child.try_wait().expect("it is our child").is_some();
         wait_for("the end of the devnet", || finished(&mut self.process).then_some(()));
@@ -155,7 +155,7 @@ fn devnet(dir: &Path, arguments: &[&str]) -> Child {
         .args(["devnet", "--dir"])
         .arg(dir)
         .args(arguments)
-        // What somebody has set for a node of this machine is not for those of a devnet.
+        // A devnet must ignore settings that are meant for the machine's own node.
         .env("HYPERNODE_DATA_DIR", "/proc/nowhere")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -185,7 +185,7 @@ pub fn send(process: u32, signal: Signal) {
     kill_process(pid, signal).expect("it runs");
 }
 
-/// Looks again and again until there is something.
+/// Polls `look` until it returns a value. Panics after `PATIENCE`.
 pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     while start.elapsed() < PATIENCE {
@@ -211,7 +211,7 @@ fn processes() -> Vec<(u32, String)> {
 }
 
 /// Parent and process group, as /proc/PID/stat has them.
-fn family(process: u32) -> (u32, u32) {
+fn parent_and_group(process: u32) -> (u32, u32) {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("it runs");
     let rest = stat.rsplit_once(')').expect("the name is in parentheses").1;
     let field = |number: usize| {
@@ -226,13 +226,17 @@ fn devnet_goes_on_without_a_killed_node_and_takes_it_back() {
         Devnet::start(&["--nodes", "3", "--slot", "1s", "--slots", "3", "--rounds", "3", "--json"]);
     for node in 1..=3 {
         let process = net.node(node);
-        assert_eq!(family(process), (net.process.id(), process), "a child in its own group");
+        assert_eq!(
+            parent_and_group(process),
+            (net.process.id(), process),
+            "a child in its own group"
+        );
         net.wait_until_answering(node);
     }
     net.wait_for_height(1, 1);
     let killed = net.node(2);
     send(killed, Signal::KILL);
-    // Until it has ended, it holds its database.
+    // The killed process holds its database until it has exited.
     wait_for("its end", || processes().iter().all(|(pid, _)| *pid != killed).then_some(()));
     let mut restarted = Command::new(env!("CARGO_BIN_EXE_hypernode"))
         .args(["run", "--config", &net.config(2)])

@@ -1,4 +1,5 @@
-//! `completions` and `man`: made of the tables of the help, and understood by what reads them.
+//! Tests that `completions` and `man` cover the whole help, and that shells understand the
+//! completions.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 

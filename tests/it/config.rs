@@ -1,4 +1,5 @@
-//! `config`: what counts and where it comes from, all that is wrong at once, and the example.
+//! Tests of `config`: the effective values and their sources, the report of all errors at once, and
+//! the example.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
@@ -121,7 +122,7 @@ fn all_configuration_errors_are_reported_at_once_with_their_lines() {
     let wrong = command(&check).env("HYPERNODE_LOG", "loud").output().unwrap();
     assert_eq!(wrong.status.code(), Some(78));
     assert!(stdout(&wrong).starts_with("HYPERNODE_LOG: error: log: "), "{}", stdout(&wrong));
-    // A file that is not there is another matter.
+    // A missing file has its own error.
     let missing = ["config", "check", "--config", "/nowhere/hypernode.toml"];
     assert!(bad(66, &missing).contains("hypernode init"));
     assert_eq!(bad_json(66, &[&missing[..], &["--json"]].concat())["code"], "file_missing");
@@ -134,7 +135,7 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
     let config = folder.path().join("hypernode.toml").to_str().unwrap().to_owned();
     fs::write(&config, EXAMPLE).unwrap();
     assert!(good(&["config", "check", "--config", &config]).ends_with(": valid\n"));
-    // Also with what it leaves out.
+    // The example must also be valid with its commented lines enabled.
     let whole = ["contact", "http_names", "ledger", "lives_with", "peers", "public"]
         .iter()
         .fold(EXAMPLE.to_owned(), |text, key| {

@@ -13,16 +13,16 @@ use crate::cluster::wait_for;
 use crate::duplicate_key::{members, sample};
 use crate::test_node::TestNode;
 
-/// How often a line with these words is in its log.
-fn said(node: &TestNode, words: &str) -> usize {
+/// Counts the lines of a node's log that contain `words`.
+fn count_in_log(node: &TestNode, words: &str) -> usize {
     node.log().lines().filter(|line| line.contains(words)).count()
 }
 
 /// Sends a signal, and waits for one more line with these words.
-fn ask(node: &TestNode, signal: Signal, words: &str) {
-    let before = said(node, words);
+fn signal_and_wait(node: &TestNode, signal: Signal, words: &str) {
+    let before = count_in_log(node, words);
     node.signal(signal);
-    wait_for(words, || (said(node, words) > before).then_some(()));
+    wait_for(words, || (count_in_log(node, words) > before).then_some(()));
 }
 
 #[test]
@@ -37,29 +37,29 @@ fn sighup_applies_valid_configuration_and_ignores_a_bad_one() {
     let anew = "goes on with the new network file";
 
     node.edit("hypernode.toml", "log = ", "lgo = ");
-    ask(&node, Signal::HUP, &format!("{refused}hypernode: "));
-    assert_eq!(said(&node, "unknown key \"lgo\""), 1, "{}", node.log());
+    signal_and_wait(&node, Signal::HUP, &format!("{refused}hypernode: "));
+    assert_eq!(count_in_log(&node, "unknown key \"lgo\""), 1, "{}", node.log());
     node.edit("hypernode.toml", "lgo = ", "log = ");
     node.edit("network.toml", "messages_max = 1000", "messages_max = 999");
-    ask(&node, Signal::HUP, "it is another network; stop the node");
+    signal_and_wait(&node, Signal::HUP, "it is another network; stop the node");
     node.edit("network.toml", "messages_max = 999", "messages_max = 1000");
     node.edit("network.toml", "name = \"elsewhere-2\"", "name = \"elsewhere-3\"");
-    ask(&node, Signal::HUP, "it is another network; stop the node");
+    signal_and_wait(&node, Signal::HUP, "it is another network; stop the node");
     node.edit("network.toml", "name = \"elsewhere-3\"", "name = \"elsewhere-2\"");
-    ask(&node, Signal::HUP, "the network is as it was, the log is DEBUG");
-    assert_eq!(said(&node, anew), 0);
+    signal_and_wait(&node, Signal::HUP, "the network is as it was, the log is DEBUG");
+    assert_eq!(count_in_log(&node, anew), 0);
 
-    // Another place to look for a founder, less to log, and what only a start can change.
+    // Change a founder's endpoint, the log level, and a setting that needs a restart.
     let endpoint = sample.network.founders[1].endpoint.unwrap().to_string();
     node.edit("network.toml", &endpoint, &endpoint.replace("127.", "10."));
     node.log_at("info");
     node.edit("hypernode.toml", "map_size = \"1MiB\"", "map_size = \"2MiB\"");
     let before = node.status().unwrap();
-    ask(&node, Signal::HUP, anew);
-    assert_eq!(said(&node, "map_size has changed: it counts from the next start"), 1);
+    signal_and_wait(&node, Signal::HUP, anew);
+    assert_eq!(count_in_log(&node, "map_size has changed: it counts from the next start"), 1);
     let height = before.tip.point.height;
     assert!(node.status().unwrap().tip.point.height >= height, "the chain stays");
-    // Counted from the new beginning of the core.
+    // The counter restarts when the core is reopened.
     node.wait("another block of its own", |status| status.duties.forged > 0);
     let status = node.wait("a later seal", |status| status.seal.index > before.seal.index);
     assert!(status.sign_state.proven && status.refused_signature == 0 && status.halt.is_none());
@@ -79,7 +79,7 @@ fn service_manager_is_told_each_step_and_sigusr1_logs_the_status() {
     let mut heard = Vec::new();
     let mut hear = |wanted: &str| {
         let mut bytes = [0; 512];
-        // Its watchdog is petted every second: what does not come among so many lines does not come.
+        // The node notifies the watchdog every second, so this number of lines bounds the wait.
         for _ in 0..200 {
             if heard.iter().any(|line: &String| line.contains(wanted)) {
                 return std::mem::take(&mut heard);
@@ -98,7 +98,7 @@ fn service_manager_is_told_each_step_and_sigusr1_logs_the_status() {
     for step in ["STATUS=opening the database", "EXTEND_TIMEOUT_USEC=300000000", "STATUS=reading"] {
         assert!(begun.iter().any(|line| line.contains(step)), "{step}: {begun:?}");
     }
-    // Once a second and by the loop itself: a turn of it lies between two of them.
+    // The main loop itself notifies the watchdog, so it has run between two notifications.
     hear("WATCHDOG=1");
     hear("WATCHDOG=1");
     hear("STATUS=healthy, height ");
@@ -107,13 +107,13 @@ fn service_manager_is_told_each_step_and_sigusr1_logs_the_status() {
     assert!(!reloaded.iter().any(|line| line.contains("STOPPING")));
     hear("READY=1");
 
-    ask(&node, Signal::USR1, "status: height ");
+    signal_and_wait(&node, Signal::USR1, "status: height ");
     for words in ["status: round ", "sealed up to height", "clock trusted", " forged, "] {
-        assert!(said(&node, words) > 0, "{words}: {}", node.log());
+        assert!(count_in_log(&node, words) > 0, "{words}: {}", node.log());
     }
     node.stop();
     hear("STOPPING=1");
-    assert_eq!(said(&node, "stopping: SIGTERM"), 1);
+    assert_eq!(count_in_log(&node, "stopping: SIGTERM"), 1);
     let store = Store::open(&node.data_dir(), sample.network.id(), 1 << 20).unwrap();
     assert!(store.was_clean(), "its next start need not check anything");
 }

@@ -1,4 +1,5 @@
-//! A process that dies at each write to disk, one after another: what it acknowledged is there, and nothing is half.
+//! Kills a process at each of its disk writes in turn. Everything that it acknowledged must
+//! survive, and no write may be partial.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 #![cfg(debug_assertions)]
@@ -81,7 +82,8 @@ fn child_writes_until_it_is_killed() {
     writeln!(std::io::stdout(), "closed").unwrap();
 }
 
-/// Lets a child die at point `at`, and looks at what it left. Whether it came to its end.
+/// Kills a child at crash point `at`, and checks its files. Returns whether the child finished
+/// before that point.
 fn die_at(at: u64, dir: &Path) -> bool {
     let mut command = disk::command("crash::child_writes_until_it_is_killed", dir);
     let output = command.env(crash::VARIABLE, at.to_string()).output().unwrap();

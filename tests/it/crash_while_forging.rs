@@ -33,8 +33,8 @@ use crate::test_node::{TestNode, copy, duty};
 const SLOT_SECONDS_MIN: u64 = 10;
 /// One more than a slot has points to crash at: four for a message on disk, four for a signature, four for a block.
 const CRASH_POINTS: u64 = 13;
-/// Their places in the network file: the node under test, with the most tickets; its peer; one that is started late;
-/// and those who only sign messages.
+/// The founders' weights: the node under test, which has the most tickets, its peer, one that
+/// starts late, and four that only sign messages.
 const WEIGHTS: [u8; 7] = [3, 1, 1, 1, 1, 1, 1];
 const NODE: usize = 0;
 const PEER: usize = 1;
@@ -121,7 +121,8 @@ impl TestNetwork {
         Some(signed.map(|record| record.hash))
     }
 
-    /// The node is back: it gets other messages, and finishes the slot. The one block that there may be.
+    /// Gives the restarted node other messages, and lets it finish the slot. Returns the outcome
+    /// and the slot's only block, if any.
     fn forge_after_restart(&mut self, signed: Option<BlockHash>) -> (Outcome, Option<BlockHash>) {
         let before = self.wait_until_shared();
         let stored = duty(&before, CRASH_SLOT).and_then(|duty| duty.forged);
@@ -147,7 +148,8 @@ impl TestNetwork {
         }
     }
 
-    /// The node came through the slot. It would crash in the next.
+    /// Restarts a node that has survived the slot, since it would crash in the next one. Returns
+    /// its block.
     fn restart_without_crash(&mut self) -> BlockHash {
         let hash = self.wait_for_block(CRASH_SLOT);
         self.node.stop();
@@ -155,7 +157,8 @@ impl TestNetwork {
         hash
     }
 
-    /// The chain goes on with a block of the slot after; and nobody has ever seen two of the slot before.
+    /// Checks that the chain continues in the next slot, and that nobody has seen two blocks for
+    /// the slot of the crash.
     fn check_next_slot(&mut self, block: Option<BlockHash>) {
         let messages = [self.messages(&SENDERS_BEFORE), self.messages(&SENDERS_AFTER)].concat();
         self.wait_until_shared();
@@ -300,8 +303,8 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
     );
 }
 
-/// The node has shown its block to its peer. Then it is killed, and comes back with the database of before, while the
-/// peer stands still. The block, and somebody else, who has never seen it.
+/// Kills the node after its peer has received its block, pauses the peer, and restarts the node
+/// with an older database. Returns the block, and a new peer that has never seen it.
 fn restore_old_database(network: &mut TestNetwork, database: &Path) -> (BlockHash, TestNode) {
     assert_eq!(network.forge_until_crash(), None);
     let only = network.wait_for_block(CRASH_SLOT);

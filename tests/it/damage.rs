@@ -29,11 +29,11 @@ use crate::history::{History, committed, equivocation};
 use crate::sample::Sample;
 
 const MAP: u64 = 1 << 20;
-/// The mark of a page that leads to others.
+/// LMDB's flag of a branch page.
 const BRANCH: u8 = 1;
-/// Flips in every run of the tests.
+/// The default number of bit flips.
 const FLIPS: u64 = 300;
-/// Names another number, for a campaign.
+/// The environment variable that overrides `FLIPS`.
 const CAMPAIGN: &str = "HYPERNODE_FLIPS";
 
 /// Writes a chain of six rounds with seals, and something in every table but that of a halt.
@@ -51,7 +51,7 @@ fn build(dir: &Path, sample: &Sample) {
         }
         let before = history.seals.last().unwrap().0.clone();
         let anchor = history.seal();
-        let mut overlay = Overlay::new(&Nothing);
+        let mut overlay = Overlay::new(&EmptyDatabase);
         for step in &history.steps[written..] {
             let header = step.block.header.clone();
             let point = header.point();
@@ -70,7 +70,7 @@ fn build(dir: &Path, sample: &Sample) {
         let proof = equivocation(sample, &sample.keys()[1], round);
         overlay.put(Table::Evidence, evidence_key(&proof.offence()), &proof);
         persist(overlay.into_batch());
-        // Pages become free, and values of several pages come to be.
+        // Create free pages, and values that span several pages.
         let run = |bytes: usize| Some(hypernode_core::types::codec::encode(&vec![7_u8; bytes]));
         let odd = vec![(Table::Pool, vec![9; 8])];
         persist(Batch(odd.iter().cloned().map(|place| (place, run(9_000))).collect()));
@@ -93,9 +93,9 @@ fn seal(overlay: &mut Overlay<'_>, anchor: &Anchor) {
 }
 
 /// A database without anything in it.
-struct Nothing;
+struct EmptyDatabase;
 
-impl Reader for Nothing {
+impl Reader for EmptyDatabase {
     fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
         None
     }
@@ -148,7 +148,7 @@ fn child_reads_a_damaged_database() {
     writeln!(std::io::stdout(), "read: {said}").unwrap();
 }
 
-/// How a process that reads the database ends, and what it says.
+/// Reads the database in a child process. Returns the child's result, or the signal that killed it.
 fn read(dir: &Path) -> String {
     let output = disk::command("damage::child_reads_a_damaged_database", dir).output().unwrap();
     if let Some(signal) = output.status.signal() {
@@ -173,7 +173,7 @@ fn each_flipped_bit_is_found_or_harmless() {
     let found = inspect(dir, Some(network), Depth::Records, &mut |_, _| {}).unwrap();
     assert_eq!(found.flaws.kept, []);
     assert_eq!((found.height, found.sealed), (30, Some((6, 30))));
-    // Zeros that were written ahead are no part of it.
+    // Leave out the preallocated zeros at the end.
     whole.truncate(usize::try_from(found.used_bytes).unwrap());
     disk::put_file(&file, &whole);
     let before = read(dir);
@@ -220,11 +220,12 @@ fn records_out_of_order_are_an_error_and_not_an_endless_loop() {
     build(dir, &sample);
     let file = dir.join("chain/data.mdb");
     let whole = fs::read(&file).unwrap();
-    // On the way down, keys of the chain have the area and a height, which becomes a late one: who looks for what is there
-    // comes to what is before it.
+    // Keys of the chain start with the area and a height. Raising that height in a branch page
+    // sends a lookup to earlier keys.
     let key = [15, 0, 0, 0, 0];
     let mut said = Vec::new();
-    // The first two pages begin alike; how long they are, the machine says.
+    // The page size depends on the machine. Find it from the second meta page, which begins like
+    // the first.
     let magic = &whole[2 * size_of::<usize>()..][..8];
     let sizes = (12..17).map(|bits| 1_usize << bits);
     let size =
@@ -270,7 +271,7 @@ fn damaged_database_ends_with_65_and_names_the_place() {
     );
     assert!(good(&["db", "stat", "--data-dir", name]).contains("\nsealed      30 (seal 6)\n"));
 
-    // A value changes in its place.
+    // Corrupt a value in place.
     let file = dir.join("chain/data.mdb");
     let whole = fs::read(&file).unwrap();
     let mark = point_key(&hypernode_core::types::point::Point {
@@ -291,7 +292,7 @@ fn damaged_database_ends_with_65_and_names_the_place() {
     let said = json(&stdout(&run(&with_json)));
     assert_eq!((&said["valid"], &said["errors"][0]["table"]), (&false.into(), &"headers".into()));
 
-    // Nothing of it is left.
+    // Truncate the database.
     disk::put_file(&file, &whole[..5000]);
     assert_eq!(run(&check).status.code(), Some(65));
     disk::put_file(&file, b"");
@@ -332,7 +333,7 @@ fn database_in_use_and_database_of_other_network_are_different_errors() {
 #[test]
 fn records_that_contradict_each_other_are_found() {
     let sample = sample();
-    // Each has a right checksum: only its neighbours show that it is wrong.
+    // Each of these rows has a correct checksum. Only other rows show that it is wrong.
     let broken = |table: Table, key: Vec<u8>, value: Option<Vec<u8>>| {
         let folder = tempfile::tempdir().unwrap();
         build(folder.path(), &sample);

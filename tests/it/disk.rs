@@ -30,14 +30,14 @@ pub fn dir() -> Option<PathBuf> {
     variable(WORK)
 }
 
-/// A path that whoever runs the tests gives.
+/// Reads an environment variable as a path.
 #[allow(clippy::disallowed_methods, reason = "a test has no other arguments")]
 pub fn variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).map(Into::into)
 }
 
-/// An empty directory that is gone when it is dropped, in memory where the system has a place for that: for what opens and
-/// flushes thousands of files and does not ask for the disk itself.
+/// A temporary directory in memory, if possible, for tests that flush thousands of files and need
+/// no real disk.
 pub fn quick() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     tempfile::tempdir_in(memory).or_else(|_| tempfile::tempdir()).expect("a place for files")
@@ -51,7 +51,7 @@ pub fn put_file(path: &Path, bytes: &[u8]) {
     std::fs::write(path, bytes).expect("there is room");
 }
 
-/// All that a child has said.
+/// A child's standard output and standard error together.
 pub fn words(output: &Output) -> String {
     let bytes = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
     String::from_utf8_lossy(&bytes).into_owned()
@@ -70,7 +70,7 @@ pub fn content(reader: &dyn Reader) -> Content {
     all
 }
 
-/// What a batch makes of it.
+/// Applies a batch to `content`.
 pub fn apply(batch: &Batch, content: &mut Content) {
     for (place, value) in &batch.0 {
         match value {

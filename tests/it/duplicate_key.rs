@@ -1,4 +1,5 @@
-//! One key on two machines, with whole processes: a copy signs nothing, and who sees its key sign elsewhere ends.
+//! Runs one key in two processes. A copied node signs nothing, and a node that sees its key sign
+//! elsewhere exits.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 #![allow(clippy::disallowed_methods, reason = "real nodes keep real time")]
@@ -41,7 +42,7 @@ pub fn members(sample: &Sample, dir: &Path) -> [TestNode; 2] {
     [member(0), member(1)]
 }
 
-/// Leaves a sign state as an operator would have to look at it.
+/// Marks a node's sign state as unproven, so that it needs an operator.
 fn mark_unproven(member: &TestNode, sample: &Sample, reason: UnprovenReason) {
     let dir = sign_dir(member);
     let mut guard =
@@ -81,7 +82,8 @@ fn copied_node_directory_signs_nothing() {
         let round = peer.status().and_then(|status| status.round);
         round.filter(|round| round.0 >= until)
     });
-    // It may have seen that the other lives. The other may not: it was proven first.
+    // The copy may have noticed the original and exited. The original must keep running, since it
+    // was proven first.
     assert!(end.is_none_or(|end| end.code() == Some(76)), "{end:?}: {}", clone.log());
     let signed = SignStateFile::look(&sign_dir(&clone)).unwrap().state;
     assert_ne!(signed.protection, ProtectionState::Proven);

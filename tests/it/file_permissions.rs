@@ -1,5 +1,5 @@
-//! Files that a user may not use: neither damage nor a failing disk, whoever asks. Run by root these tests use the users of
-//! high numbers; run by anybody else, files that nobody may open.
+//! Tests that a permission error is never reported as damage or as a failing disk. Under root these
+//! tests switch to high user ids. Otherwise they use files that nobody may open.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
@@ -36,7 +36,7 @@ impl Home {
         node.start();
         node.wait("an answer", |_| true);
         node.stop();
-        // Others must come as far as the binary.
+        // Other users must be able to reach the binary.
         let binary = folder.path().join("hypernode");
         // Not by this process: while another test starts a program, that holds the new file open for writing for a moment, and a file
         // that somebody writes cannot be run.
@@ -52,7 +52,7 @@ impl Home {
         home
     }
 
-    /// Everything in it, and the directory itself.
+    /// All paths in the node's directory, including the directory itself.
     fn files(&self) -> Vec<PathBuf> {
         let mut found = vec![self.dir.clone()];
         let mut at = 0;
@@ -82,7 +82,7 @@ impl Home {
     }
 }
 
-/// Takes a file from the user of the node while something is done.
+/// Denies the node's user access to a file while `work` runs.
 fn without(file: &Path, work: impl FnOnce()) {
     let before = fs::metadata(file).unwrap();
     match is_root() {
@@ -133,7 +133,7 @@ fn files_made_by_root_belong_to_owner_of_directory() {
     }
     let output = home.run(0, &["sign-state", "wait"]);
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    // Ended by its first word: the database is made by then.
+    // The database exists by the time the socket does.
     let mut node = home.command(0, &["run"]).stderr(Stdio::null()).spawn().unwrap();
     let socket = home.dir.join("api.sock");
     crate::cluster::wait_for("its socket", || socket.exists().then_some(()));

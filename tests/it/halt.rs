@@ -72,8 +72,8 @@ fn record() -> HaltRecord {
     }
 }
 
-/// The record as a halting node leaves it; or something else in its place.
-fn leave(dir: &Path, bytes: Vec<u8>) {
+/// Writes `bytes` as the halt record of a node's database.
+fn write_halt_record(dir: &Path, bytes: Vec<u8>) {
     let mut store = store(dir);
     store.persist(&Batch([((Table::Halt, b"halt".to_vec()), Some(bytes))].into())).unwrap();
     store.close().unwrap();
@@ -86,7 +86,7 @@ fn halt_evidence_of_stopped_node_is_shown_and_can_be_cleared() {
     assert_eq!(good(dir.path(), &["show"]), "not halted\n");
     assert!(good(dir.path(), &["clear"]).contains("nothing to clear"));
 
-    leave(dir.path(), codec::encode(&record()));
+    write_halt_record(dir.path(), codec::encode(&record()));
     let shown = good(dir.path(), &["show"]);
     assert!(shown.contains("two different checkpoints are certified for seal 7"), "{shown}");
     for byte in ["05", "06"] {
@@ -123,7 +123,7 @@ fn halt_command_is_refused_while_node_runs_or_without_a_database() {
     assert_eq!(error["error"]["code"], "database_missing");
     assert!(!dir.path().join("data").exists(), "looking makes nothing");
 
-    leave(dir.path(), codec::encode(&record()));
+    write_halt_record(dir.path(), codec::encode(&record()));
     let runs = store(dir.path());
     let output = run(dir.path(), &["clear"]);
     assert_eq!(output.status.code(), Some(75), "{output:?}");
@@ -134,7 +134,7 @@ fn halt_command_is_refused_while_node_runs_or_without_a_database() {
 #[test]
 fn unreadable_halt_record_can_be_cleared() {
     let dir = directory();
-    leave(dir.path(), vec![1, 2, 3]);
+    write_halt_record(dir.path(), vec![1, 2, 3]);
     let shown = good(dir.path(), &["show"]);
     assert!(shown.contains("cannot be read") && shown.contains("operating.md#halt"), "{shown}");
     let unreadable: Value = serde_json::from_str(&good(dir.path(), &["show", "--json"])).unwrap();
@@ -144,7 +144,7 @@ fn unreadable_halt_record_can_be_cleared() {
     assert_eq!(cleared, unreadable);
     assert_eq!(good(dir.path(), &["show"]), "not halted\n");
 
-    leave(dir.path(), vec![1, 2, 3]);
+    write_halt_record(dir.path(), vec![1, 2, 3]);
     let said = good(dir.path(), &["clear"]);
     assert!(said.starts_with("cleared: ") && said.contains("not be read"), "{said}");
     assert!(good(dir.path(), &["clear"]).contains("nothing to clear"));

@@ -38,7 +38,7 @@ pub struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    /// Genesis.
+    /// A history without blocks.
     pub fn new(sample: &'a Sample) -> History<'a> {
         let anchor = sample.anchor.clone();
         History {
@@ -128,7 +128,7 @@ impl<'a> History<'a> {
         anchor
     }
 
-    /// The header of a block, and whether it is above the seal of this place in the list.
+    /// The headers of all blocks, oldest first.
     pub fn headers(&self) -> impl Iterator<Item = &Header> {
         self.steps.iter().map(|step| &step.block.header.header)
     }
@@ -141,7 +141,7 @@ pub fn committed(sample: &Sample, key: &SecretKey, round: u64) -> Tx {
     sample.tx(key, round, Body::Heartbeat { version: 1, commitment, capacity: 1 })
 }
 
-/// Two blocks of a key for a slot, on nothing.
+/// Evidence that `key` has signed two blocks for one slot.
 pub fn equivocation(sample: &Sample, key: &SecretKey, round: u64) -> Evidence {
     let sign = |slots: u64| -> SignedHeader {
         let mut header = Header { forger: key.public(), ..sample.header(round) };
@@ -151,7 +151,7 @@ pub fn equivocation(sample: &Sample, key: &SecretKey, round: u64) -> Evidence {
     Evidence::of_blocks(&sign(1), &sign(2)).expect("they differ")
 }
 
-/// A message that proves something.
+/// A message that carries evidence.
 pub fn proof(sample: &Sample, sender: &SecretKey, round: u64, evidence: Evidence) -> Tx {
     sample.tx(sender, round, Body::Equivocation(Box::new(evidence)))
 }

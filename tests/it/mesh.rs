@@ -35,7 +35,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Profile};
 use serde_json::Value;
 
-/// So many nodes have a directory. The first ones are founders.
+/// The most nodes in a mesh. The first ones are founders.
 pub const NODES: usize = 32;
 /// The topic of [`Mesh::call_and_hold_snapshot`].
 pub const PROGRAM_TOPIC: &str = "test1:garden";
@@ -44,13 +44,13 @@ pub const PROGRAM_TOPIC: &str = "test1:garden";
 pub struct Mesh {
     pub network: Rc<Network>,
     pub engines: BTreeMap<usize, Engine>,
-    /// Whom a newcomer dials.
+    /// The node that newcomers dial.
     pub entry: usize,
     /// Nodes whose commands another program runs.
     pub programs: BTreeMap<usize, PathBuf>,
     folder: tempfile::TempDir,
     endpoints: Vec<Endpoint>,
-    /// Since the network's origin.
+    /// The virtual time since the network's origin.
     ms: u64,
     /// The node at each end of a connection. The two ends differ in their last bit.
     ends: BTreeMap<u64, usize>,
@@ -62,21 +62,23 @@ pub struct Mesh {
 pub struct Running(pub Child);
 
 impl Mesh {
-    /// So many founders, whose network has begun so many rounds ago.
-    pub fn new(founders: usize, times: (u64, u64, u64)) -> Mesh {
-        Mesh::with_profile(founders, times, None)
+    /// Creates and opens the founders of a network that began `rounds` rounds ago.
+    pub fn new(founders: usize, slot_seconds: u64, slots: u64, rounds: u64) -> Mesh {
+        Mesh::with_profile(founders, slot_seconds, slots, rounds, None)
     }
 
     /// One founder, who has switched to rules 2 and has so many rounds left until the present.
     pub fn with_rules_2(rounds: u64) -> Mesh {
-        let mut mesh = Mesh::with_profile(1, (10, 2, rounds + 20), Some(Profile::Devnet));
+        let mut mesh = Mesh::with_profile(1, 10, 2, rounds + 20, Some(Profile::Devnet));
         mesh.pass(20);
         mesh
     }
 
     fn with_profile(
         founders: usize,
-        (slot_seconds, slots, rounds): (u64, u64, u64),
+        slot_seconds: u64,
+        slots: u64,
+        rounds: u64,
         profile: Option<Profile>,
     ) -> Mesh {
         let ports: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
@@ -173,7 +175,7 @@ impl Mesh {
         }
     }
 
-    /// So many rounds pass.
+    /// Runs all nodes for `rounds` rounds.
     pub fn pass(&mut self, rounds: u64) {
         let end = self.ms + rounds * self.network.clock.round_ms();
         while self.ms < end {
@@ -287,7 +289,7 @@ impl Mesh {
         self.events.extend(self.ends.remove(&(end ^ 1)).map(|node| (node, event)));
     }
 
-    /// The program, for a node.
+    /// Builds a command that runs in a node's directory.
     pub fn command(&self, node: usize, arguments: &[&str]) -> Command {
         let own = PathBuf::from(env!("CARGO_BIN_EXE_hypernode"));
         let mut command = Command::new(self.programs.get(&node).unwrap_or(&own));
@@ -312,7 +314,7 @@ impl Mesh {
         Running(command.envs(environment.iter().copied()).stderr(log).spawn().unwrap())
     }
 
-    /// The status and the body of an answer of such a process.
+    /// Sends a GET request to a node's process, and returns the status and the body.
     pub fn get(&self, node: usize, path: &str) -> Option<(u16, Value)> {
         let answer = client::get(&self.dir(node).join("api.sock"), path).ok()?;
         Some((answer.status, serde_json::from_slice(&answer.body).ok()?))

@@ -18,7 +18,7 @@ use crate::cluster::Devnet;
 use crate::released::copy_of;
 
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
-/// As the old devnet has reported it at its end.
+/// The tip that the old devnet reported at its end.
 const TIP: &str = "e11bcbf405d6ddc09a3e34a287aaea69018dcd5f160c09e6bf1d06dfd49d157a";
 
 fn old_devnet() -> TempDir {
@@ -65,7 +65,7 @@ fn three_founders_get_one_network_that_seals_and_nothing_is_deleted() {
 
     let ids = NODES.map(|node| migrate(&dir, node)["network_id"].to_string());
     assert_eq!(BTreeSet::from(ids.clone()).len(), 1);
-    // A founder with a network file of his own gets the same.
+    // A founder with a separate network file must get the same network id.
     assert_eq!(migrate(&old_devnet(), "node-2")["network_id"].to_string(), ids[0]);
     let after = files(dir.path());
     for (path, bytes) in &before {

@@ -30,18 +30,18 @@ mod replay;
 
 const NETWORK: Hash = Hash([1; 32]);
 const KEY: PublicKey = PublicKey([2; 32]);
-/// Small, so that it grows on the way.
+/// A small initial map size, so that the map has to grow during the test.
 const MAP: u64 = 256 * 1024;
-/// Things that a child does.
+/// The number of disk operations that a child performs.
 const WORKS: u32 = 60;
-/// Cuts in every run of the tests, and the variable that names another number.
+/// The default number of power cuts. The variable `CAMPAIGN` names overrides it.
 const CUTS: u64 = 2_000;
 const CAMPAIGN: &str = "HYPERNODE_CUTS";
-/// Cuts of one record.
-const CUTS_OF_ONE: u64 = 500;
-/// Names the seed of a child.
+/// The number of power cuts that are replayed from one recording.
+const CUTS_PER_RECORDING: u64 = 500;
+/// The environment variable with a child's seed.
 const SEED: &str = "HYPERNODE_TEST_SEED";
-/// Where a child says that a thing is done, and the node's directory, which is not there yet.
+/// The file in which a child acknowledges each finished operation.
 const DONE: &str = "done";
 const HOME: &str = "srv/node";
 
@@ -50,7 +50,7 @@ const HOME: &str = "srv/node";
 enum Work {
     Sign(SignRecord),
     Persist(Batch),
-    /// A stop and a start: in order, or not.
+    /// A restart, after a clean or an unclean stop.
     Restart {
         in_order: bool,
     },
@@ -136,7 +136,7 @@ fn child_writes_until_it_is_killed() {
 struct Expected {
     state: SignState,
     content: disk::Content,
-    /// The work that follows stops in order.
+    /// Whether the next operation is a clean stop.
     stops: bool,
 }
 
@@ -156,7 +156,7 @@ fn expected(works: &[Work]) -> Vec<Expected> {
     all
 }
 
-/// Runs a child under the recorder; what it did.
+/// Runs a child under the recorder, and returns its file operations.
 fn record(seed: &str, recorder: &Path) -> Vec<Operation> {
     let dir = tempfile::tempdir().unwrap();
     let (log, work) = (dir.path().join("log"), dir.path().join("work"));
@@ -187,7 +187,8 @@ fn build_recorder(dir: &Path) -> std::path::PathBuf {
     target
 }
 
-/// Opens what a card holds. `done`: works that were acknowledged; nothing before the first opening was.
+/// Opens and checks the files after a power cut. `done` counts the acknowledged operations, and is
+/// `None` if even the first opening was not acknowledged.
 fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
     let first = done.unwrap_or(0);
     let possible = &expected[first..(first + 2).min(expected.len())];
@@ -201,7 +202,8 @@ fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
     let guard =
         SignStateFile::begin(dir, NETWORK, KEY).unwrap_or_else(|error| panic!("{what}: {error}"));
     let protection = guard.state().protection;
-    // The file is another than the one that was recorded, and is told from it. One that never was is new.
+    // The replayed file is not the recorded one, so it counts as a copy. A file that was never
+    // created counts as new.
     let is_copy = matches!(
         protection,
         ProtectionState::Unproven(hypernode_core::types::sign::UnprovenReason::Copied)
@@ -233,13 +235,13 @@ fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
 
 #[test]
 fn power_cut_at_any_write_loses_nothing_acknowledged() {
-    // Where programs may be: /tmp may be mounted without.
+    // Avoid /tmp, which may be mounted with `noexec`.
     let tools = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let recorder = build_recorder(tools.path());
     let asked = disk::variable(CAMPAIGN).map(|number| number.to_str().unwrap().parse().unwrap());
     let cuts: u64 = asked.unwrap_or(CUTS);
     let mut counts = BTreeMap::new();
-    for number in 0..cuts.div_ceil(CUTS_OF_ONE) {
+    for number in 0..cuts.div_ceil(CUTS_PER_RECORDING) {
         let seed = format!("power {number}");
         let works = works(&seed);
         let expected = expected(&works);
@@ -254,7 +256,7 @@ fn power_cut_at_any_write_loses_nothing_acknowledged() {
 
         let mut rng = Rng::from_text(&seed).fork("cuts");
         let mut moments: Vec<usize> =
-            (0..CUTS_OF_ONE.min(cuts)).map(|_| rng.index(operations.len() + 1)).collect();
+            (0..CUTS_PER_RECORDING.min(cuts)).map(|_| rng.index(operations.len() + 1)).collect();
         moments.sort_unstable();
         let mut card = Card::default();
         let mut next = 0;
@@ -264,7 +266,7 @@ fn power_cut_at_any_write_loses_nothing_acknowledged() {
             }
             next = moment;
             let mut cut = card.clone();
-            // What the process has begun, it does not know to be done.
+            // An operation that was interrupted has not been acknowledged.
             let at = operations.get(moment).map_or(usize::MAX, |(at, operation)| {
                 cut.begin(operation);
                 *at
@@ -278,7 +280,7 @@ fn power_cut_at_any_write_loses_nothing_acknowledged() {
             look(&dir.path().join(HOME), known.checked_sub(1), &expected, &what);
             *counts.entry(format!("{loss:?}")).or_insert(0) += 1;
         }
-        // A record without its writes would be of nothing.
+        // Make sure that the recorder has seen the writes.
         let flushes =
             operations.iter().filter(|(_, it)| matches!(it.action, Action::Flush)).count();
         assert!(flushes > works.len(), "{flushes} flushes");

@@ -14,7 +14,7 @@ mod voters;
 use proptest::test_runner::{Config, RngSeed};
 
 /// The configuration of a test with this many cases, unless the environment asks for another number or seed.
-#[allow(clippy::disallowed_methods, reason = "the environment is asked whether it has wishes")]
+#[allow(clippy::disallowed_methods, reason = "the environment sets how long a test runs")]
 fn cases(number: u32) -> Config {
     let mut config = Config { failure_persistence: None, ..Config::default() };
     if std::env::var_os("PROPTEST_CASES").is_none() {

@@ -24,7 +24,7 @@ const KEEP: (&str, &str) = ("HYPERNODE_KEEP", "1s");
 
 /// One founder, who has written a record in every tenth round. It keeps all, and is stopped.
 fn past(slot_seconds: u64) -> Mesh {
-    let mut mesh = Mesh::new(1, (slot_seconds, 2, ROUNDS));
+    let mut mesh = Mesh::new(1, slot_seconds, 2, ROUNDS);
     for number in 1..=RECORDS {
         mesh.pass(2);
         mesh.write(0, format!("record {number}"));
@@ -75,7 +75,7 @@ fn assert_valid(mesh: &Mesh, node: usize) {
     assert_eq!(checked["valid"], true, "{checked}");
 }
 
-/// Lets a node die at one write after another, and at later ones each time, until it has done something.
+/// Crashes a node at a later write each time, until `is_done` holds.
 fn cut_power_until(mesh: &Mesh, node: usize, is_done: impl Fn() -> bool) {
     for point in 1_u64.. {
         let mut life = mesh.start(node, &[KEEP, (crash::VARIABLE, &point.to_string())]);
@@ -132,7 +132,7 @@ fn pruned_node_keeps_records_and_says_what_is_gone() {
 
 #[test]
 fn member_that_left_in_a_pruned_time_is_paid_up_to_its_last_whole_day() {
-    let mut mesh = Mesh::new(5, (1_200, 2, ROUNDS));
+    let mut mesh = Mesh::new(5, 1_200, 2, ROUNDS);
     mesh.pass(60);
     mesh.decide(4, false);
     mesh.pass(60);

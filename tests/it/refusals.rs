@@ -27,17 +27,17 @@ const OTHER: Hash = Hash([9; 32]);
 const MAP: u64 = 1 << 20;
 
 /// A node that would start, if nothing were in its way.
-struct Place {
+struct NodeDir {
     dir: tempfile::TempDir,
     network: Network,
     config: PathBuf,
-    /// Somebody has its port.
+    /// A listener that occupies the node's port.
     port: Option<TcpListener>,
 }
 
-impl Place {
-    /// `number`: the address of a test, so that no other takes a port of it.
-    fn new(number: u8) -> Place {
+impl NodeDir {
+    /// `number` gives each test its own loopback address.
+    fn new(number: u8) -> NodeDir {
         let dir = tempfile::tempdir().unwrap();
         let port = TcpListener::bind((Ipv4Addr::new(127, 77, 0, number), 0)).unwrap();
         let text = sample::network_text(&[1], &[]);
@@ -50,14 +50,15 @@ impl Place {
         );
         fs::write(&config, lines).unwrap();
         good(&["key", "new", dir.path().join("key.pem").to_str().unwrap()]);
-        Place { dir, network, config, port: Some(port) }
+        NodeDir { dir, network, config, port: Some(port) }
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
-    /// The line of a run that ends with `code` has each of the words, and the owner's files stay as they are.
+    /// Asserts that `run` exits with `code`, prints all `words`, and leaves the owner's files
+    /// unchanged.
     fn refused(&self, code: i32, words: &[&str]) {
         let owners = || ["key.pem", "hypernode.toml", "net.toml"].map(|it| fs::read(self.path(it)));
         let before = owners().map(Result::unwrap);
@@ -83,72 +84,73 @@ fn us() -> String {
 
 #[test]
 fn second_process_in_same_directory_is_refused() {
-    let place = Place::new(1);
-    let store = place.store(place.network.id());
-    place.refused(75, &["database", &us(), "stop the other node"]);
+    let node_dir = NodeDir::new(1);
+    let store = node_dir.store(node_dir.network.id());
+    node_dir.refused(75, &["database", &us(), "stop the other node"]);
     drop(store);
     let guard =
-        SignStateFile::begin(&place.path("sign"), place.network.id(), place.public_key()).unwrap();
-    place.refused(75, &["sign-state", &us(), "stop the node that uses it first"]);
+        SignStateFile::begin(&node_dir.path("sign"), node_dir.network.id(), node_dir.public_key())
+            .unwrap();
+    node_dir.refused(75, &["sign-state", &us(), "stop the node that uses it first"]);
     drop(guard);
 }
 
 #[test]
 fn port_or_socket_in_use_is_reported() {
-    let mut place = Place::new(2);
-    let at = place.port.as_ref().unwrap().local_addr().unwrap().to_string();
-    place.refused(1, &["cannot listen on", &at, "check the address and port"]);
-    place.port = None;
-    let socket = place.path("api.sock");
+    let mut node_dir = NodeDir::new(2);
+    let at = node_dir.port.as_ref().unwrap().local_addr().unwrap().to_string();
+    node_dir.refused(1, &["cannot listen on", &at, "check the address and port"]);
+    node_dir.port = None;
+    let socket = node_dir.path("api.sock");
     let other = UnixListener::bind(&socket).unwrap();
-    place.refused(1, &["another node answers on", "api.sock", "its own socket"]);
+    node_dir.refused(1, &["another node answers on", "api.sock", "its own socket"]);
     drop(other);
     fs::remove_file(&socket).unwrap();
     fs::write(&socket, "no socket").unwrap();
-    place.refused(78, &["is there and is no socket", "move the file away"]);
+    node_dir.refused(78, &["is there and is no socket", "move the file away"]);
     assert_eq!(fs::read_to_string(&socket).unwrap(), "no socket", "it is not ours to remove");
 }
 
 #[test]
 fn files_of_other_network_are_refused_and_left_unchanged() {
-    let place = Place::new(3);
-    drop(place.store(OTHER));
-    place.refused(78, &["of another network", &OTHER.to_string(), "its own directory"]);
-    place.store(OTHER).close().unwrap();
-    fs::remove_dir_all(place.path("data")).unwrap();
-    drop(SignStateFile::begin(&place.path("sign"), OTHER, place.public_key()).unwrap());
-    place.refused(78, &["belongs to another network", &OTHER.to_string(), "its own directory"]);
-    assert_eq!(SignStateFile::look(&place.path("sign")).unwrap().network_id, OTHER);
+    let node_dir = NodeDir::new(3);
+    drop(node_dir.store(OTHER));
+    node_dir.refused(78, &["of another network", &OTHER.to_string(), "its own directory"]);
+    node_dir.store(OTHER).close().unwrap();
+    fs::remove_dir_all(node_dir.path("data")).unwrap();
+    drop(SignStateFile::begin(&node_dir.path("sign"), OTHER, node_dir.public_key()).unwrap());
+    node_dir.refused(78, &["belongs to another network", &OTHER.to_string(), "its own directory"]);
+    assert_eq!(SignStateFile::look(&node_dir.path("sign")).unwrap().network_id, OTHER);
 }
 
 #[test]
 fn foreign_or_newer_database_is_refused_and_left_unchanged() {
-    let place = Place::new(4);
-    let data = place.path("data/chain/data.mdb");
+    let node_dir = NodeDir::new(4);
+    let data = node_dir.path("data/chain/data.mdb");
     fs::create_dir_all(data.parent().unwrap()).unwrap();
     let text = "a letter, not a database\n".repeat(1000);
     fs::write(&data, &text).unwrap();
-    place.refused(65, &["is damaged", "move the directory away"]);
+    node_dir.refused(65, &["is damaged", "move the directory away"]);
     assert_eq!(fs::read_to_string(&data).unwrap(), text);
     // An empty file is what a full disk leaves: nothing is in it, and it is made anew.
     disk::put_file(&data, b"");
-    drop(place.store(place.network.id()));
+    drop(node_dir.store(node_dir.network.id()));
     assert!(fs::metadata(&data).unwrap().len() > 0);
 }
 
 #[test]
 fn directory_that_cannot_be_created_is_reported() {
-    let mut place = Place::new(5);
-    place.port = None;
-    fs::write(place.path("data"), "a file").unwrap();
-    place.refused(74, &["cannot make the database", "data/chain"]);
-    fs::remove_file(place.path("data")).unwrap();
-    fs::write(place.path("sign"), "a file").unwrap();
-    place.refused(74, &["sign-state", "cannot"]);
-    let text = fs::read_to_string(&place.config).unwrap();
-    fs::write(&place.config, text.replace("api.sock", "nowhere/api.sock")).unwrap();
-    fs::remove_file(place.path("sign")).unwrap();
-    place.refused(1, &["nowhere/api.sock", "its directory is there"]);
+    let mut node_dir = NodeDir::new(5);
+    node_dir.port = None;
+    fs::write(node_dir.path("data"), "a file").unwrap();
+    node_dir.refused(74, &["cannot make the database", "data/chain"]);
+    fs::remove_file(node_dir.path("data")).unwrap();
+    fs::write(node_dir.path("sign"), "a file").unwrap();
+    node_dir.refused(74, &["sign-state", "cannot"]);
+    let text = fs::read_to_string(&node_dir.config).unwrap();
+    fs::write(&node_dir.config, text.replace("api.sock", "nowhere/api.sock")).unwrap();
+    fs::remove_file(node_dir.path("sign")).unwrap();
+    node_dir.refused(1, &["nowhere/api.sock", "its directory is there"]);
 }
 
 #[test]

@@ -81,7 +81,7 @@ impl Sample {
         Sample::edited(weights, &[])
     }
 
-    /// The same with another network file.
+    /// Like `new`, with these replacements in the network file.
     pub fn edited(weights: &[u8], edits: &[(&str, &str)]) -> Sample {
         Sample::of(weights, &network_text(weights, edits))
     }
@@ -132,7 +132,7 @@ impl Sample {
         BlockContext { round: Round(round), seal: self.anchor.seal }
     }
 
-    /// A header on genesis with nothing in it, by nobody: for what looks at rounds alone.
+    /// An empty header on genesis with a zero key, for code that reads only its round.
     pub fn header(&self, round: u64) -> Header {
         Header {
             height: Height(1),

@@ -34,7 +34,7 @@ impl Node {
         Node { dir: dir.to_owned() }
     }
 
-    /// Another one with the same key.
+    /// Creates another node with the same key.
     fn second(&self, dir: &Path) -> Node {
         fs::create_dir_all(dir).unwrap();
         fs::copy(self.dir.join("key.pem"), dir.join("key.pem")).unwrap();
@@ -59,7 +59,7 @@ impl Node {
         command(&all).output().unwrap()
     }
 
-    /// What a command prints that ends well.
+    /// Runs a command that must succeed, and returns its output.
     fn good(&self, arguments: &[&str]) -> String {
         let output = self.run(arguments);
         assert_eq!(output.status.code(), Some(0), "{arguments:?}: {output:?}");
@@ -83,14 +83,14 @@ impl Node {
     fn state(&self) -> Value {
         let shown = self.show();
         let word = if shown["doubt"].is_null() { &shown["standing"] } else { &shown["doubt"] };
-        // The text calls it as JSON does.
+        // The text output must use the same word as the JSON.
         let line = format!("state     {}: ", word.as_str().unwrap());
         let text = self.good(&["show"]);
         assert!(text.lines().any(|of| of.starts_with(&line)), "{line:?} is not in {text}");
         word.clone()
     }
 
-    /// Imports a document; the exit code.
+    /// Imports a document, and returns the exit code.
     fn import(&self, document: &str) -> Option<i32> {
         let path = self.dir.join("export.json");
         fs::write(&path, document).unwrap();
@@ -184,7 +184,7 @@ fn exported_sign_state_is_imported_completely() {
     assert_eq!(second.guard().state(), state);
     assert!(second.guard().record(block(3, 2)).is_err());
     second.guard().record(block(4, 2)).unwrap();
-    // And back again.
+    // Move the sign state back to the first node.
     assert_eq!(node.import(&second.good(&["export", "--retire"])), Some(0));
     assert!(node.guard().record(block(4, 1)).is_err());
     node.guard().record(block(5, 1)).unwrap();

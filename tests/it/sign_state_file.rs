@@ -57,7 +57,7 @@ fn open(dir: &Path) -> Result<SignStateFile, SignStateError> {
 }
 
 /// What a node would start with, the file being `bytes`: the vote where there is one, or else the block.
-fn found(dir: &Path, bytes: &[u8]) -> Result<Option<SignRecord>, SignStateError> {
+fn load_from(dir: &Path, bytes: &[u8]) -> Result<Option<SignRecord>, SignStateError> {
     disk::put_file(&dir.join("sign-state"), bytes);
     open(dir).map(|guard| newest(&guard))
 }
@@ -77,7 +77,7 @@ fn written(dir: &Path, records: [SignRecord; 2]) -> (Vec<u8>, Vec<u8>) {
     (before, after)
 }
 
-/// The same of slot 2, which follows slot 1.
+/// The file after a block of slot 1, and after one of slot 2.
 fn two_records(dir: &Path) -> (Vec<u8>, Vec<u8>) {
     written(dir, [record(1, 1), record(2, 2)])
 }
@@ -119,7 +119,7 @@ fn torn_anywhere(records: [SignRecord; 2]) {
         if !seen.insert(torn.clone()) {
             continue;
         }
-        let state = found(dir.path(), &torn).unwrap();
+        let state = load_from(dir.path(), &torn).unwrap();
         // The first copy is whole from here on.
         let expected = if written >= PAGE_BYTES { [new, new] } else { [old, new] };
         assert!(expected.contains(&state), "{written} bytes: {state:?}");
@@ -134,12 +134,12 @@ fn truncated_file_is_damaged_and_not_empty() {
     let dir = tempfile::tempdir().unwrap();
     let (_, file) = written(dir.path(), [record(1, 1), vote(2, Step::Commit, 2)]);
     for length in 0..file.len() {
-        let state = found(dir.path(), &file[..length]);
+        let state = load_from(dir.path(), &file[..length]);
         assert!(matches!(state, Err(SignStateError::Damaged { .. })), "{length} bytes: {state:?}");
     }
     let longer = [file.as_slice(), &[0]].concat();
-    assert!(matches!(found(dir.path(), &longer), Err(SignStateError::Damaged { .. })));
-    assert_eq!(found(dir.path(), &file).unwrap(), Some(vote(2, Step::Commit, 2)));
+    assert!(matches!(load_from(dir.path(), &longer), Err(SignStateError::Damaged { .. })));
+    assert_eq!(load_from(dir.path(), &file).unwrap(), Some(vote(2, Step::Commit, 2)));
 }
 
 #[test]
@@ -150,15 +150,15 @@ fn one_lost_page_is_repaired_and_two_are_damage() {
         for rot in [vec![0; PAGE_BYTES], vec![0xff; PAGE_BYTES]] {
             let mut lost = file.clone();
             lost[copy * PAGE_BYTES..][..PAGE_BYTES].copy_from_slice(&rot);
-            assert_eq!(found(dir.path(), &lost).unwrap(), Some(record(2, 2)));
+            assert_eq!(load_from(dir.path(), &lost).unwrap(), Some(record(2, 2)));
         }
     }
     let mut both = before;
     both[100] ^= 1;
     both[PAGE_BYTES + 100] ^= 1;
-    assert!(matches!(found(dir.path(), &both), Err(SignStateError::Damaged { .. })));
+    assert!(matches!(load_from(dir.path(), &both), Err(SignStateError::Damaged { .. })));
     assert!(matches!(
-        found(dir.path(), &vec![0; 2 * PAGE_BYTES]),
+        load_from(dir.path(), &vec![0; 2 * PAGE_BYTES]),
         Err(SignStateError::Damaged { .. })
     ));
 }
@@ -188,18 +188,18 @@ fn file_of_the_format_before_is_converted() {
     let dir = tempfile::tempdir().unwrap();
     let page = page_of_format_before();
     let file = page.repeat(2);
-    let before = found(dir.path(), &file).unwrap();
+    let before = load_from(dir.path(), &file).unwrap();
     assert_eq!(before, Some(record(4, 7)));
     let mut guard = open(dir.path()).unwrap();
     assert_eq!(guard.state().protection, ProtectionState::Proven);
     assert!(matches!(guard.record(record(4, 8)), Err(SignStateError::Refused(_))));
     guard.record(vote(0, Step::Prepare, 1)).unwrap();
     drop(guard);
-    // Half taken over: one page of each format.
+    // An interrupted conversion leaves one page of each format.
     let new = fs::read(dir.path().join("sign-state")).unwrap();
     assert_ne!(new[..PAGE_BYTES], page[..]);
     for torn in [[&new[..PAGE_BYTES], &page].concat(), [&page, &new[PAGE_BYTES..]].concat()] {
-        assert_eq!(found(dir.path(), &torn).unwrap(), Some(vote(0, Step::Prepare, 1)));
+        assert_eq!(load_from(dir.path(), &torn).unwrap(), Some(vote(0, Step::Prepare, 1)));
     }
 }
 
@@ -219,7 +219,7 @@ fn copied_file_signs_nothing() {
     assert_eq!(state.block.map(SignRecord::Block), Some(record(1, 1)));
     assert!(matches!(copied.record(record(2, 1)), Err(SignStateError::Refused(_))));
     drop(copied);
-    // It is not forgotten, and ends when somebody says so.
+    // The mark of a copy survives a restart, until a correction removes it.
     let mut copied = open(copy.path()).unwrap();
     assert_eq!(copied.state().protection, ProtectionState::Unproven(UnprovenReason::Copied));
     let proven = SignState { protection: ProtectionState::Proven, ..state };
@@ -227,7 +227,7 @@ fn copied_file_signs_nothing() {
     drop(copied);
     let mut copied = open(copy.path()).unwrap();
     copied.record(record(2, 1)).unwrap();
-    // Moved, a file stays what it is.
+    // A file that is only moved does not count as a copy.
     drop(guard_moved(dir.path()));
 }
 

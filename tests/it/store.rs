@@ -300,7 +300,7 @@ fn store_goes_on_after_a_full_disk() {
     assert!(matches!(error, StoreError::DiskFull { .. }), "{error:?}");
 }
 
-/// What the database is to be like.
+/// An in-memory model of the database.
 #[derive(Clone, Default)]
 struct Model(disk::Content);
 

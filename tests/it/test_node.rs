@@ -62,12 +62,13 @@ impl TestNode {
         self.dir.join("data")
     }
 
-    /// The file of what it signed.
+    /// The path of the node's sign state.
     pub fn sign_state(&self) -> PathBuf {
         self.dir.join("sign/sign-state")
     }
 
-    /// Another one with its key, network and sign state, copied, which listens elsewhere.
+    /// Creates a node with copies of this one's key, network and sign state, which listens at
+    /// `listen`.
     pub fn copied_to(&self, dir: PathBuf, listen: &str) -> TestNode {
         fs::create_dir_all(&dir).unwrap();
         copy(&self.dir.join("sign"), &dir.join("sign"));
@@ -83,12 +84,12 @@ impl TestNode {
         TestNode { dir, process: None }
     }
 
-    /// Logs from its next start on what matters so much.
+    /// Sets the log level in the node's configuration.
     pub fn log_at(&self, level: &str) {
         self.edit("hypernode.toml", "log = \"debug\"", &format!("log = \"{level}\""));
     }
 
-    /// Puts other words into one of its files.
+    /// Replaces `before` with `after` in one of the node's files.
     pub fn edit(&self, file: &str, before: &str, after: &str) {
         let path = self.dir.join(file);
         let text = fs::read_to_string(&path).unwrap();
@@ -96,7 +97,7 @@ impl TestNode {
         fs::write(path, text.replace(before, after)).unwrap();
     }
 
-    /// The number of its process.
+    /// The node's process id.
     pub fn process(&self) -> u32 {
         self.process.as_ref().unwrap().id()
     }
@@ -111,7 +112,8 @@ impl TestNode {
         self.start_with(&[]);
     }
 
-    /// Starts a process that dies at the so many-th point of those in [`crash`], counted from when the file `after` exists.
+    /// Starts a process that dies at crash point number `point` of [`crash`], counted from when the
+    /// file `after` exists.
     pub fn start_to_crash_at(&mut self, point: u64, after: &Path) {
         let after = after.to_str().expect("a temporary directory has a plain name");
         self.start_with(&[(crash::VARIABLE, &point.to_string()), ("HYPERNODE_CRASH_AFTER", after)]);
@@ -122,7 +124,7 @@ impl TestNode {
         self.spawn(Command::new(env!("CARGO_BIN_EXE_hypernode")), environment);
     }
 
-    /// Starts the process as systemd does that watches it: it names the process whose watchdog it is.
+    /// Starts the process with `WATCHDOG_PID` set, as systemd does.
     pub fn start_watched(&mut self, environment: &[(&str, &str)]) {
         let mut shell = Command::new("sh");
         shell.args(["-c", "WATCHDOG_PID=$$ exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_hypernode")]);
@@ -181,7 +183,6 @@ impl TestNode {
         command.envs(environment.iter().copied())
     }
 
-    /// Sends it a signal.
     pub fn signal(&self, signal: Signal) {
         send(self.process.as_ref().unwrap().id(), signal);
     }
@@ -192,14 +193,15 @@ impl TestNode {
         wait_for("its end", || process.try_wait().unwrap())
     }
 
-    /// Asks it to stop, and waits until it has.
+    /// Stops the node with SIGTERM, and asserts that it exits successfully.
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         let end = self.end();
         assert!(end.success(), "{end}: {}", self.log());
     }
 
-    /// How it is as soon as it is so; it must not end before.
+    /// Waits until the node's status satisfies `is_so`, and returns it. Panics if the node exits
+    /// first.
     pub fn wait(&mut self, what: &str, is_so: impl Fn(&Status) -> bool) -> Status {
         wait_for(&format!("{what} at {}", self.dir.display()), || {
             let process = self.process.as_mut().unwrap();
@@ -210,7 +212,7 @@ impl TestNode {
         })
     }
 
-    /// How it did in a slot of its own, as soon as that is done.
+    /// Waits until the node has forged or missed its block of `slot`.
     pub fn wait_for_duty(&mut self, slot: Slot) -> (Duty, Status) {
         let status = self.wait("a slot's end", |status| duty(status, slot).is_some());
         (duty(&status, slot).unwrap(), status)
@@ -222,19 +224,19 @@ impl TestNode {
         serde_json::from_slice::<RecentDocument>(&answer.body).unwrap().blocks
     }
 
-    /// Its connections, and how others ended.
+    /// The node's open and recently closed connections.
     pub fn peers(&self) -> PeersDocument {
         let answer = client::get(&self.socket(), "/v1/peers").unwrap();
         serde_json::from_slice(&answer.body).unwrap()
     }
 
-    /// Runs a command that asks it.
+    /// Runs a command against the node's API socket.
     pub fn command(&self, name: &str) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
         command.args([name, "--api"]).arg(self.socket()).output().unwrap()
     }
 
-    /// Gives it messages, in this order; false when it dies of one.
+    /// Submits messages in order. Returns false if the node dies meanwhile.
     pub fn submit(&self, messages: &[Tx]) -> bool {
         messages.iter().all(|tx| {
             let text = hex::encode(&codec::encode(tx));
@@ -242,12 +244,11 @@ impl TestNode {
         })
     }
 
-    /// What it has signed, as it would find it now. The file stays as it is.
+    /// The last block in the node's sign state. Reading does not change the file.
     pub fn signed(&self) -> Option<BlockRecord> {
         SignStateFile::look(&self.dir.join("sign")).unwrap().state.block
     }
 
-    /// What it has said.
     pub fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap()
     }
@@ -270,7 +271,7 @@ impl TestNode {
         self.dir.join("api.sock")
     }
 
-    /// How it is, if it answers.
+    /// The node's status, if it answers.
     pub fn status(&self) -> Option<Status> {
         let answer = client::get(&self.socket(), "/v1/status").ok()?;
         serde_json::from_slice::<StatusDocument>(&answer.body).unwrap().status

@@ -49,14 +49,14 @@ fn base64(bytes: &[u8]) -> String {
 }
 
 /// A directory with a release and the settings of a machine that trusts three publishers.
-struct Place {
+struct ReleaseDir {
     dir: TempDir,
     publishers: [Publisher; 3],
 }
 
-impl Place {
-    fn new() -> Place {
-        let place = Place {
+impl ReleaseDir {
+    fn new() -> ReleaseDir {
+        let place = ReleaseDir {
             dir: tempfile::tempdir().expect("a directory"),
             publishers: [1, 2, 3].map(Publisher::new),
         };
@@ -77,7 +77,7 @@ impl Place {
         fs::write(self.path("update.toml"), text).expect("it is ours");
     }
 
-    /// Writes a description, signed by these.
+    /// Writes a release description, signed by the publishers in `signers`.
     fn publish(&self, text: &str, signers: &[usize]) {
         let signatures: String =
             signers.iter().map(|signer| self.publishers[*signer].sign(text)).collect();
@@ -145,7 +145,7 @@ blake2b = "{hash}"
 
 #[test]
 fn signed_release_is_found_and_its_package_is_downloaded() {
-    let place = Place::new();
+    let place = ReleaseDir::new();
     let found = place.check();
     assert_eq!((&found["newer"], &found["package"]), (&Value::Bool(true), &Value::Null));
     assert_eq!(found["version"], env!("CARGO_PKG_VERSION"));
@@ -165,12 +165,12 @@ fn signed_release_is_found_and_its_package_is_downloaded() {
 
 #[test]
 fn release_counts_only_if_most_publishers_have_signed_it_as_it_is() {
-    let place = Place::new();
+    let place = ReleaseDir::new();
     let text = release();
     let [first, second, _] = &place.publishers;
     let (one, two) = (first.sign(&text), second.sign(&text));
     let stranger = Publisher::new(9).sign(&text);
-    // A key that calls itself by another's number.
+    // A key that claims the id of a trusted one.
     let impostor = Publisher { id: [2; 8], ..Publisher::new(9) }.sign(&text);
     let cut = &two[..two.len() - 40];
     for signatures in [
@@ -195,7 +195,7 @@ fn release_counts_only_if_most_publishers_have_signed_it_as_it_is() {
 
 #[test]
 fn signed_release_that_is_not_for_this_machine_is_refused_in_words_of_its_own() {
-    let place = Place::new();
+    let place = ReleaseDir::new();
     for (from, to, code) in [
         ("\"hypernode\"", "\"other\"", "release_product"),
         ("\"stable\"", "\"testing\"", "release_channel"),
@@ -226,7 +226,7 @@ fn signed_release_that_is_not_for_this_machine_is_refused_in_words_of_its_own() 
 
 #[test]
 fn package_that_is_not_the_signed_one_leaves_nothing_behind() {
-    let place = Place::new();
+    let place = ReleaseDir::new();
     let here = place.path("here");
     let folder = here.display().to_string();
     let arguments = [place.arguments("download"), vec!["--dir".to_owned(), folder]].concat();
@@ -253,7 +253,7 @@ fn package_that_is_not_the_signed_one_leaves_nothing_behind() {
 
 #[test]
 fn settings_name_publishers_and_a_place() {
-    let place = Place::new();
+    let place = ReleaseDir::new();
     let key = place.publishers[0].public();
     let other = Publisher { id: [9; 8], ..Publisher::new(1) }.public();
     for (text, why) in [
@@ -274,7 +274,7 @@ fn settings_name_publishers_and_a_place() {
     assert!(said.contains("no publisher of updates is trusted"), "{said}");
 }
 
-/// Only where there is apt, which downloads.
+/// This test is skipped without apt, whose helper does the download.
 #[test]
 #[allow(clippy::disallowed_methods, reason = "a server beside the command that waits for it")]
 fn release_is_downloaded_from_a_web_server_but_not_without_end() {
@@ -282,11 +282,11 @@ fn release_is_downloaded_from_a_web_server_but_not_without_end() {
         println!("skipped: there is no apt here");
         return;
     }
-    let place = Place::new();
+    let place = ReleaseDir::new();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("it has one");
     let root = place.path("release");
-    // It ends with the process.
+    // The server thread ends with the process.
     std::thread::spawn(move || listener.incoming().flatten().for_each(|it| serve(it, &root)));
     let source = format!("http://{address}");
     let arguments = place.arguments("check");

@@ -19,26 +19,26 @@ use hypernode_core::types::sign::{Lock, VoteRecord};
 use informalsystems_malachitebft_core_state_machine::state::{RoundValue, Step as Stage};
 
 use malachite::Value;
-use reference::{Reference, Told};
-use schedule::{Happening, Schedule};
+use reference::{Reaction, Reference};
+use schedule::{Schedule, ScheduleStep};
 
 /// Inputs of one schedule.
 const INPUTS: usize = 150;
-/// From here on a run is large enough to want every line often.
+/// A run of at least this many schedules must cover every line of the algorithm `TIMES_MIN` times.
 const LARGE: u64 = 100_000;
 /// How often each line is followed in a large run, at least.
 const TIMES_MIN: u64 = 1_000;
 
-/// What a run tried.
+/// The coverage of a run.
 #[derive(Debug, Default)]
-struct Tried {
+struct Coverage {
     inputs: u64,
     lines: [u64; Line::ALL.len()],
-    /// Schedules that decided, that came to a third view, and those with a restart.
+    /// The number of schedules that reached a decision.
     decided: u64,
     third_views: u64,
     restarts: u64,
-    /// Locks that gave way to another value.
+    /// How often a lock moved to another value.
     unlocks: u64,
     equivocations: u64,
 }
@@ -51,22 +51,22 @@ fn number(name: &str, default: u64) -> u64 {
 #[test]
 fn malachite_gives_the_same_answers() {
     let (first, schedules) = (number("ORACLE_FIRST", 0), number("ORACLE_SCHEDULES", 5_000));
-    let mut tried = Tried::default();
+    let mut coverage = Coverage::default();
     for number in first..first + schedules {
-        compare(number, &mut tried);
+        compare(number, &mut coverage);
     }
-    println!("{schedules} schedules: {tried:?}");
-    for (line, times) in Line::ALL.iter().zip(tried.lines) {
+    println!("{schedules} schedules: {coverage:?}");
+    for (line, times) in Line::ALL.iter().zip(coverage.lines) {
         println!("{:>16} {times}", format!("{line:?}"));
         assert!(times >= TIMES_MIN * schedules / LARGE, "{line:?}: {times} times");
     }
-    assert!(tried.third_views >= schedules / 4, "{tried:?}");
-    let rare = [tried.unlocks, tried.equivocations, tried.restarts];
-    assert!(rare.iter().all(|times| *times >= schedules / 100), "{tried:?}");
+    assert!(coverage.third_views >= schedules / 4, "{coverage:?}");
+    let rare = [coverage.unlocks, coverage.equivocations, coverage.restarts];
+    assert!(rare.iter().all(|times| *times >= schedules / 100), "{coverage:?}");
 }
 
-/// Runs a schedule on both.
-fn compare(number: u64, tried: &mut Tried) {
+/// Runs one schedule on both implementations, and compares them after each input.
+fn compare(number: u64, coverage: &mut Coverage) {
     let mut schedule = Schedule::new(number);
     let voters = (0..)
         .zip(&schedule.weights)
@@ -79,48 +79,48 @@ fn compare(number: u64, tried: &mut Tried) {
     for at in 0..INPUTS {
         let happening = schedule.next(ours.view().unwrap_or(0));
         let lock = ours.lock();
-        let (outputs, told) = match (&happening, record) {
-            (Happening::Input(input), _) => (ours.step(input.clone()), theirs.step(input)),
-            (Happening::Restart, Some(record)) if ours.decision().is_none() => {
+        let (outputs, reactions) = match (&happening, record) {
+            (ScheduleStep::Input(input), _) => (ours.step(input.clone()), theirs.step(input)),
+            (ScheduleStep::Restart, Some(record)) if ours.decision().is_none() => {
                 restarts += 1;
-                tried.add(&ours);
+                coverage.add(&ours);
                 let own = schedule.own.expect("who signed is a voter");
                 let prepared = ours.prepared().cloned();
-                let told = theirs.restart(&record, prepared.as_ref());
+                let reactions = theirs.restart(&record, prepared.as_ref());
                 let restored = Instance::restore(&record, prepared, Rc::clone(&electorate), own);
                 ours = restored.0;
-                (restored.1, told)
+                (restored.1, reactions)
             }
-            (Happening::Restart, _) => continue,
+            (ScheduleStep::Restart, _) => continue,
         };
-        let answers: Vec<Told> =
-            outputs.iter().map(|output| told_by(output, &electorate)).collect();
+        let answers: Vec<Reaction> =
+            outputs.iter().map(|output| reaction_of(output, &electorate)).collect();
         let context = || format!("schedule {number}, input {at}: {happening:?}\nafter {ours:?}");
-        assert_eq!(answers, told, "{}", context());
+        assert_eq!(answers, reactions, "{}", context());
         assert_eq!(state_of(&ours), state_of_theirs(&theirs), "{}", context());
         for output in outputs {
             if let Output::Sign { record: signed, .. } = output {
                 record = Some(signed);
             }
         }
-        let is_equivocation = |told: &&Told| matches!(told, Told::Equivocation { .. });
-        tried.equivocations += answers.iter().filter(is_equivocation).count() as u64;
+        let is_equivocation = |it: &&Reaction| matches!(it, Reaction::Equivocation { .. });
+        coverage.equivocations += answers.iter().filter(is_equivocation).count() as u64;
         let is_other = |new: Lock| lock.is_some_and(|lock| lock.value != new.value);
-        tried.unlocks += u64::from(ours.lock().is_some_and(is_other));
-        tried.inputs += 1;
+        coverage.unlocks += u64::from(ours.lock().is_some_and(is_other));
+        coverage.inputs += 1;
         highest = highest.max(ours.view().unwrap_or(0));
         schedule.hear(&answers);
     }
-    tried.add(&ours);
-    tried.decided += u64::from(ours.decision().is_some());
-    tried.third_views += u64::from(highest >= 2);
-    tried.restarts += u64::from(restarts > 0);
+    coverage.add(&ours);
+    coverage.decided += u64::from(ours.decision().is_some());
+    coverage.third_views += u64::from(highest >= 2);
+    coverage.restarts += u64::from(restarts > 0);
     if let Some(certificate) = ours.certificate() {
         assert!(is_quorum(&certificate.votes, &electorate), "schedule {number}: no certificate");
     }
 }
 
-impl Tried {
+impl Coverage {
     fn add(&mut self, instance: &Instance) {
         for (sum, line) in self.lines.iter_mut().zip(Line::ALL) {
             *sum += u64::from(instance.times(line));
@@ -133,10 +133,10 @@ fn is_quorum<T>(votes: &[(u16, T)], electorate: &Electorate) -> bool {
     ascends && electorate.is_quorum(votes.iter().map(|(voter, _)| electorate.weight(*voter)).sum())
 }
 
-fn told_by(output: &Output, electorate: &Electorate) -> Told {
+fn reaction_of(output: &Output, electorate: &Electorate) -> Reaction {
     match output {
-        Output::Entered { view } => Told::Enter(*view),
-        Output::Schedule { view, step } => Told::Wait(*view, *step),
+        Output::Entered { view } => Reaction::Enter(*view),
+        Output::Schedule { view, step } => Reaction::Wait(*view, *step),
         Output::Sign { record, prepared } => {
             let VoteRecord { index, view, step, value, lock } = *record;
             assert_eq!(index, 7);
@@ -145,7 +145,7 @@ fn told_by(output: &Output, electorate: &Electorate) -> Told {
                 assert_eq!(Some(prepared.value), value);
             }
             let over = prepared.as_ref().map(|prepared| prepared.view);
-            Told::Sign { view, step, value, lock, over }
+            Reaction::Sign { view, step, value, lock, over }
         }
         Output::Equivocation { first, second } => {
             assert_eq!(
@@ -153,9 +153,9 @@ fn told_by(output: &Output, electorate: &Electorate) -> Told {
                 (second.voter, second.view, second.step)
             );
             assert_ne!(first.value, second.value);
-            Told::Equivocation { voter: first.voter, view: first.view, step: first.step }
+            Reaction::Equivocation { voter: first.voter, view: first.view, step: first.step }
         }
-        Output::Decided { view, value } => Told::Decide(*view, *value),
+        Output::Decided { view, value } => Reaction::Decide(*view, *value),
     }
 }
 

@@ -1,4 +1,5 @@
-//! The other opinion: malachite's state machine and vote keeper, told the same and asked after each input.
+//! The reference implementation: malachite's state machine and vote keeper, fed with the same
+//! inputs as ours.
 //!
 //! Theirs are the transitions, the lock, the valid value, the thresholds and the equivocations. Ours is what stands between
 //! the two, written the slow way: after each input all that is kept is offered to the state machine again, until it no
@@ -32,9 +33,9 @@ use informalsystems_malachitebft_core_votekeeper::keeper::VoteKeeper;
 
 use crate::malachite::{Ctx, Index, Position, Proposal, Validator, Validators, Value, Vote};
 
-/// What either of the two answers.
+/// An output of either implementation, in a form that can be compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Told {
+pub enum Reaction {
     Enter(u32),
     Wait(u32, Step),
     Sign { view: u32, step: Step, value: Option<Hash>, lock: Option<Lock>, over: Option<u32> },
@@ -92,7 +93,11 @@ impl Reference {
     }
 
     /// A new machine with the variables that were on disk, and what it has to say at once.
-    pub fn restart(&mut self, record: &VoteRecord, prepared: Option<&Rc<Agreement>>) -> Vec<Told> {
+    pub fn restart(
+        &mut self,
+        record: &VoteRecord,
+        prepared: Option<&Rc<Agreement>>,
+    ) -> Vec<Reaction> {
         *self = Reference::of(self.validators.clone(), self.own);
         self.state.round = Round::new(record.view);
         self.state.step = match record.step {
@@ -110,39 +115,45 @@ impl Reference {
             Step::Prepare => false,
             Step::Commit => *held == view,
         });
-        let mut told = vec![Told::Enter(view)];
+        let mut reactions = vec![Reaction::Enter(view)];
         if step == Step::Propose {
-            told.push(Told::Wait(view, step));
+            reactions.push(Reaction::Wait(view, step));
         }
-        told.push(Told::Sign { view, step, value, lock, over });
+        reactions.push(Reaction::Sign { view, step, value, lock, over });
         if let Some(prepared) = prepared {
-            told.extend(self.step(&Input::Prepared(Rc::clone(prepared))));
+            reactions.extend(self.step(&Input::Prepared(Rc::clone(prepared))));
         }
-        told
+        reactions
     }
 
     /// Takes an input, then offers the state machine all that is true until it does nothing more.
-    pub fn step(&mut self, input: &Input) -> Vec<Told> {
-        let mut told = Vec::new();
+    pub fn step(&mut self, input: &Input) -> Vec<Reaction> {
+        let mut reactions = Vec::new();
         if self.decided.is_some() {
-            return told;
+            return reactions;
         }
-        let event = self.take(input, &mut told);
+        let event = self.take(input, &mut reactions);
         if let Some((round, event)) = event {
-            self.apply(round, event, &mut told);
+            self.apply(round, event, &mut reactions);
         }
         while self.decided.is_none()
-            && self.offers().into_iter().any(|(round, event)| self.apply(round, event, &mut told))
-        {
-        }
-        told
+            && self
+                .offers()
+                .into_iter()
+                .any(|(round, event)| self.apply(round, event, &mut reactions))
+        {}
+        reactions
     }
 
     fn view(&self) -> Option<u32> {
         self.state.round.as_u32()
     }
 
-    fn take(&mut self, input: &Input, told: &mut Vec<Told>) -> Option<(Round, Event<Ctx>)> {
+    fn take(
+        &mut self,
+        input: &Input,
+        reactions: &mut Vec<Reaction>,
+    ) -> Option<(Round, Event<Ctx>)> {
         match input {
             Input::Start => {
                 return self
@@ -168,8 +179,8 @@ impl Reference {
                     entry.verdict = *verdict;
                 }
             }
-            Input::Vote(vote) => self.take_vote(vote, told),
-            Input::Prepared(agreement) => self.take_whole(agreement, told),
+            Input::Vote(vote) => self.take_vote(vote, reactions),
+            Input::Prepared(agreement) => self.take_whole(agreement, reactions),
             Input::Proposal { vote, prepared, verdict } => {
                 let value = vote.value.expect("a proposal is for a block");
                 let prepared_view = prepared.as_ref().map(|agreement| agreement.view);
@@ -179,18 +190,18 @@ impl Reference {
                 let IndexedVote { view, voter, .. } = *vote;
                 let entry =
                     Entry { view, value, voter, prepared: prepared_view, verdict: *verdict };
-                self.take_proposal(entry, told);
+                self.take_proposal(entry, reactions);
                 self.hear(voter, view);
                 if let Some(agreement) = prepared {
-                    self.take_whole(agreement, told);
+                    self.take_whole(agreement, reactions);
                 }
             }
         }
         None
     }
 
-    /// Two values of a view; of a proposer one view later than the present one.
-    fn take_proposal(&mut self, new: Entry, told: &mut Vec<Told>) {
+    /// Stores a proposal. At most two values are kept per view, and one future view per proposer.
+    fn take_proposal(&mut self, new: Entry, reactions: &mut Vec<Reaction>) {
         let now = self.view();
         let mut of_view = self.proposals.iter_mut().filter(|entry| entry.view == new.view);
         if let Some(held) = of_view.find(|entry| entry.value == new.value) {
@@ -199,7 +210,11 @@ impl Reference {
         }
         let held = self.proposals.iter().filter(|entry| entry.view == new.view).count();
         if held > 0 {
-            told.push(Told::Equivocation { voter: new.voter, view: new.view, step: Step::Propose });
+            reactions.push(Reaction::Equivocation {
+                voter: new.voter,
+                view: new.view,
+                step: Step::Propose,
+            });
         } else if Some(new.view) > now {
             let is_rival = |entry: &Entry| entry.voter == new.voter && Some(entry.view) > now;
             if self.proposals.iter().any(|entry| is_rival(entry) && entry.view > new.view) {
@@ -212,13 +227,13 @@ impl Reference {
         }
     }
 
-    fn take_whole(&mut self, agreement: &Agreement, told: &mut Vec<Told>) {
+    fn take_whole(&mut self, agreement: &Agreement, reactions: &mut Vec<Reaction>) {
         let Agreement { view, value, votes } = agreement;
         for (voter, signature) in votes {
             let (voter, signature, value) = (*voter, *signature, Some(*value));
             self.take_vote(
                 &IndexedVote { view: *view, step: Step::Prepare, value, voter, signature },
-                told,
+                reactions,
             );
         }
         let round = Round::new(*view);
@@ -227,7 +242,7 @@ impl Reference {
         }
     }
 
-    fn take_vote(&mut self, vote: &IndexedVote, told: &mut Vec<Told>) {
+    fn take_vote(&mut self, vote: &IndexedVote, reactions: &mut Vec<Reaction>) {
         let IndexedVote { view, step, voter, .. } = *vote;
         let value = vote.value.map_or(NilOrVal::Nil, NilOrVal::Val);
         let kind = match step {
@@ -241,7 +256,7 @@ impl Reference {
         self.keeper.apply_vote(SignedMessage::new(vote.clone(), ()), self.state.round);
         self.hear(voter, view);
         if equivocations(self) > before {
-            told.push(Told::Equivocation { voter, view, step });
+            reactions.push(Reaction::Equivocation { voter, view, step });
         } else if !self.log.contains(&vote) {
             self.log.push(vote);
             self.forget();
@@ -253,7 +268,8 @@ impl Reference {
         *heard = (*heard).max(Some(view));
     }
 
-    /// Of each voter: the present view, its latest one, and its last commit for a block of the others.
+    /// Drops all votes of each voter but those of the current view, those of its latest view, and
+    /// its last other commit for a block.
     fn forget(&mut self) {
         let now = self.view();
         let latest = |voter: Position| {
@@ -389,14 +405,14 @@ impl Reference {
     }
 
     /// Applies an input; whether that changed or said anything.
-    fn apply(&mut self, round: Round, event: Event<Ctx>, told: &mut Vec<Told>) -> bool {
+    fn apply(&mut self, round: Round, event: Event<Ctx>, reactions: &mut Vec<Reaction>) -> bool {
         let own = Position(self.own.unwrap_or(u16::MAX));
         let nobody = Position(u16::MAX - 1);
         let leads = matches!(event, Event::ProposeValue(_) | Event::NewRound(_));
         let info = Info::new(round, &own, if leads { &own } else { &nobody });
         let mut state = self.state.clone();
         if let Event::NewRound(_) = event {
-            // Lines 14 to 16 are part of entering a round there.
+            // In malachite, lines 14 to 16 are part of entering a round.
             if state.step != Stage::Propose {
                 return false;
             }
@@ -409,19 +425,19 @@ impl Reference {
         }
         self.state = transition.next_state;
         if let Some(output) = transition.output {
-            self.answer(round, output, told);
+            self.answer(round, output, reactions);
         }
         true
     }
 
-    fn answer(&mut self, round: Round, output: Answer<Ctx>, told: &mut Vec<Told>) {
+    fn answer(&mut self, round: Round, output: Answer<Ctx>, reactions: &mut Vec<Reaction>) {
         let lock = self.state.locked.as_ref().map(|locked| Lock {
             view: locked.round.as_u32().expect("a lock is of a view"),
             value: locked.value.0,
         });
         match output {
             Answer::NewRound(round) => {
-                told.push(Told::Enter(round.as_u32().expect("a view")));
+                reactions.push(Reaction::Enter(round.as_u32().expect("a view")));
                 self.candidate = None;
                 self.has_proposed = false;
                 self.forget();
@@ -430,13 +446,13 @@ impl Reference {
                 let transition = self.state.clone().apply(&Ctx, &info, Event::NewRound(round));
                 self.state = transition.next_state;
                 let scheduled = transition.output.expect("line 21");
-                self.answer(round, scheduled, told);
+                self.answer(round, scheduled, reactions);
             }
             Answer::Proposal(proposal) => {
                 self.has_proposed = true;
                 let (view, value) = (proposal.view, Some(proposal.value.0));
                 let over = proposal.prepared.as_u32();
-                told.push(Told::Sign { view, step: Step::Propose, value, lock, over });
+                reactions.push(Reaction::Sign { view, step: Step::Propose, value, lock, over });
             }
             Answer::Vote(vote) => {
                 let value = match vote.value {
@@ -448,7 +464,7 @@ impl Reference {
                     VoteType::Precommit => (Step::Commit, value.map(|_| vote.view)),
                 };
                 if self.own.is_some() {
-                    told.push(Told::Sign { view: vote.view, step, value, lock, over });
+                    reactions.push(Reaction::Sign { view: vote.view, step, value, lock, over });
                 }
             }
             Answer::ScheduleTimeout(timeout)
@@ -461,12 +477,12 @@ impl Reference {
                 };
                 let view = timeout.round.as_u32().expect("a view");
                 self.scheduled.push((view, step));
-                told.push(Told::Wait(view, step));
+                reactions.push(Reaction::Wait(view, step));
             }
             Answer::Decision(_, proposal) => {
                 let view = round.as_u32().expect("a view");
                 self.decided = Some((view, proposal.value.0));
-                told.push(Told::Decide(view, proposal.value.0));
+                reactions.push(Reaction::Decide(view, proposal.value.0));
             }
         }
     }

@@ -16,29 +16,29 @@ use hypernode_core::types::key::Signature;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
-use crate::reference::Told;
+use crate::reference::Reaction;
 
 /// What happens next.
 #[derive(Debug, Clone)]
-pub enum Happening {
+pub enum ScheduleStep {
     Input(Input),
     Restart,
 }
 
-/// Where chance stands.
+/// A random generator of inputs for one voter.
 pub struct Schedule {
     rng: Rng,
     pub weights: Vec<u8>,
     /// The voter under test; nothing for an observer.
     pub own: Option<u16>,
-    is_liar: Vec<bool>,
-    /// Of each view: its favourite and its proposer.
+    is_byzantine: Vec<bool>,
+    /// For each view, the value that most vote for, and the proposer.
     views: Vec<(Option<Hash>, u16)>,
     /// What honest voters voted.
     voted: BTreeMap<(u32, Step, u16), Option<Hash>>,
     queue: VecDeque<Input>,
     time_outs: Vec<(u32, Step)>,
-    /// What our voter said, to come back to it, and everything that was ever told it.
+    /// The messages of the voter under test, which are later fed back to it.
     said: Vec<Input>,
     past: Vec<Input>,
 }
@@ -51,18 +51,18 @@ impl Schedule {
         let own = (!rng.one_in(10)).then(|| position(rng.index(voters)));
         let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
         let mut lies = 0;
-        let is_liar = (0..).zip(&weights).map(|(at, weight)| {
+        let is_byzantine = (0..).zip(&weights).map(|(at, weight)| {
             let lying = lies + u64::from(*weight);
-            let is_liar = Some(at) != own && 3 * lying < total && rng.one_in(2);
-            lies = if is_liar { lying } else { lies };
-            is_liar
+            let is_byzantine = Some(at) != own && 3 * lying < total && rng.one_in(2);
+            lies = if is_byzantine { lying } else { lies };
+            is_byzantine
         });
-        let is_liar = is_liar.collect();
+        let is_byzantine = is_byzantine.collect();
         Schedule {
             rng,
             weights,
             own,
-            is_liar,
+            is_byzantine,
             views: Vec::new(),
             voted: BTreeMap::new(),
             queue: VecDeque::from([Input::Start]),
@@ -73,33 +73,33 @@ impl Schedule {
     }
 
     /// What happens to a voter that is in this view.
-    pub fn next(&mut self, now: u32) -> Happening {
+    pub fn next(&mut self, now: u32) -> ScheduleStep {
         if self.own.is_some() && self.rng.one_in(120) {
             self.queue.clear();
             self.time_outs.clear();
-            return Happening::Restart;
+            return ScheduleStep::Restart;
         }
         let queued = if self.rng.one_in(10) { None } else { self.queue.pop_front() };
         let input = queued.unwrap_or_else(|| self.input(now));
         self.past.push(input.clone());
-        Happening::Input(input)
+        ScheduleStep::Input(input)
     }
 
     /// Takes what the voter answered: its votes come back later or never, its time-outs end.
-    pub fn hear(&mut self, told: &[Told]) {
-        for told in told {
-            match told {
-                Told::Enter(view) => {
+    pub fn hear(&mut self, reactions: &[Reaction]) {
+        for reaction in reactions {
+            match reaction {
+                Reaction::Enter(view) => {
                     let value = [Some(any_value(&mut self.rng)), None][self.rng.index(2)];
                     if Some(self.view(*view).1) == self.own {
                         self.queue.push_back(Input::Candidate { view: *view, value });
                     }
                 }
-                Told::Wait(view, step) => self.time_outs.push((*view, *step)),
-                Told::Sign { view, step, value, over, .. } => {
+                Reaction::Wait(view, step) => self.time_outs.push((*view, *step)),
+                Reaction::Sign { view, step, value, over, .. } => {
                     self.come_back(*view, *step, *value, *over);
                 }
-                Told::Equivocation { .. } | Told::Decide(..) => {}
+                Reaction::Equivocation { .. } | Reaction::Decide(..) => {}
             }
         }
     }
@@ -211,7 +211,7 @@ impl Schedule {
     fn vote(&mut self, view: u32, step: Step) -> Input {
         let voter = position(self.rng.index(self.weights.len()));
         if Some(voter) == self.own {
-            // It speaks for itself.
+            // Never make up a vote of the voter under test.
             let again = self.said.iter().rev().find(|input| matches!(input, Input::Vote(_)));
             return again.cloned().unwrap_or(Input::Start);
         }
@@ -225,7 +225,7 @@ impl Schedule {
 
     /// What this voter votes there, when it would like to vote for `value`: honest ones have one vote.
     fn settle(&mut self, view: u32, step: Step, voter: u16, value: Option<Hash>) -> Option<Hash> {
-        if self.is_liar[usize::from(voter)] {
+        if self.is_byzantine[usize::from(voter)] {
             return value;
         }
         *self.voted.entry((view, step, voter)).or_insert(value)
@@ -265,14 +265,14 @@ impl Schedule {
             let voted = self.voted.get(&(view, Step::Prepare, *voter));
             let is_own = Some(*voter) == self.own;
             voted.map_or(!is_own, |voted| *voted == Some(value))
-                || self.is_liar[usize::from(*voter)]
+                || self.is_byzantine[usize::from(*voter)]
         });
         let mut would: Vec<(u16, u8)> = would.collect();
         let mut weight: u64 = would.iter().map(|(_, weight)| u64::from(*weight)).sum();
         if 3 * weight <= 2 * total {
             return None;
         }
-        // Without those it does not need, some of the time.
+        // Sometimes leave out voters that the quorum does not need.
         for _ in 0..self.rng.index(3) {
             let at = self.rng.index(would.len());
             let less = weight - u64::from(would[at].1);
@@ -336,7 +336,7 @@ fn any_value(rng: &mut Rng) -> Hash {
 }
 
 fn vote(view: u32, step: Step, value: Option<Hash>, voter: u16) -> IndexedVote {
-    // No two alike.
+    // Give each vote a distinct fake signature.
     let mut signature = [0; 64];
     signature[..2].copy_from_slice(&voter.to_be_bytes());
     signature[2] = step as u8;

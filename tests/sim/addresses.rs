@@ -56,7 +56,7 @@ fn absent_member_is_dialled_less_and_less() {
         homes.pass(24 * HOUR);
         homes.take_dials(homes.endpoint(4).ip) / 4
     };
-    let days: Vec<u64> = (0..crate::wish("DAYS", 2)).map(day).collect();
+    let days: Vec<u64> = (0..crate::env_or("DAYS", 2)).map(day).collect();
     println!("dials of each member to the absent one, day by day: {days:?}");
     assert!((30..50).contains(&days[1]));
 }
@@ -198,7 +198,7 @@ fn replayed_record_does_not_replace_a_newer_one() {
 /// Each member gets a new address once a day. `NODES=500 cargo test --test sim traffic_about -- --nocapture` takes minutes.
 #[test]
 fn traffic_about_addresses_is_small() {
-    let nodes = crate::wish("NODES", 5);
+    let nodes = crate::env_or("NODES", 5);
     // A large network is watched for one round, in which a 24th of its members move.
     let (slots, hours) = if nodes > 24 { (MAIN, 1) } else { (FRIENDS, 24 / nodes) };
     let mut homes = Homes::new(nodes.try_into().unwrap(), slots);

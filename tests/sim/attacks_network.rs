@@ -11,7 +11,7 @@ use hypernode_sim::scenario::{
     Absences, away, changes, decisions, late_registry, outdated, unheard,
 };
 
-use super::wish;
+use super::env_or;
 
 #[test]
 fn lock_survives_power_cut_at_every_effect_of_the_commit() {
@@ -89,7 +89,7 @@ fn listed_checkpoint_brings_sealing_back_after_empty_rounds_and_forks() {
         let violations = listing::after_mishaps(&seed.to_string());
         violations.first().map(|violation| format!("seed {seed}: {violation}"))
     };
-    let found: Vec<String> = (1..=wish("SEEDS", 12)).filter_map(first_violation).collect();
+    let found: Vec<String> = (1..=env_or("SEEDS", 12)).filter_map(first_violation).collect();
     assert!(found.is_empty(), "\n{}", found.join("\n"));
 }
 
@@ -110,7 +110,7 @@ fn listed_checkpoint_with_new_voters_brings_sealing_back() {
 
 #[test]
 fn certificate_that_conflicts_with_a_listed_checkpoint_is_ignored() {
-    for seed in 1..=wish("SEEDS", 2) {
+    for seed in 1..=env_or("SEEDS", 2) {
         let it = recovery::old_voters(&seed.to_string());
         println!("{it:?}");
         assert!(it.end.violations.is_empty(), "{:?}", it.end.violations);
@@ -135,7 +135,7 @@ fn every_round_is_sealed_whatever_share_of_voters_has_the_new_registry() {
             (run.rounds, true),
             "{percent} % do not know it: {run:?}"
         );
-        // With the silent ones, more than two thirds have to know it.
+        // More than two thirds of all members, counting the silent ones, have to know the registry.
         let know = run.nodes - run.silent - run.unknowing;
         assert_eq!(run.taken, 3 * know > 2 * run.nodes, "{percent} %");
     }
@@ -152,9 +152,9 @@ fn unregistered_voters_keep_sealing_until_replaced() {
 
 #[test]
 fn silenced_members_keep_their_votes() {
-    let rounds = wish("ROUNDS", 8);
-    for seed in 1..=wish("SEEDS", 1) {
-        // All others, and as many that just over two thirds are heard.
+    let rounds = env_or("ROUNDS", 8);
+    for seed in 1..=env_or("SEEDS", 1) {
+        // The victims are all other members, or so many that just over two thirds are still heard.
         for (attackers, victims) in [(4, 21), (8, 17), (5, 8)] {
             let it = unheard(&seed.to_string(), 25, attackers, victims, rounds);
             println!("seed {seed}, {attackers} silence {victims}: {it:?}");
@@ -170,7 +170,7 @@ fn silenced_members_keep_their_votes() {
 #[test]
 fn every_round_is_sealed_while_the_registry_changes_at_random() {
     let (mut registries, mut electorates, mut voids) = (0, 0, 0);
-    for seed in 0..wish("SEEDS", 8) {
+    for seed in 0..env_or("SEEDS", 8) {
         let it = changes(&format!("changes {seed}"), 16, Absences::None);
         println!("{it:?}");
         assert_eq!(it.violations, []);
@@ -188,7 +188,7 @@ fn every_round_is_sealed_while_the_registry_changes_at_random() {
 
 #[test]
 fn every_round_is_sealed_while_the_registry_changes_and_one_member_is_away() {
-    for seed in 0..wish("SEEDS", 6) {
+    for seed in 0..env_or("SEEDS", 6) {
         let it = changes(&format!("away {seed}"), 24, Absences::OneAtATime);
         println!("{seed} {it:?}");
         assert_eq!(it.violations, []);
@@ -196,12 +196,12 @@ fn every_round_is_sealed_while_the_registry_changes_and_one_member_is_away() {
     }
 }
 
-/// For a whole window in which votes are counted.
+/// The attack lasts longer than `voting_rounds`.
 #[test]
 fn silenced_members_regain_their_votes_when_heard_again() {
     let mut silenced = 0;
     // With some seeds the victims forge in that time, and so are heard. With this one none of them does.
-    for seed in 8..8 + wish("SEEDS", 1) {
+    for seed in 8..8 + env_or("SEEDS", 1) {
         let it = unheard(&seed.to_string(), 10, 2, 3, 24);
         println!("seed {seed}: {it:?}");
         assert_eq!(it.violations, []);
@@ -217,7 +217,7 @@ fn every_round_is_sealed_in_time_while_a_third_lets_every_second_seal_fail() {
     use hypernode_sim::scenario::{Trick, sabotage};
     let mut lost = 0;
     for trick in [Trick::Silent, Trick::Halves] {
-        for seed in 1..=wish("SEEDS", 2) {
+        for seed in 1..=env_or("SEEDS", 2) {
             let it = sabotage(&seed.to_string(), trick, (10, 3), 12);
             println!("{trick:?} {seed}: {it:?}");
             assert_eq!(it.violations, []);
@@ -231,7 +231,7 @@ fn every_round_is_sealed_in_time_while_a_third_lets_every_second_seal_fail() {
 #[test]
 fn every_round_is_sealed_while_three_of_four_members_run() {
     // The long form: ROUNDS=320.
-    let rounds = wish("ROUNDS", 60);
+    let rounds = env_or("ROUNDS", 60);
     let it = away("1", rounds, if rounds < 100 { 8 } else { 20 });
     println!("{it:?}");
     assert_eq!(it.violations, []);
@@ -241,7 +241,7 @@ fn every_round_is_sealed_while_three_of_four_members_run() {
 #[test]
 fn every_round_is_sealed_while_members_drop_and_admit_each_other() {
     // The long form: SEEDS=1000.
-    let seeds = wish("SEEDS", 12);
+    let seeds = env_or("SEEDS", 12);
     let (mut registries, mut electorates, mut parameters) = (0, 0, 0);
     let mut incomplete = 0;
     for seed in 0..seeds {

@@ -1,11 +1,12 @@
-//! Attacks that shaped the protocol, each a scenario with a scripted villain: it must take place, and come to nothing.
+//! Scripted attacks that the protocol is designed against. Each test checks that the attack takes
+//! place, and that it fails.
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 use hypernode_sim::scenario;
 use hypernode_sim::scenario::attack::silence::{Trick, silence};
 
-use super::wish;
+use super::env_or;
 
 /// Otherwise one turn to propose lets a private block be sealed, and the network be taken.
 #[test]
@@ -43,7 +44,8 @@ fn block_withheld_until_after_the_seal_is_ignored_and_nobody_is_charged() {
     }
 }
 
-/// It is shown when 200 rounds wait for their seal, and still has nothing but the slots of its forgers.
+/// The private chain is published after 200 unsealed rounds, and still has only the slots of its
+/// own forgers.
 #[test]
 fn private_chain_of_a_fifth_is_never_followed() {
     for seed in 1..=2 {
@@ -64,7 +66,7 @@ fn private_chain_of_a_fifth_is_never_followed() {
 fn headers_without_bodies_at_every_slot_do_not_stop_a_round() {
     use scenario::Bait;
     for bait in [Bait::InTime, Bait::Late, Bait::TwoPerSlot] {
-        // With seed 1 an honest member has no connection to a villain when the header is shown.
+        // With seed 1 an honest member has no connection to an attacker when the header is sent.
         for seed in 2..=5 {
             let run = scenario::bodyless(&format!("bait {seed}"), bait);
             println!("{bait:?} {seed}: {run:?}");
@@ -77,7 +79,7 @@ fn headers_without_bodies_at_every_slot_do_not_stop_a_round() {
     }
 }
 
-/// Keys that once were enough must not stop or turn those who have newer seals.
+/// Keys that once formed a quorum must neither halt nor mislead nodes that have newer seals.
 #[test]
 fn forged_history_certified_by_old_keys_is_ignored() {
     use scenario::Newcomer;
@@ -93,12 +95,12 @@ fn forged_history_certified_by_old_keys_is_ignored() {
             assert_eq!(newcomer != Newcomer::Nobody, run.answered_newcomer > 0, "{run:?}");
             match newcomer {
                 Newcomer::Nobody => {}
-                // It cannot tell which past is the true one, and says so when it sees both.
+                // The newcomer cannot tell which history is true, and halts when it sees both.
                 Newcomer::Unlisted => {
                     assert_eq!(run.held, 5, "{run:?}");
                     assert!(run.newcomer_noticed && run.newcomer_halted, "{run:?}");
                 }
-                // Blocks on the way to the listed checkpoint show which past it is of.
+                // The listed checkpoint shows the newcomer which history is true.
                 Newcomer::Listed => {
                     assert_eq!(run.held, 0, "{run:?}");
                     assert!(run.newcomer_follows && !run.newcomer_halted, "{run:?}");
@@ -108,7 +110,8 @@ fn forged_history_certified_by_old_keys_is_ignored() {
     }
 }
 
-/// Its place in an instance is what a restored sign state lacks; the world's checks see a second vote or block of any host.
+/// A restored sign state has forgotten the latest votes. The simulator's checks would see any
+/// second vote or block.
 #[test]
 fn node_with_restored_sign_state_signs_nothing_twice() {
     let copied = ProtectionState::Unproven(UnprovenReason::Copied);
@@ -129,7 +132,7 @@ fn node_with_restored_sign_state_signs_nothing_twice() {
                 ProtectionState::Proven => {
                     assert!(run.signs_after.is_some_and(|rounds| rounds >= 2), "{run:?}");
                 }
-                // A file as it was left is no older one.
+                // A restored file that equals the current one is harmless.
                 _ if put_back == ProtectionState::Proven && !run.older => {}
                 _ => assert_eq!(run.signs_after, None, "{run:?}"),
             }
@@ -142,15 +145,15 @@ fn node_with_restored_sign_state_signs_nothing_twice() {
 /// `SEEDS=50 ROUNDS=20 NODES=25 ATTACKERS=8` tries it for longer.
 #[test]
 fn heartbeats_reach_everybody_while_a_third_withholds_announced_messages() {
-    let nodes = usize::try_from(wish("NODES", 16)).expect("small");
-    let attackers = usize::try_from(wish("ATTACKERS", 5)).expect("small");
+    let nodes = usize::try_from(env_or("NODES", 16)).expect("small");
+    let attackers = usize::try_from(env_or("ATTACKERS", 5)).expect("small");
     let all = u32::try_from(nodes).expect("small") - 1;
-    for seed in 1..=wish("SEEDS", 1) {
+    for seed in 1..=env_or("SEEDS", 1) {
         for trick in [Trick::MadeUp, Trick::Ahead, Trick::Empty] {
             // Everybody is connected with everybody, or heartbeats go through others.
             for dials in [all, 3] {
                 let name = format!("silence {dials} {seed}");
-                let run = silence(&name, trick, (nodes, attackers, dials), wish("ROUNDS", 3));
+                let run = silence(&name, trick, (nodes, attackers, dials), env_or("ROUNDS", 3));
                 println!("{trick:?} {name}: {run:?}");
                 assert!(run.violations.is_empty(), "{trick:?} {name}: {run:?}");
                 assert!(run.heartbeats >= 20, "{trick:?} {name}: {run:?}");
@@ -161,7 +164,8 @@ fn heartbeats_reach_everybody_while_a_third_withholds_announced_messages() {
     }
 }
 
-/// Whatever a part of the HNs does to keep it behind: questions are drawn by lot, and a failure score belongs to a key.
+/// The late node picks peers at random, and remembers failures by key, so a minority cannot hold it
+/// back.
 #[test]
 fn late_node_catches_up_although_four_of_nine_peers_stall_it() {
     use scenario::{Attackers, Stalling};

@@ -7,10 +7,10 @@ use hypernode_sim::Router::{self, Open, Ordinary, Random};
 use hypernode_sim::run_closed_ports;
 use hypernode_sim::scenario::{Cause, Route, Village};
 
-use super::wish;
+use super::env_or;
 
 const MINUTE: u64 = 60;
-/// The only member with an open port, and the others.
+/// The only member with an open port.
 const FOUNDER: usize = 0;
 const CLOSED: [usize; 3] = [1, 2, 3];
 
@@ -145,7 +145,7 @@ fn members_write_again_after_the_relay_was_down_during_a_beat() {
 #[test]
 fn drawn_networks_have_no_false_alarm_and_no_untold_outage() {
     let mut outages_checked = 0;
-    for seed in 1..=wish("SEEDS", 6) {
+    for seed in 1..=env_or("SEEDS", 6) {
         let run = run_closed_ports(&seed.to_string(), None, None);
         let found: Vec<String> = run.report.violations.iter().map(ToString::to_string).collect();
         assert!(found.is_empty(), "\n{}\nreplay: {}", found.join("\n"), run.command());

@@ -2,13 +2,13 @@
 //! not: `cargo test --test long-sim`.
 
 mod attacks_scripted;
-mod wish;
+mod environment;
 
 use std::collections::BTreeSet;
 
+use environment::env_or;
 use hypernode_sim::scenario::fault::outage::{Away, outage};
 use hypernode_sim::{ByzantineVotes, Mix, Options, run, scenario};
-use wish::wish;
 
 #[test]
 fn three_members_alone_in_an_outage_do_not_become_the_committee() {
@@ -127,8 +127,9 @@ fn hundred_voters_seal_each_round_within_two_seconds() {
     assert_eq!(sealing.views, sealing.seals, "each in its first view: {sealing:?}");
 }
 
-/// More than half of the voters lie, and two checkpoints are certified for one index. That is not to be prevented; it is to be
-/// noticed. Of the seeds from 1 on this is the first one with which it comes to that: a change may move it.
+/// More than half of the voters are Byzantine, and two checkpoints are certified for one index.
+/// Nodes cannot prevent that, but must notice it. This is the first seed with which it happens, so
+/// a change may require another.
 #[test]
 fn honest_nodes_halt_with_proof_when_ten_of_sixteen_break_agreement() {
     let options = Options {

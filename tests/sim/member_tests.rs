@@ -125,7 +125,7 @@ fn only_members_without_a_ledger_fail_ledger_samples() {
 #[test]
 fn tests_delay_no_seal() {
     const LINK_MS: u64 = 100;
-    let nodes = crate::wish("NODES", 20).try_into().unwrap();
+    let nodes = crate::env_or("NODES", 20).try_into().unwrap();
     let [without, with] = [0, 64].map(|tests_per_slot| {
         let trial = Trial {
             nodes,

@@ -6,7 +6,7 @@ use hypernode_sim::Router::{self, Open, Ordinary, Random};
 use hypernode_sim::scenario::Cause::{self, DeadLine, PowerCut, Stop};
 use hypernode_sim::scenario::Village;
 
-use super::wish;
+use super::env_or;
 
 /// By how many seconds a listed time may differ from the real one.
 const TOLERANCE: u64 = 30;
@@ -18,7 +18,7 @@ type Outage = (usize, Cause, u64, u64);
 
 /// Four friends, three of them behind such a router, live through these outages. Then each must list just them.
 fn assert_listed_everywhere(router: Router, story: &[Outage]) {
-    for seed in 1..=wish("SEEDS", 1) {
+    for seed in 1..=env_or("SEEDS", 1) {
         let routers = [Open, router, router, router];
         let mut village =
             Village::new(&format!("outages {seed}"), &routers, Some(Profile::Friends));

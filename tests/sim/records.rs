@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hypernode_core::types::tx::Subject;
 use hypernode_sim::scenario::attack::records::{censored, crowded};
 
-use crate::wish;
+use crate::env_or;
 
 #[test]
 fn member_that_uses_up_its_share_delays_no_heartbeat_report_ballot_or_seal() {
@@ -27,10 +27,10 @@ fn member_that_uses_up_its_share_delays_no_heartbeat_report_ballot_or_seal() {
 #[test]
 fn hostile_third_keeps_a_record_out_only_while_it_has_half_of_the_jurors() {
     let (nodes, slots) =
-        (wish("NODES", 10).try_into().unwrap(), wish("SLOTS", 5).try_into().unwrap());
+        (env_or("NODES", 10).try_into().unwrap(), env_or("SLOTS", 5).try_into().unwrap());
     let mut delays: BTreeMap<u64, u32> = BTreeMap::new();
-    for seed in 0..wish("SEEDS", 1) {
-        let run = censored(&format!("censor {seed}"), nodes, slots, wish("ROUNDS", 20));
+    for seed in 0..env_or("SEEDS", 1) {
+        let run = censored(&format!("censor {seed}"), nodes, slots, env_or("ROUNDS", 20));
         assert_eq!(run.violations, [], "seed {seed}");
         for (ordered, written) in run.records {
             let Some(due) = run.honest_rounds.range(ordered.next()..).next() else { continue };

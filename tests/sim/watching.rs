@@ -1,5 +1,5 @@
-//! Members notice when one of them vanishes, its owner is told once, and nobody is alarmed by anything else, whatever hostile members
-//! say. Most of these attacks worked before there was a test for them.
+//! Members notice when one of them vanishes, and its owner is alerted once. Nothing that hostile
+//! members send causes a false alarm.
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
@@ -7,19 +7,19 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::watch::{Entrusted, Occasion, WatchMessage};
 use hypernode_sim::scenario::{Friends, vanish};
 
-use super::wish;
+use super::env_or;
 
-/// Owners are to know within so many milliseconds.
+/// The time within which all members must notice an outage.
 const NOTICED_MS: u64 = 120_000;
 const HOUR: u64 = 60 * 60;
-/// The member that vanishes, and the hostile one.
+/// The member that vanishes.
 const VICTIM: usize = 0;
 const HOSTILE: usize = 3;
 
 #[test]
 fn everybody_notices_a_member_that_vanishes_and_nobody_is_alarmed_for_nothing() {
     // The long form: SEEDS=50.
-    for seed in 1..=wish("SEEDS", 2) {
+    for seed in 1..=env_or("SEEDS", 2) {
         // In a network of 25 most members are not connected with each other. Some lines lose a tenth of their packets.
         for (nodes, loss) in [(5, 0), (5, 100), (25, 20)] {
             let it = vanish(&seed.to_string(), nodes, loss);
@@ -157,6 +157,6 @@ fn hostile_member_cannot_keep_disks_and_lines_of_others_busy() {
     let after = friends.effort();
     let (writes, frames) = (after.0 - before.0, after.1 - before.1);
     assert!(writes <= 30, "{writes} writes to disks in ten minutes");
-    // What the hostile one sends is not counted, and each of its first 32 words goes around once.
+    // The attacker's own frames are not counted, and each of its first 32 messages is relayed once.
     assert!(frames <= 1_000, "{frames} frames in ten minutes");
 }

@@ -12,7 +12,7 @@ use hyper::http::request::Parts as Head;
 use hyper::{Method, Response, StatusCode};
 use hypernode_http::{read_body, timeout};
 use hypernode_kv::messages::{Found, Query, TxnRequest};
-use hypernode_kv::{Json, Refusal};
+use hypernode_kv::{Code, Json, Refusal};
 use hypernode_runner::{Error, ranges};
 use prost::Message;
 use serde_json::json;
@@ -60,7 +60,7 @@ async fn answer_body(
     let (right, path) = (service.right(client, share), head.uri.path());
     if right.access == Access::None {
         return Err(match client.token {
-            None => Refusal { code: 16, message: "this needs a token".to_owned() },
+            None => Refusal::new(Code::Unauthenticated, "this needs a token"),
             Some(_) => Refusal { code: BAD_TOKEN, message: "this token is wrong".to_owned() },
         });
     }
@@ -140,7 +140,7 @@ async fn answer_gateway(
     }
     match look(service, right, Query::decode(body).map_err(invalid)?).await {
         // Another member may be able to answer.
-        Err(refusal) if refusal.code == 14 => Err(refusal),
+        Err(refusal) if refusal.status() == Code::Unavailable => Err(refusal),
         Err(refusal) => {
             Ok(Found { refusal: refusal.to_bytes(), ..Found::default() }.encode_to_vec())
         }
@@ -149,7 +149,7 @@ async fn answer_gateway(
 }
 
 fn no_route(method: &str, path: &str) -> Refusal {
-    Refusal { code: 5, message: format!("the store has no {method} {path}") }
+    Refusal::new(Code::NotFound, format!("the store has no {method} {path}"))
 }
 
 /// Runs a query. One that waits for changes returns an empty result after `LONG_POLL_TIMEOUT`.
@@ -165,26 +165,26 @@ async fn look(service: &Service, right: Right<'_>, query: Query) -> Result<Found
 
 /// Turns a refusal into an error response in the format of the node's API.
 pub(crate) fn error_response(refusal: &Refusal) -> Response<Parts> {
-    let (status, code, action) = match refusal.code {
-        5 => (404, "not_found", "ask for something that is there; a gateway has only /v1/kv"),
-        6 => (422, "key_used", "give each write a key of its own"),
-        7 => (403, "read_only", "use a token that may write"),
-        8 => {
+    let (status, code, action) = match refusal.status() {
+        Code::NotFound => (404, "not_found", "ask for something that is there; a gateway has only /v1/kv"),
+        Code::AlreadyExists => (422, "key_used", "give each write a key of its own"),
+        Code::PermissionDenied => (403, "read_only", "use a token that may write"),
+        Code::ResourceExhausted => {
             (429, "too_much", "ask for less at once; if the space is full, delete keys and compact")
         }
-        9 => (409, "changed", "read the key again"),
-        11 => (
+        Code::FailedPrecondition => (409, "changed", "read the key again"),
+        Code::OutOfRange => (
             400,
             "bad_revision",
             "ask for a revision between the last compaction and the present one",
         ),
-        12 => (400, "not_here", "leave that out, or ask there"),
-        14 => (503, "unavailable", "try again later; if this was a write, it may still happen"),
-        15 => (500, "result_lost", "read the keys"),
-        16 => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
-        BAD_TOKEN => (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`"),
-        BAD_QUERY => (400, "bad_query", "correct the request"),
-        FOREIGN_ORIGIN => (403, "foreign_origin", "ask from a program, or use the page of a node"),
+        Code::Unimplemented => (400, "not_here", "leave that out, or ask there"),
+        Code::Unavailable => (503, "unavailable", "try again later; if this was a write, it may still happen"),
+        Code::DataLoss => (500, "result_lost", "read the keys"),
+        Code::Unauthenticated => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
+        _ if refusal.code == BAD_TOKEN => (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`"),
+        _ if refusal.code == BAD_QUERY => (400, "bad_query", "correct the request"),
+        _ if refusal.code == FOREIGN_ORIGIN => (403, "foreign_origin", "ask from a program, or use the page of a node"),
         _ if *refusal == Error::TooLong.into() => {
             (413, "too_large", "a write has about 46,000 bytes at most")
         }

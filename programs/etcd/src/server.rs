@@ -17,7 +17,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hypernode_http::server::{accept_without_eviction, serve_http1};
 use hypernode_http::{Source, timeout};
-use hypernode_kv::Refusal;
+use hypernode_kv::{Code, Refusal};
 use hypernode_runner::Error;
 use smol::LocalExecutor;
 use smol::future::FutureExt;
@@ -134,10 +134,10 @@ async fn respond(request: Request<Incoming>, ends: Addresses, tasks: Tasks) -> R
     let ((head, body), permit) = (request.into_parts(), tasks.calls.try_acquire_arc());
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
-        None => Err(Refusal::of_etcd((8, "too many requests"))),
+        None => Err(Refusal::etcd(Code::ResourceExhausted, "too many requests")),
         // Loopback needs no token, and any web site could have a browser ask there.
         Some(_) if Source::new(&head).is_foreign_site(&[]) => Err(Refusal {
-            code: if is_plain { plain::FOREIGN_ORIGIN } else { 7 },
+            code: if is_plain { plain::FOREIGN_ORIGIN } else { Code::PermissionDenied as u8 },
             message: "web sites may not use this port".to_owned(),
         }),
         Some(permit) => Ok(permit),
@@ -164,10 +164,7 @@ async fn respond(request: Request<Incoming>, ends: Addresses, tasks: Tasks) -> R
         let work = async {
             let _permit = admitted?;
             if head.method != Method::POST && head.uri.path() != "/version" {
-                return Err(Refusal {
-                    code: 12,
-                    message: "this port takes POST, and GET /version".to_owned(),
-                });
+                return Err(Refusal::new(Code::Unimplemented, "this port takes POST, and GET /version"));
             }
             let requests = Requests::new(codec, body);
             service

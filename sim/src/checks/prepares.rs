@@ -1,7 +1,9 @@
-//! Whether a prepare is for the end of its voter's own chain (`docs/protocol.md` §10), judged at the moment of signing.
+//! Checks that a prepare is for the tip of its voter's own chain (`docs/protocol.md` §10), at the
+//! moment of signing.
 //!
-//! A vote may leave long after: a voter without peers says it to the first one that comes, and one that crashed between
-//! the two says its last vote again when it is up. Its chain has gone on by then, and that vote is as good as it was.
+//! The moment of sending would be too late. A voter without peers sends its vote to the first one
+//! that connects, and a voter that has crashed repeats its last vote after the restart. Its chain
+//! has grown by then, but the vote is still valid.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +19,14 @@ use super::Checks;
 use crate::host::Host;
 use crate::oracle::Sealed;
 
-/// From this view on, a seal of rules 2 goes one step only.
+/// Under rules 2, from this view on a seal advances by only one block, or closes the current round.
 const LATE_VIEW: u32 = 3;
 
 impl Checks {
-    /// A host is about to do this. When that is to sign a prepare, its chain is the one that the same event leaves: the
-    /// vote is noted before that is written, and a crash may come in between.
-    pub fn foresee<'a>(
+    /// If `effects` sign a prepare, records whether it matches the host's chain as it will be after
+    /// these effects. This must be done in advance: the vote is guarded before the chain is
+    /// written, and the host may crash in between.
+    pub fn check_prepare<'a>(
         &mut self,
         time: u64,
         host: &Host,
@@ -37,58 +40,59 @@ impl Checks {
         };
         let Some(value) = record.value else { return };
         let position = (host.public(), record.index, record.view, record.step);
-        // What is on disk is signed: after a restart it is the same signature again.
+        // A vote that was guarded before is only being repeated after a restart.
         if self.votes.guarded.contains_key(&position) {
             return;
         }
-        let batch =
-            effects.find_map(
-                |effect| {
-                    if let Effect::Persist(batch) = effect { Some(batch) } else { None }
-                },
-            );
-        let tips = self.tips_of(host, batch);
+        let batch = effects.find_map(|effect| {
+            let Effect::Persist(batch) = effect else { return None };
+            Some(batch)
+        });
+        let tips = self.voting_tips(host, batch);
         let befores: Vec<Sealed> =
             self.oracle.seals_at(record.index.saturating_sub(1)).cloned().collect();
         let good = match befores.first().filter(|it| it.has_rules_2() && record.view >= LATE_VIEW) {
-            Some(_) => befores.iter().any(|it| self.is_step((host, batch), it, value)),
+            Some(_) => befores.iter().any(|it| self.is_single_step(host, batch, it, value)),
             None => {
-                self.is_candidate(time, host, &tips, (record.index, value))
+                self.is_candidate(time, host, &tips, record.index, value)
                     || befores.iter().any(|it| self.is_quick_seal(&tips, it, value))
             }
         };
-        self.votes.judged.insert(position, good);
+        self.votes.valid_prepares.insert(position, good);
     }
 
-    /// The end of the chain that a host votes by in an event that writes this.
-    fn tips_of(&mut self, host: &Host, batch: Option<&Batch>) -> Vec<Point> {
+    /// The chain tips on which a host may base a vote, in an event that writes `batch`.
+    fn voting_tips(&mut self, host: &Host, batch: Option<&Batch>) -> Vec<Point> {
         let mut after = host.disk.clone();
-        // Of a full disk nothing is written, and nothing is signed either.
+        // A host with a full disk neither writes nor signs.
         if let Some(batch) = batch.filter(|_| !after.full) {
             let _ = after.persist(batch);
         }
-        let mut tips = vec![self.tip_on(&after)];
+        let mut tips = vec![self.tip_on_disk(&after)];
         // Votes come before the decision of the same event, and that may cut the chain back to the sealed block.
         if batch.is_some_and(|batch| batch.0.keys().any(|(table, _)| *table == Table::Seals)) {
-            tips.push(self.tip_on(&host.disk));
+            tips.push(self.tip_on_disk(&host.disk));
         }
-        // A block that is not there is found when the event is over.
-        tips.retain(|tip| self.learn(&after, tip).is_ok());
+        // Another check reports a missing block when the event is over.
+        tips.retain(|tip| self.add_to_oracle(&after, tip).is_ok());
         tips
     }
 
-    /// Whether this is a quick seal of a block on a host's chain, on a network with a pace.
+    /// Whether `value` is the id of a quick seal of a block on one of these chains, on a network
+    /// with a pace.
     fn is_quick_seal(&self, tips: &[Point], before: &Sealed, value: Hash) -> bool {
-        let chains = tips.iter().flat_map(|tip| self.oracle.down(&tip.hash));
+        let chains = tips.iter().flat_map(|tip| self.oracle.ancestors(&tip.hash));
         let open = chains.filter(|it| it.point.height > before.checkpoint.height);
         let seals = open.filter_map(|it| self.oracle.quick_seals(&it.point.hash, before));
         before.is_paced() && seals.flatten().any(|seal| seal.id() == value)
     }
 
-    /// Whether this is one step after a seal: a valid child that the host holds, or the end of a quick seal's round.
-    fn is_step(
+    /// Whether `value` advances the seal `before` by one step: it seals a valid child that the host
+    /// holds, or closes the round of a quick seal.
+    fn is_single_step(
         &mut self,
-        (host, batch): (&Host, Option<&Batch>),
+        host: &Host,
+        batch: Option<&Batch>,
         before: &Sealed,
         value: Hash,
     ) -> bool {
@@ -97,7 +101,7 @@ impl Checks {
         let children = tables::headers(&disk, last.height.next()).map(|(point, _)| point);
         let mut steps = Vec::new();
         for child in children.take_while(|it| it.height == last.height.next()) {
-            let _ = self.learn(&disk, &child);
+            let _ = self.add_to_oracle(&disk, &child);
             steps.extend(self.oracle.quick_seals(&child.hash, before).map(|[seal, _]| seal));
         }
         if last.is_quick() {
@@ -106,13 +110,15 @@ impl Checks {
         steps.iter().any(|step| step.id() == value)
     }
 
-    /// Whether this is what a host would propose itself for an index.
+    /// Whether `value` is the id of the checkpoint that the host would itself propose for seal
+    /// `index`.
     fn is_candidate(
         &mut self,
         time: u64,
         host: &Host,
         tips: &[Point],
-        (index, value): (u64, Hash),
+        index: u64,
+        value: Hash,
     ) -> bool {
         let clock = self.participants.network.clock;
         let slots = u64::from(clock.slots + clock.seal_slots);
@@ -120,7 +126,8 @@ impl Checks {
         let befores: Vec<Sealed> = self.oracle.seals_at(index.saturating_sub(1)).cloned().collect();
         let mut candidates: BTreeSet<(BlockHash, Hash)> = BTreeSet::new();
         for before in &befores {
-            // The first round that is not finished. Without a pace, seal slots belong to what comes after the last block.
+            // Find the first unfinished round. Without a pace, a round is finished when its seal
+            // slots begin.
             let ahead_ms = if before.is_paced() { 0 } else { seal_ms };
             let since = (host.clock.now(time).wall.0 + ahead_ms).saturating_sub(clock.origin.0);
             let running = Round(since / (slots * clock.slot_ms));
@@ -146,10 +153,11 @@ mod tests {
     use hypernode_core::types::sign::VoteRecord;
 
     use super::*;
-    use crate::scenario::honest_network::{honest_network, round_ms, small};
+    use crate::honest_network::{honest_network, round_ms, small};
     use crate::world::World;
 
-    /// A prepare in a view that no instance here comes to, for a block as its host would seal it.
+    /// Builds a prepare of the correct checkpoint of `block`. `view` must be one that the run never
+    /// reaches.
     fn prepare(world: &mut World, view: u32, block: &Point) -> (VoteRecord, Effect) {
         let genesis: Vec<Sealed> = world.checks.oracle.seals_at(0).cloned().collect();
         let before = genesis[0].checkpoint.id();
@@ -161,11 +169,11 @@ mod tests {
 
     fn is_good(world: &World, record: &VoteRecord) -> Option<bool> {
         let position = (world.hosts[0].public(), record.index, record.view, record.step);
-        world.checks.votes.judged.get(&position).copied()
+        world.checks.votes.valid_prepares.get(&position).copied()
     }
 
-    fn foresee(world: &mut World, effects: &[Effect]) {
-        world.checks.foresee(world.now, &world.hosts[0], effects.iter());
+    fn check_prepare(world: &mut World, effects: &[Effect]) {
+        world.checks.check_prepare(world.now, &world.hosts[0], effects.iter());
     }
 
     #[test]
@@ -178,27 +186,27 @@ mod tests {
         let chain = world.checks.oracle.chain(&tip.hash);
         let below = chain[chain.len() - 2].point;
         let (early, effect) = prepare(&mut world, 900, &tip);
-        foresee(&mut world, &[effect]);
+        check_prepare(&mut world, &[effect]);
         assert_eq!(is_good(&world, &early), Some(false), "its round is not finished");
         world.now = end + 1_000;
         let (last, of_last) = prepare(&mut world, 901, &tip);
-        foresee(&mut world, from_ref(&of_last));
+        check_prepare(&mut world, from_ref(&of_last));
         assert_eq!(is_good(&world, &last), Some(true));
         let (older, of_older) = prepare(&mut world, 902, &below);
-        foresee(&mut world, from_ref(&of_older));
+        check_prepare(&mut world, from_ref(&of_older));
         assert_eq!(is_good(&world, &older), Some(false), "it is not the last block");
-        // The event takes the last block back.
+        // This event rolls the last block back.
         let mut overlay = Overlay::new(&world.hosts[0].disk);
         overlay.delete(Table::Main, tables::height_key(tip.height));
         let batch = overlay.into_batch();
-        foresee(&mut world, &[of_older, Effect::Persist(batch.clone())]);
+        check_prepare(&mut world, &[of_older, Effect::Persist(batch.clone())]);
         assert_eq!(is_good(&world, &older), Some(true));
-        foresee(&mut world, &[of_last.clone(), Effect::Persist(batch.clone())]);
+        check_prepare(&mut world, &[of_last.clone(), Effect::Persist(batch.clone())]);
         assert_eq!(is_good(&world, &last), Some(false), "it was not noted before");
-        // What was noted is signed, and stays as good as it was.
-        foresee(&mut world, from_ref(&of_last));
-        world.checks.vote_guarded(world.now, 0, &world.hosts[0], &last);
-        foresee(&mut world, &[of_last, Effect::Persist(batch)]);
+        // A vote that has been guarded stays valid when the chain changes.
+        check_prepare(&mut world, from_ref(&of_last));
+        world.checks.on_vote_guarded(world.now, 0, &world.hosts[0], &last);
+        check_prepare(&mut world, &[of_last, Effect::Persist(batch)]);
         assert_eq!(is_good(&world, &last), Some(true));
         assert_eq!(world.checks.violations, []);
     }
@@ -208,12 +216,13 @@ mod tests {
         let mut world = honest_network("unheard", &small(4));
         let before = world.end_of_forging(0) - 1;
         world.run_until(before);
-        // Each alone: whoever proposes first signs, and nobody hears it before their chains have gone on.
+        // Isolate every host. The first proposer signs, and nobody hears its vote before the chains
+        // have grown.
         let sides = vec![0, 1, 2, 3];
         world.split(&sides, true);
         let later = before + round_ms(&world) + 1;
         world.run_until(later);
-        let unheard = world.checks.votes.judged.len();
+        let unheard = world.checks.votes.valid_prepares.len();
         assert!(unheard > 0 && world.checks.votes_in(1, 0, Step::Prepare) == 0, "{unheard}");
         world.rejoin(&sides);
         world.run_until(later + round_ms(&world) / 2);

@@ -19,31 +19,34 @@ use crate::host::Host;
 use crate::oracle::CALLS;
 use crate::oracle::Certified;
 
-/// An index; and whether a listed checkpoint has closed the instance that it had without: then it is another one.
+/// Identifies a consensus instance: whether it follows a listed checkpoint with new voters, and the
+/// seal's index.
 type Instance = (bool, u64);
 
 /// What hosts have sealed.
 #[derive(Default)]
-pub struct SealWatch {
-    /// Whether the Byzantine are many enough to break agreement: then it is no violation, but must be noticed.
+pub struct SealTracker {
+    /// Whether the Byzantine weight is enough to break agreement. Conflicting seals are then no
+    /// violation, but hosts must notice them.
     pub may_break: bool,
     /// Identities of the checkpoints that hosts hold certificates of: one at most for each instance.
     certified: BTreeMap<Instance, BTreeSet<Hash>>,
-    /// Their blocks.
+    /// The blocks of all certified checkpoints.
     blocks: BTreeSet<BlockHash>,
-    /// View in which each was decided, and when the first host had its certificate.
+    /// For each checkpoint id, the view in which it was decided and the time at which a host first
+    /// stored it.
     pub decided: BTreeMap<Hash, (u32, u64)>,
-    /// Of each host: checkpoints on its disk, and the newest one whose state it has computed.
+    /// The checkpoints on each host's disk, by index.
     held: BTreeMap<usize, BTreeMap<u64, Checkpoint>>,
+    /// For each host, the newest seal whose state it has computed.
     adopted: BTreeMap<usize, Checkpoint>,
     restores: BTreeMap<usize, u32>,
-    /// Hosts that have halted.
     pub halted: BTreeSet<usize>,
     /// Hosts that said that they have seen a second checkpoint for their last seal.
     pub noticed: BTreeSet<usize>,
 }
 
-impl SealWatch {
+impl SealTracker {
     /// Indices for which two checkpoints are certified.
     pub fn conflicts(&self) -> impl Iterator<Item = u64> {
         self.certified.iter().filter(|(_, ids)| ids.len() > 1).map(|((_, index), _)| *index)
@@ -54,15 +57,15 @@ impl SealWatch {
         self.blocks.contains(block)
     }
 
-    /// The newest seal that is open at a host.
-    pub fn open_at(&self, host: usize) -> u64 {
+    /// The index of the seal that a host has to decide next.
+    pub fn open_index(&self, host: usize) -> u64 {
         let newest = self.held.get(&host).and_then(|held| held.last_key_value());
         newest.map_or(0, |(newest, _)| *newest) + 1
     }
 
-    /// The newest seal that is open anywhere.
-    pub fn open(&self) -> u64 {
-        self.held.keys().map(|host| self.open_at(*host)).max().unwrap_or(1)
+    /// The highest seal index that any host has to decide next.
+    pub fn highest_open_index(&self) -> u64 {
+        self.held.keys().map(|host| self.open_index(*host)).max().unwrap_or(1)
     }
 
     /// Views that all decisions took together.
@@ -83,47 +86,43 @@ impl Checks {
         newest.filter_map(|id| Some(self.oracle.sealed(id)?.checkpoint)).collect()
     }
 
-    /// A host has written this.
-    pub fn persisted(&mut self, time: u64, index: usize, host: &Host, batch: &Batch) {
-        // What is written in one batch with a newer seal is held against the seals before.
+    /// Checks a batch that a host has written to its database.
+    pub fn on_persisted(&mut self, time: u64, index: usize, host: &Host, batch: &Batch) {
+        // Compare the batch with the seal that was adopted before it, even if it brings a newer
+        // one.
         let floor = self.seals.adopted.get(&index).copied();
         for ((table, key), value) in &batch.0 {
             match (table, value) {
-                (Table::Seals, Some(value)) => self.seal_written(time, index, host, value),
-                (Table::Seals, None) => self.seal_deleted(time, index, host, key, floor.as_ref()),
-                (Table::States, Some(value)) => self.state_written(time, index, host, key, value),
-                (Table::Main, _) => {
-                    self.main_written(time, index, host, key, value.as_deref(), floor.as_ref());
+                (Table::Seals, Some(value)) => self.on_seal_written(time, index, host, value),
+                (Table::Seals, None) => {
+                    self.on_seal_deleted(time, index, host, key, floor.as_ref())
                 }
-                (Table::Evidence, Some(value)) => self.evidence_written(time, index, host, value),
-                (Table::Halt, Some(value)) => self.halted(time, index, host, value),
-                (
-                    Table::States
-                    | Table::Evidence
-                    | Table::Halt
-                    | Table::Ballot
-                    | Table::Endpoints
-                    | Table::JoinRequests
-                    | Table::Outbox
-                    | Table::OwnRecords
-                    | Table::Watched
-                    | Table::Figures
-                    | Table::History
-                    | Table::Headers
-                    | Table::Bodies
-                    | Table::Pool
-                    | Table::Duties
-                    | Table::Prepared,
-                    _,
-                ) => {}
+                (Table::States, Some(value)) => {
+                    self.on_state_written(time, index, host, key, value)
+                }
+                (Table::Main, _) => {
+                    self.on_best_chain_written(
+                        time,
+                        index,
+                        host,
+                        key,
+                        value.as_deref(),
+                        floor.as_ref(),
+                    );
+                }
+                (Table::Evidence, Some(value)) => {
+                    self.on_evidence_written(time, index, host, value)
+                }
+                (Table::Halt, Some(value)) => self.on_halted(time, index, host, value),
+                _ => {}
             }
         }
-        for (id, why) in self.oracle.take_wrong() {
-            self.wrong_certificate(time, None, &id, why);
+        for (id, why) in self.oracle.take_invalid_certificates() {
+            self.report_invalid_certificate(time, None, &id, why);
         }
     }
 
-    fn seal_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
+    fn on_seal_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         let Some(stored) = tables::parse::<StoredSeal>(value) else {
             return self.violation(time, Some(index), "writes a seal that cannot be read");
         };
@@ -136,7 +135,7 @@ impl Checks {
             self.violation(time, Some(index), format!("replaces seal {number}"));
         }
         if stored.is_certified() {
-            self.certificate(time, index, host, &stored.seal);
+            self.check_certificate(time, index, host, &stored.seal);
         }
         if newest {
             self.held[index].set_seal(&checkpoint, host.lists(number), &self.oracle);
@@ -144,8 +143,9 @@ impl Checks {
         self.seals.decided.entry(id).or_insert((stored.seal.certificate.view, time));
     }
 
-    /// Only what is below the floor, or is not adopted and below a listed checkpoint.
-    fn seal_deleted(
+    /// Checks that a host deletes a seal only when it prunes it, or when the seal is not adopted
+    /// and a listed checkpoint overrides it.
+    fn on_seal_deleted(
         &mut self,
         time: u64,
         index: usize,
@@ -162,10 +162,15 @@ impl Checks {
         }
     }
 
-    /// Somebody holds a certificate.
-    fn certificate(&mut self, time: u64, index: usize, host: &Host, seal: &Seal) {
+    /// Checks that a stored certificate is valid, and that no other checkpoint is certified for its
+    /// instance.
+    fn check_certificate(&mut self, time: u64, index: usize, host: &Host, seal: &Seal) {
         let (number, id) = (seal.certificate.checkpoint.index, seal.certificate.checkpoint.id());
-        let ids = self.seals.certified.entry((host.rests_on_listed(number), number)).or_default();
+        let ids = self
+            .seals
+            .certified
+            .entry((host.follows_listed_checkpoint(number), number))
+            .or_default();
         let first = ids.insert(id);
         self.seals.blocks.insert(seal.certificate.checkpoint.block);
         let conflict = first && ids.len() > 1;
@@ -174,20 +179,27 @@ impl Checks {
         }
         if first {
             if let Certified::No(why) = self.oracle.certify(&seal.certificate) {
-                self.wrong_certificate(time, Some(index), &id, why);
+                self.report_invalid_certificate(time, Some(index), &id, why);
             }
         }
     }
 
-    fn wrong_certificate(&mut self, time: u64, index: Option<usize>, id: &Hash, why: &str) {
-        // Two thirds of liars can certify anything.
+    fn report_invalid_certificate(
+        &mut self,
+        time: u64,
+        index: Option<usize>,
+        id: &Hash,
+        why: &str,
+    ) {
+        // With enough Byzantine weight, anything can be certified.
         if !self.seals.may_break {
             self.violation(time, index, format!("seal {} is certified, {why}", id.short()));
         }
     }
 
-    /// A host has computed the state of a seal.
-    fn state_written(&mut self, time: u64, index: usize, host: &Host, key: &[u8], value: &[u8]) {
+    /// Checks that a stored state matches its seal and penalises no honest member. The seal then
+    /// counts as adopted.
+    fn on_state_written(&mut self, time: u64, index: usize, host: &Host, key: &[u8], value: &[u8]) {
         let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
         let checkpoint = self.seals.held.get(&index).and_then(|held| held.get(&number)).copied();
         let Some(checkpoint) = checkpoint.filter(|_| host.honest) else { return };
@@ -213,8 +225,9 @@ impl Checks {
         }
     }
 
-    /// Nothing at or below an adopted seal leaves the best chain, but for pruned blocks without records, or with old calls.
-    fn main_written(
+    /// Checks that no sealed block leaves the best chain. A block may be pruned if it has no
+    /// records, or only calls that a snapshot covers.
+    fn on_best_chain_written(
         &mut self,
         time: u64,
         index: usize,
@@ -228,7 +241,8 @@ impl Checks {
             return;
         };
         let record: Option<MainRecord> = value.and_then(tables::parse);
-        let chained = self.oracle.down(&floor.block).find(|block| block.point.height.0 == height);
+        let chained =
+            self.oracle.ancestors(&floor.block).find(|block| block.point.height.0 == height);
         let is_below = height < Floor::of(&host.disk).height.0;
         let is_covered = snapshots(&host.disk, CALLS).any(|it| height < it.height.0);
         let may_go =
@@ -244,7 +258,7 @@ impl Checks {
         }
     }
 
-    fn evidence_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
+    fn on_evidence_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         let Some(evidence) = tables::parse::<Evidence>(value) else { return };
         let offence = evidence.offence();
         let good = evidence.is_proof()
@@ -255,9 +269,9 @@ impl Checks {
         }
     }
 
-    fn halted(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
+    fn on_halted(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         self.seals.halted.insert(index);
-        if host.honest && !self.is_proof(value) {
+        if host.honest && !self.is_proven_halt(value) {
             self.violation(time, Some(index), "halts without a proof");
         }
         let broken = self.seals.conflicts().next().is_some() || self.seals.may_break;
@@ -266,8 +280,8 @@ impl Checks {
         }
     }
 
-    /// Whether the record of a halt proves what it says to somebody who has nothing else.
-    fn is_proof(&self, value: &[u8]) -> bool {
+    /// Whether a stored halt record proves its reason without any other data.
+    fn is_proven_halt(&self, value: &[u8]) -> bool {
         let Some(HaltRecord { reason, voters, .. }) = tables::parse(value) else { return false };
         let electorate = Electorate::new(&voters);
         let (network, verifier) = (&self.participants.network, &self.participants.verifier);
@@ -279,21 +293,22 @@ impl Checks {
                     && held != other
                     && reason.certificates().iter().all(holds)
             }
-            // The other half of it is what the host computes, or what its network file says.
+            // These reasons depend on the host's own state or network file, so the record alone
+            // cannot prove them.
             HaltReason::Refused { .. } | HaltReason::State { .. } | HaltReason::Listed { .. } => {
                 true
             }
         }
     }
 
-    /// A host has come up: its seals are those it had, unless an old disk was put back.
-    pub(super) fn seals_came_up(&mut self, time: u64, index: usize, host: &Host) {
+    /// Checks that a restarted host still has its seals, unless a backup was restored.
+    pub(super) fn reload_seals(&mut self, time: u64, index: usize, host: &Host) {
         let rows = host.disk.rows(Table::Seals);
         let stored: Vec<StoredSeal> = rows.filter_map(|(_, row)| tables::parse(row)).collect();
         let now: BTreeMap<u64, Checkpoint> =
             stored.iter().map(|seal| (seal.checkpoint().index, *seal.checkpoint())).collect();
         for seal in stored.iter().filter(|seal| seal.is_certified()) {
-            self.certificate(time, index, host, &seal.seal);
+            self.check_certificate(time, index, host, &seal.seal);
             let view = seal.seal.certificate.view;
             self.seals.decided.entry(seal.checkpoint().id()).or_insert((view, time));
         }

@@ -1,7 +1,8 @@
-//! Checks of votes: every signature of an honest voter is guarded first, excludes no other of its own, and is what the
-//! algorithm allows it to say (`docs/protocol.md` §10).
+//! Checks that each vote of an honest voter is guarded before it is sent, conflicts with none of
+//! its other votes, and is allowed by the algorithm (`docs/protocol.md` §10).
 //!
-//! Whatever is signed by anyone is counted from what was ever sent. An honest voter cannot have seen more.
+//! Quorums are counted from all votes that were ever sent, since an honest voter cannot have seen
+//! more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,30 +20,46 @@ use crate::host::Host;
 /// Who votes, and for which index, view and step. Only one vote is allowed for each.
 pub(super) type VotePosition = (PublicKey, u64, u32, Step);
 
-/// All that was voted.
+/// How often Byzantine voters have misbehaved in a run, by kind. A fault that did nothing would
+/// pass every check, so tests use these counts to confirm that the attack took place.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ByzantineVotes {
+    /// Times that a host noticed two votes of a voter for one step.
+    pub equivocations: u64,
+    /// Views for which two values were proposed.
+    pub two_values: u64,
+    /// Votes that came to an honest host under a signature that is not their voter's.
+    pub misnamed: u64,
+    /// Votes that came to an honest host for a seal that is open nowhere.
+    pub not_open: u64,
+}
+
+/// All votes and proposals of a run.
 #[derive(Default)]
 pub struct Votes {
-    /// What anybody's valid signatures say.
+    /// The values of all validly signed votes that were sent.
     seen: BTreeMap<VotePosition, BTreeSet<Option<Hash>>>,
-    /// What honest hosts have noted before they signed.
+    /// The votes that honest hosts have written to their sign states.
     pub(super) guarded: BTreeMap<VotePosition, VoteRecord>,
-    /// Of the prepares among them: whether each was for the end of its voter's chain when it was signed.
-    pub(super) judged: BTreeMap<VotePosition, bool>,
+    /// For each prepare of an honest host, whether it matched that host's chain when it was signed.
+    pub(super) valid_prepares: BTreeMap<VotePosition, bool>,
     /// Proposals by index, view and value: the views of the prepare quorums that they rest on, if any.
     proposed: BTreeMap<(u64, u32, Hash), BTreeSet<Option<u32>>>,
 }
 
 impl Votes {
-    /// Views for which somebody has proposed two values.
+    /// The number of views for which a proposer has signed two values.
     pub fn doubly_proposed(&self) -> u64 {
         let proposals = self.seen.iter().filter(|((.., step), _)| *step == Step::Propose);
         proposals.filter(|(_, values)| values.len() > 1).count() as u64
     }
 
-    /// Whether more than two thirds of these voters have voted so, `own` being one of them that nobody need have heard.
-    fn has_quorum(
+    /// Whether voters with more than two thirds of the weight have prepared `value`. The vote of
+    /// `own` counts even if it was never sent.
+    fn has_prepare_quorum(
         &self,
-        (index, view, step): (u64, u32, Step),
+        index: u64,
+        view: u32,
         value: Hash,
         voters: &[Voter],
         own: Option<PublicKey>,
@@ -51,7 +68,7 @@ impl Votes {
             if own == Some(voter.public_key) {
                 return true;
             }
-            let seen = self.seen.get(&(voter.public_key, index, view, step));
+            let seen = self.seen.get(&(voter.public_key, index, view, Step::Prepare));
             seen.is_some_and(|values| values.contains(&Some(value)))
         };
         let weight = |voter: &Voter| u64::from(voter.weight);
@@ -61,14 +78,49 @@ impl Votes {
 }
 
 impl Checks {
+    pub fn byzantine_votes(&self) -> ByzantineVotes {
+        ByzantineVotes { two_values: self.votes.doubly_proposed(), ..self.byzantine_votes }
+    }
+
+    /// Counts a forged or mistimed vote that a Byzantine host has sent to an honest one.
+    pub fn on_byzantine_message(&mut self, message: &Message) {
+        let Message::Vote(vote) = message else { return };
+        if !self.is_signed(vote) {
+            self.byzantine_votes.misnamed += 1;
+        }
+        if !is_open(vote, self.seals.highest_open_index()) {
+            self.byzantine_votes.not_open += 1;
+        }
+    }
+
+    /// Checks that an honest host sends no vote with a bad signature, or for a seal that is not
+    /// open yet.
+    pub fn check_forwarded_vote(&mut self, time: u64, index: usize, host: &Host, vote: &Vote) {
+        if !host.honest {
+            return;
+        }
+        let name = format!("a vote for seal {} view {}", vote.index, vote.view);
+        if !self.is_signed(vote) {
+            let what = format!("passes on {name} that its voter has not signed");
+            self.violation(time, Some(index), what);
+        }
+        if !is_open(vote, self.seals.open_index(index)) {
+            self.violation(time, Some(index), format!("passes on {name}, which is not open"));
+        }
+    }
+
+    fn is_signed(&self, vote: &Vote) -> bool {
+        vote.is_signed(&self.participants.network, &self.participants.verifier)
+    }
+
     /// How many voters have been heard to vote in a step of a view.
     pub fn votes_in(&self, index: u64, view: u32, step: Step) -> usize {
         let of = |(_, of, at, what): &&VotePosition| (*of, *at, *what) == (index, view, step);
         self.votes.seen.keys().filter(of).count()
     }
 
-    /// A host has noted a vote that it is about to sign.
-    pub fn vote_guarded(&mut self, time: u64, index: usize, host: &Host, record: &VoteRecord) {
+    /// Checks a vote that a host has written to its sign state and is about to sign.
+    pub fn on_vote_guarded(&mut self, time: u64, index: usize, host: &Host, record: &VoteRecord) {
         if !host.honest {
             return;
         }
@@ -88,9 +140,9 @@ impl Checks {
             Some(other) if other.value != record.value => {
                 self.violation(time, Some(index), format!("notes a second value for {name}"));
             }
-            // Said again. An old copy of the database may have been put back since.
+            // The vote is a repetition. Its quorum may have been lost with a restored backup.
             Some(_) => {}
-            None if record.step == Step::Commit && !keeps_quorum(host, record) => {
+            None if record.step == Step::Commit && !has_stored_quorum(host, record) => {
                 let what = format!("notes {name} without the quorum on its disk");
                 self.violation(time, Some(index), what);
             }
@@ -98,84 +150,46 @@ impl Checks {
         }
     }
 
-    /// A host sends what voters have signed.
-    pub fn votes_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
-        match message {
-            Message::Vote(vote) => self.vote_sent(time, index, hosts, vote),
-            Message::Votes(votes) => {
-                votes.iter().for_each(|vote| self.vote_sent(time, index, hosts, vote));
-            }
-            Message::Proposal(proposal) => self.proposal_sent(time, index, hosts, proposal),
-            Message::Prepared(quorum) => self.quorum_sent(time, index, hosts, quorum),
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::Messages(_)
-            | Message::NewBlock { .. }
-            | Message::WantBodies { .. }
-            | Message::Bodies { .. }
-            | Message::Find { .. }
-            | Message::Intersect { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::Headers { .. }
-            | Message::Gone { .. }
-            | Message::WantVotes { .. }
-            | Message::WantSeals { .. }
-            | Message::Seals { .. }
-            | Message::WantState { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::Past { .. }
-            | Message::WantPast { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_) => {}
+    /// Checks all votes in a message that a host sends.
+    pub fn on_votes_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
+        if let Message::Proposal(proposal) = message {
+            self.on_proposal_sent(time, index, hosts, proposal);
+        } else if let Message::Prepared(quorum) = message {
+            self.on_quorum_sent(time, index, hosts, quorum);
+        } else {
+            message.votes().iter().for_each(|vote| self.on_vote_sent(time, index, hosts, vote));
         }
     }
 
-    fn proposal_sent(&mut self, time: u64, index: usize, hosts: &[Host], proposal: &Proposal) {
+    fn on_proposal_sent(&mut self, time: u64, index: usize, hosts: &[Host], proposal: &Proposal) {
         let Proposal { vote, checkpoint, prepared } = proposal;
         if vote.value != Some(checkpoint.id()) {
             return;
         }
         if let Some(quorum) = prepared {
-            self.quorum_sent(time, index, hosts, quorum);
+            self.on_quorum_sent(time, index, hosts, quorum);
         }
         let prepared_view = prepared.as_ref().map(|quorum| quorum.view);
         let key = (vote.index, vote.view, checkpoint.id());
         self.votes.proposed.entry(key).or_default().insert(prepared_view);
-        self.vote_sent(time, index, hosts, vote);
+        self.on_vote_sent(time, index, hosts, vote);
     }
 
-    /// The votes of a quorum count like others; honest ones among them must have been guarded.
-    fn quorum_sent(&mut self, time: u64, index: usize, hosts: &[Host], quorum: &Quorum) {
+    /// Checks each vote of a prepare quorum as if it were sent alone.
+    fn on_quorum_sent(&mut self, time: u64, index: usize, hosts: &[Host], quorum: &Quorum) {
         let lists: Vec<Vec<Voter>> =
             self.oracle.voters_of(quorum.checkpoint.index).into_iter().map(<[_]>::to_vec).collect();
         for voters in lists {
             let key_at = |at: u16| voters.get(usize::from(at)).map(|voter| voter.public_key);
             let votes: Vec<Vote> = quorum.votes(Step::Prepare, key_at).collect();
-            votes.iter().for_each(|vote| self.vote_sent(time, index, hosts, vote));
+            votes.iter().for_each(|vote| self.on_vote_sent(time, index, hosts, vote));
         }
     }
 
-    pub(super) fn vote_sent(&mut self, time: u64, index: usize, hosts: &[Host], vote: &Vote) {
+    pub(super) fn on_vote_sent(&mut self, time: u64, index: usize, hosts: &[Host], vote: &Vote) {
         let position = (vote.voter, vote.index, vote.view, vote.step);
         let known = self.votes.seen.get(&position);
-        if known.is_some_and(|values| values.contains(&vote.value))
-            || !vote.is_signed(&self.participants.network, &self.participants.verifier)
-        {
+        if known.is_some_and(|values| values.contains(&vote.value)) || !self.is_signed(vote) {
             return;
         }
         let values = self.votes.seen.entry(position).or_default();
@@ -204,7 +218,8 @@ impl Checks {
         }
     }
 
-    /// Lines 22 and 28: a proposal of the view that the lock allows, and that is our own chain's, or rests on a quorum.
+    /// Lines 22 and 28 of Tendermint's algorithm: a prepare needs a proposal of its view that the
+    /// voter's lock allows, and that matches the voter's chain or has an earlier prepare quorum.
     fn may_prepare(
         &self,
         host: &Host,
@@ -212,7 +227,7 @@ impl Checks {
         value: Hash,
     ) -> Result<(), &'static str> {
         let mut proposed = self.votes.proposed.get(&(record.index, record.view, value)).cloned();
-        // A proposal of its own, which nobody was there to hear.
+        // The host's own proposal counts even if it had no peer to send it to.
         let own = (host.public(), record.index, record.view, Step::Propose);
         if self.votes.guarded.get(&own).is_some_and(|own| own.value == Some(value)) {
             let views = (0..record.view).map(Some).chain([None]);
@@ -223,15 +238,16 @@ impl Checks {
         let mut why = "against its lock";
         if free && proposed.contains(&None) {
             let position = (host.public(), record.index, record.view, Step::Prepare);
-            if self.votes.judged.get(&position) == Some(&true) {
+            if self.votes.valid_prepares.get(&position) == Some(&true) {
                 return Ok(());
             }
             why = "for what is not the end of its chain";
         }
         for view in proposed.iter().copied().flatten().filter(|view| *view < record.view) {
             let lists = self.oracle.voters_of(record.index);
-            let step = (record.index, view, Step::Prepare);
-            let rests = lists.iter().any(|voters| self.votes.has_quorum(step, value, voters, None));
+            let rests = lists.iter().any(|voters| {
+                self.votes.has_prepare_quorum(record.index, view, value, voters, None)
+            });
             let unlocked = record.lock.is_none_or(|lock| lock.value == value || lock.view <= view);
             if rests && unlocked || lists.is_empty() {
                 return Ok(());
@@ -240,7 +256,8 @@ impl Checks {
         Err(why)
     }
 
-    /// Line 36: after a prepare quorum, with the lock. That the quorum is on disk is looked at when the vote is noted.
+    /// Line 36 of Tendermint's algorithm: a commit needs a prepare quorum and a lock.
+    /// `on_vote_guarded` checks that the quorum is on disk.
     fn may_commit(
         &self,
         host: &Host,
@@ -261,24 +278,29 @@ impl Checks {
     fn is_prepared(&self, host: &Host, index: u64, view: u32, value: Hash) -> bool {
         let own = self.votes.guarded.get(&(host.public(), index, view, Step::Prepare));
         let own = own.filter(|own| own.value == Some(value)).map(|_| host.public());
-        let step = (index, view, Step::Prepare);
         let lists = self.oracle.voters_of(index);
-        lists.iter().any(|voters| self.votes.has_quorum(step, value, voters, own))
+        lists.iter().any(|voters| self.votes.has_prepare_quorum(index, view, value, voters, own))
     }
 
     /// The round that a host has stored as prepared for its next seal, if the voters have really prepared it.
     pub fn prepared_round(&self, index: usize, host: &Host) -> Option<Round> {
-        let Quorum { checkpoint, view, .. } = host.disk.prepared(self.seals.open_at(index))?;
+        let Quorum { checkpoint, view, .. } = host.disk.prepared(self.seals.open_index(index))?;
         self.is_prepared(host, checkpoint.index, view, checkpoint.id()).then_some(checkpoint.round)
     }
 }
 
 /// Whether the prepare quorum that a commit rests on, or a later one, is on disk.
-fn keeps_quorum(host: &Host, record: &VoteRecord) -> bool {
+fn has_stored_quorum(host: &Host, record: &VoteRecord) -> bool {
     record.value.is_none_or(|value| {
         host.disk.prepared(record.index).is_some_and(|quorum| {
             quorum.view > record.view
                 || quorum.view == record.view && quorum.checkpoint.id() == value
         })
     })
+}
+
+/// Whether a vote is for the seal with index `newest` or for an older one.
+fn is_open(vote: &Vote, newest: u64) -> bool {
+    // Genesis is seal 0, and nobody votes for it.
+    (1..=newest).contains(&vote.index)
 }

@@ -1,4 +1,4 @@
-//! What makes a block valid, once more (`docs/protocol.md` §6 to §8).
+//! The oracle's rules for valid blocks (`docs/protocol.md` §6 to §8).
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -16,54 +16,55 @@ use hypernode_core::types::point::SealRef;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
 use super::beats::has_rules_2;
-use super::decisions::fault_of;
+use super::decisions::ballot_error;
 use super::draw::Draw;
-use super::{Judged, Oracle, reports};
+use super::{CheckedBlock, Oracle, reports};
 
-/// Rounds or seals for which evidence is good.
-const SPAN: u64 = 24;
+/// For how many rounds or seals evidence stays valid. Its penalty lasts as many beats.
+pub(super) const EVIDENCE_WINDOW: u64 = 24;
 
 pub(super) fn require(holds: bool, fault: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(fault) }
 }
 
 impl Oracle {
-    /// Why a block is not valid on its chain, or the first below it that is not.
-    pub(super) fn fault_of(
+    /// Fails with the reason if a block or one of its ancestors is invalid.
+    pub(super) fn check_block(
         &mut self,
         signed: &SignedHeader,
         messages: &[Tx],
     ) -> Result<(), &'static str> {
         let header = &signed.header;
-        self.place(header)?;
-        self.seal(header)?;
-        self.forger(header)?;
+        self.check_position(header)?;
+        self.check_named_seal(header)?;
+        self.check_forger(header)?;
         let bytes = codec::encode(header);
         let (forger, id) = (header.forger, self.network.id());
         let is_signed = forger.verify(Purpose::Block, &id, &[&bytes], &signed.signature);
         require(is_signed, "without its forger's signature")?;
-        self.further(header)?;
+        self.check_further_block(header)?;
         if !self.is_further(header) {
-            self.reveal(header)?;
+            self.check_reveal(header)?;
         }
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
         require(messages_root(&ids) == header.messages_root, "with other messages")?;
         let mut sorted = ids.clone();
         sorted.sort();
         require(sorted == ids, "with messages out of order")?;
-        let anchor = self.anchor_on(&header.previous, header.round, self.is_renamed(header));
+        let anchor =
+            self.anchor_on(&header.previous, header.round, self.is_on_listed_chain(header));
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let most = sealed.state.parameters.messages_max as usize;
         require(messages.len() <= most, "with too many messages")?;
         let mut keys = self.keys_before(header);
         for message in messages {
             require(keys.insert(message.key()), "with a message whose key is there already")?;
-            self.message(header, message)?;
+            self.check_message(header, message)?;
         }
-        self.records(header, messages)
+        self.check_records(header, messages)
     }
 
-    fn place(&self, header: &Header) -> Result<(), &'static str> {
+    fn check_position(&self, header: &Header) -> Result<(), &'static str> {
         let clock = self.network.clock;
         if header.previous == self.genesis.hash {
             require(header.height.0 == 1, "not at height 1")?;
@@ -81,8 +82,9 @@ impl Oracle {
         require(time >= start && time < start + clock.slot_ms, "stamped outside its slot")
     }
 
-    /// The seal named is certified, on the chain, and not older than the parent's.
-    fn seal(&self, header: &Header) -> Result<(), &'static str> {
+    /// Checks that the seal which a header names is certified, on its chain, and not older than the
+    /// parent's.
+    fn check_named_seal(&self, header: &Header) -> Result<(), &'static str> {
         let named = self.named_by(&header.previous);
         if header.seal == named {
             return Ok(());
@@ -102,34 +104,42 @@ impl Oracle {
 
     /// The seal named by the last block before a round, on the chain up to `tip`.
     pub fn anchor(&self, tip: &BlockHash, round: Round) -> SealRef {
-        self.anchor_on(tip, round, self.renamed.contains(tip))
+        self.anchor_on(tip, round, self.follows_listing.contains(tip))
     }
 
-    pub(super) fn anchor_on(&self, tip: &BlockHash, round: Round, renamed: bool) -> SealRef {
+    pub(super) fn anchor_on(
+        &self,
+        tip: &BlockHash,
+        round: Round,
+        follows_listing: bool,
+    ) -> SealRef {
         let block = self.last_before(tip, round);
-        block.map_or(self.seal_0, |block| self.counts_as_naming(block, renamed))
+        block.map_or(self.seal_0, |block| self.counts_as_naming(block, follows_listing))
     }
 
-    /// What is drawn for a round on the chain up to `tip`; nothing without the state of its anchor.
+    /// The jurors and tests of a round on the chain of `tip`. `None` if the anchor's state is
+    /// unknown.
     pub fn draw(&mut self, tip: &BlockHash, round: Round) -> Option<Rc<Draw>> {
-        self.draw_on(tip, round, self.renamed.contains(tip))
+        self.draw_on(tip, round, self.follows_listing.contains(tip))
     }
 
-    /// Whether the chain up to `tip` has no such test for the sender of a report: then no block on it may hold that (§7).
-    /// A draw that is not known refuses nothing.
+    /// Whether `message` reports a test that the chain of `tip` has not planned for its sender. No
+    /// block on that chain may include it (§7). Returns false if the draw is unknown.
     pub fn is_unplanned(&mut self, tip: &BlockHash, message: &Tx) -> bool {
         let sender = message.sender_address(&self.network);
         let draw = self.draw(tip, message.round);
-        draw.is_some_and(|draw| reports(message).iter().any(|it| !draw.is_in(&sender, it.test)))
+        draw.is_some_and(|draw| {
+            reports(message).iter().any(|it| !draw.takes_part(&sender, it.test))
+        })
     }
 
     pub(super) fn draw_on(
         &mut self,
         tip: &BlockHash,
         round: Round,
-        renamed: bool,
+        follows_listing: bool,
     ) -> Option<Rc<Draw>> {
-        let anchor = self.anchor_on(tip, round, renamed);
+        let anchor = self.anchor_on(tip, round, follows_listing);
         let key = (anchor.checkpoint, round);
         if !self.draws.contains_key(&key) {
             let state = self.seals.get(&anchor.checkpoint)?.state.clone();
@@ -138,23 +148,24 @@ impl Oracle {
         self.draws.get(&key).cloned()
     }
 
-    fn forger(&mut self, header: &Header) -> Result<(), &'static str> {
+    fn check_forger(&mut self, header: &Header) -> Result<(), &'static str> {
         let draw = self
-            .draw_on(&header.previous, header.round, self.is_renamed(header))
+            .draw_on(&header.previous, header.round, self.is_on_listed_chain(header))
             .ok_or("on an unknown anchor")?;
         let juror = draw.jurors.get(header.slot.0 as usize).copied();
         let forger = self.network.address_of(&header.forger);
         require(juror == Some(forger), "by someone who is not the juror")
     }
 
-    /// The secret that the forger's last heartbeat for this round committed to, in its first block of the round.
-    fn reveal(&self, header: &Header) -> Result<(), &'static str> {
+    /// Checks that a forger's first block of a round, and no other, reveals the secret that its
+    /// heartbeat committed to.
+    fn check_reveal(&self, header: &Header) -> Result<(), &'static str> {
         let mine = |key: &PublicKey| *key == header.forger;
-        let forged = self.round_of(&header.previous, header.round);
+        let forged = self.blocks_of_round(&header.previous, header.round);
         let again = forged.iter().any(|block| mine(&block.forger));
         let longest = self.draws.values().map(|draw| draw.beat_rounds).max().unwrap_or(1);
         let committed = self
-            .down(&header.previous)
+            .ancestors(&header.previous)
             .take_while(|block| block.round.0 + longest + 2 >= header.round.0)
             .flat_map(|block| block.commitments.iter().rev())
             .find(|(round, key, _)| *round == header.round && mine(key));
@@ -168,24 +179,26 @@ impl Oracle {
         }
     }
 
-    /// Keys that the messages of a block must not have: of the last two rounds, and of all evidence.
+    /// The keys that a block's messages must not repeat: those of the last two rounds, and those of
+    /// older evidence.
     fn keys_before(&self, header: &Header) -> BTreeSet<TxKey> {
-        let recent = self.down(&header.previous);
+        let recent = self.ancestors(&header.previous);
         let recent = recent.take_while(|block| block.round.next() >= header.round);
         let mut keys: BTreeSet<TxKey> =
             recent.flat_map(|block| block.keys.iter().copied()).collect();
-        let older = |block: &&Judged| block.round.0 + SPAN * 2 >= header.round.0;
-        let proven = self.down(&header.previous).take_while(older).flat_map(|block| &block.keys);
+        let older = |block: &&CheckedBlock| block.round.0 + EVIDENCE_WINDOW * 2 >= header.round.0;
+        let proven =
+            self.ancestors(&header.previous).take_while(older).flat_map(|block| &block.keys);
         keys.extend(proven.filter(|key| matches!(key, TxKey::Offence(_))));
         keys
     }
 
-    fn message(&mut self, header: &Header, message: &Tx) -> Result<(), &'static str> {
+    fn check_message(&mut self, header: &Header, message: &Tx) -> Result<(), &'static str> {
         let round = message.round.0;
         require(round == header.round.0 || round + 1 == header.round.0, "with an old message")?;
         let sender = message.sender_address(&self.network);
-        let renamed = self.is_renamed(header);
-        let anchor = self.anchor_on(&header.previous, message.round, renamed);
+        let follows_listing = self.is_on_listed_chain(header);
+        let anchor = self.anchor_on(&header.previous, message.round, follows_listing);
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let state = &sealed.state;
         let longest = if has_rules_2(state) { 60 * 1024 } else { 1024 };
@@ -206,17 +219,17 @@ impl Oracle {
                     ascend && (1..=128).contains(&reports.len()),
                     "with a bad list of reports",
                 )?;
-                let draw = self.draw_on(&header.previous, message.round, renamed);
+                let draw = self.draw_on(&header.previous, message.round, follows_listing);
                 let draw = draw.ok_or("on an unknown anchor")?;
-                let is_in = reports.iter().all(|report| draw.is_in(&sender, report.test));
+                let is_in = reports.iter().all(|report| draw.takes_part(&sender, report.test));
                 require(is_in, "with a report of a test that is not planned")?;
             }
             Body::Equivocation(evidence) => {
                 let offender = self.network.address_of(&evidence.offence().offender);
                 require(members.contains(&offender), "with evidence against a stranger")?;
-                self.evidence(header, evidence)?;
+                self.check_evidence(header, evidence)?;
             }
-            Body::Ballot(ballot) => fault_of(ballot, &self.network).map_or(Ok(()), Err)?,
+            Body::Ballot(ballot) => ballot_error(ballot, &self.network).map_or(Ok(()), Err)?,
             Body::Record(record) => {
                 let is_short = record.content.len() <= longest && record.topic.len() <= 32;
                 require(is_short && record.number > 0, "with a record that is none")?;
@@ -226,7 +239,7 @@ impl Oracle {
         require(good, "with a message that its sender did not sign")
     }
 
-    fn evidence(&self, header: &Header, evidence: &Evidence) -> Result<(), &'static str> {
+    fn check_evidence(&self, header: &Header, evidence: &Evidence) -> Result<(), &'static str> {
         let exclude = match evidence {
             Evidence::Blocks(a, b) => {
                 let slot = |it: &SignedHeader| (it.header.forger, it.header.round, it.header.slot);
@@ -243,9 +256,9 @@ impl Oracle {
         require(exclude, "with evidence of nothing")?;
         let in_time = match evidence.offence().kind {
             OffenceKind::Blocks { round } => {
-                round <= header.round && header.round.0 <= round.0 + SPAN
+                round <= header.round && header.round.0 <= round.0 + EVIDENCE_WINDOW
             }
-            OffenceKind::Votes { index } => header.seal.index < index + SPAN,
+            OffenceKind::Votes { index } => header.seal.index < index + EVIDENCE_WINDOW,
         };
         require(in_time, "with evidence out of its time")?;
         let good = evidence.is_signed(&self.network, &self.verifier);

@@ -1,4 +1,4 @@
-//! What members have decided by the ballots on their chain, once more (`docs/protocol.md` §5).
+//! The oracle's rules for counting ballots and carrying out decisions (`docs/protocol.md` §5).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,11 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Parameters, Setting, Source};
 
-use super::{Judged, Sealed};
+use super::{CheckedBlock, Sealed};
 
-/// A week.
 const WEEK_MS: u64 = 604_800_000;
 
-/// What decisions change.
+/// The part of the sealed state that members can change by voting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decided {
     pub registry: Vec<Registered>,
@@ -26,23 +25,14 @@ pub struct Decided {
 }
 
 impl Decided {
-    /// What is the case at the start of a network.
     pub fn at_start(registry: &[Registered], parameters: &Parameters) -> Decided {
-        let Parameters {
-            messages_max,
-            activity_rounds,
-            voting_rounds,
-            tests_per_slot,
-            dial_count,
-            record_bytes,
-        } = *parameters;
         let values = [
-            messages_max,
-            activity_rounds,
-            voting_rounds,
-            tests_per_slot,
-            dial_count,
-            record_bytes,
+            parameters.messages_max,
+            parameters.activity_rounds,
+            parameters.voting_rounds,
+            parameters.tests_per_slot,
+            parameters.dial_count,
+            parameters.record_bytes,
         ];
         let values = (0..).zip(values.map(u64::from)).collect();
         Decided { registry: registry.to_vec(), voids: BTreeSet::new(), values }
@@ -54,8 +44,8 @@ impl Decided {
         self.registry.iter().filter(counts).copied().collect()
     }
 
-    /// What is the case in a state, but with this registry.
-    pub fn of(state: &SealedState, registry: &[Registered]) -> Decided {
+    /// Takes the parameters and voided members from `state`, and the members from `registry`.
+    pub fn from_state(state: &SealedState, registry: &[Registered]) -> Decided {
         let mut decided = Decided::at_start(registry, &state.parameters);
         let later = state.later_parameters.iter().map(|it| (it.parameter, it.value));
         decided.values.extend(later);
@@ -79,7 +69,7 @@ impl Decided {
         (known, later.collect())
     }
 
-    /// The values that a parameter may be given, from the least to the most.
+    /// The lowest and highest value that a parameter may be set to.
     fn bounds(&self, network: &Network, number: u16) -> (u64, u64) {
         let constants = &network.constants;
         match number {
@@ -94,19 +84,20 @@ impl Decided {
             4 => (u64::from(constants.forge_peers_min.max(3)), 64),
             5 if self.values.contains_key(&6) => (0, 64 << 20),
             5 => (0, 1 << 20),
-            // Of the later ones there is room for 64.
+            // The state has room for 64 parameters beyond the first six.
             _ if self.values.contains_key(&number) || self.values.len() < 6 + 64 => (0, u64::MAX),
             _ => (1, 0),
         }
     }
 }
 
-/// What is decided after the last of the blocks since a seal, and the ballots left.
-pub fn decided(
+/// Counts the ballots in `since`, the blocks after the seal `before`. Returns the state with the
+/// decisions carried out, and the ballots that stay open.
+pub fn count_ballots(
     network: &Network,
     present: Decided,
     before: &Sealed,
-    since: &[&Judged],
+    since: &[&CheckedBlock],
     round: Round,
 ) -> (Decided, Vec<Ballot>) {
     let (mut wanted, mut present) = (ballots(before, since), present);
@@ -122,7 +113,7 @@ pub fn decided(
         let address = network.address_of(key);
         decided.registered().iter().any(|hn| hn.address == address)
     };
-    // On a ledger network also those who have left the ledger, as long as nobody has voided them.
+    // On a ledger network, voters who have left the ledger still count, unless they are voided.
     let has_say = |decided: &Decided, key: &PublicKey| match network.source {
         Source::Members => is_in(decided, key),
         Source::Ledger => !decided.voids.contains(&network.address_of(key)),
@@ -134,7 +125,8 @@ pub fn decided(
     }
     let total: u32 = weights.values().sum();
     let supporters = |decision: &Decision| {
-        let of = |key: &&PublicKey| wanted.get(*key).is_some_and(|it| holds(it, decision));
+        let of =
+            |key: &&PublicKey| wanted.get(*key).is_some_and(|it| contains_decision(it, decision));
         weights.keys().filter(of).copied().collect::<Vec<_>>()
     };
     let all: BTreeSet<Decision> = wanted.values().flatten().map(|it| it.decision).collect();
@@ -151,7 +143,8 @@ pub fn decided(
     let has_rules_2 = present.values.contains_key(&6);
     let (mut decided, mut made) = (present, Vec::new());
     let mut make = |decision: &Decision| {
-        let after = change(network, &decided, decision).filter(|after| *after != decided)?;
+        let after =
+            apply_decision(network, &decided, decision).filter(|after| *after != decided)?;
         weights.keys().any(|key| has_say(&after, key)).then(|| made.push(*decision))?;
         decided = after;
         Some(())
@@ -164,8 +157,10 @@ pub fn decided(
     }
     let mut left = Vec::new();
     for (member, mut choices) in wanted {
-        choices.retain(|it| !made.iter().any(|made| is_of_one_matter(made, &it.decision)));
-        choices.retain(|it| change(network, &decided, &it.decision).as_ref() != Some(&decided));
+        choices.retain(|it| !made.iter().any(|made| have_same_subject(made, &it.decision)));
+        choices.retain(|it| {
+            apply_decision(network, &decided, &it.decision).as_ref() != Some(&decided)
+        });
         let votes = before.voters.iter().any(|voter| voter.public_key == member);
         if !choices.is_empty() && has_say(&decided, &member) && (votes || is_in(&decided, &member))
         {
@@ -175,12 +170,12 @@ pub fn decided(
     (decided, left)
 }
 
-fn holds(choices: &[Choice], decision: &Decision) -> bool {
+fn contains_decision(choices: &[Choice], decision: &Decision) -> bool {
     choices.iter().any(|it| it.decision == *decision)
 }
 
 /// The ballot of each member that counts after these blocks.
-fn ballots(before: &Sealed, since: &[&Judged]) -> BTreeMap<PublicKey, Vec<Choice>> {
+fn ballots(before: &Sealed, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, Vec<Choice>> {
     let mut wanted: BTreeMap<PublicKey, Vec<Choice>> =
         before.state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
     let mut newest: BTreeMap<PublicKey, Round> = BTreeMap::new();
@@ -201,8 +196,8 @@ fn ballots(before: &Sealed, since: &[&Judged]) -> BTreeMap<PublicKey, Vec<Choice
     wanted
 }
 
-/// What is the case with a decision carried out; nothing where a value is out of its bounds.
-fn change(network: &Network, before: &Decided, decision: &Decision) -> Option<Decided> {
+/// Returns the state after a decision, or `None` if the decision sets a value out of bounds.
+fn apply_decision(network: &Network, before: &Decided, decision: &Decision) -> Option<Decided> {
     let mut entries: BTreeMap<Address, Registered> =
         before.registry.iter().map(|hn| (hn.address, *hn)).collect();
     let (mut voids, mut values) = (before.voids.clone(), before.values.clone());
@@ -233,8 +228,8 @@ fn change(network: &Network, before: &Decided, decision: &Decision) -> Option<De
     Some(Decided { registry: entries.into_values().collect(), voids, values })
 }
 
-/// Whether both are about one key, one name or one parameter.
-fn is_of_one_matter(one: &Decision, other: &Decision) -> bool {
+/// Whether two decisions concern the same key, name or parameter.
+fn have_same_subject(one: &Decision, other: &Decision) -> bool {
     let matters = |decision: &Decision| match decision {
         Decision::Admit { member, name, .. } => (Some(*member), Some(*name), None),
         Decision::Drop { member } | Decision::Void { member } | Decision::Unvoid { member } => {
@@ -248,9 +243,9 @@ fn is_of_one_matter(one: &Decision, other: &Decision) -> bool {
         || one.2.is_some() && one.2 == other.2
 }
 
-/// Why nobody can cast such a ballot.
-pub fn fault_of(ballot: &[Decision], network: &Network) -> Option<&'static str> {
-    let contradicts = |at: usize| ballot[..at].iter().any(|it| is_of_one_matter(it, &ballot[at]));
+/// Returns the reason if a ballot is invalid.
+pub fn ballot_error(ballot: &[Decision], network: &Network) -> Option<&'static str> {
+    let contradicts = |at: usize| ballot[..at].iter().any(|it| have_same_subject(it, &ballot[at]));
     let is_known = |decision: &Decision| match decision {
         Decision::Admit { weight, .. } => {
             network.source == Source::Members && [1, 2, 3].contains(weight)

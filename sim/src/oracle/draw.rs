@@ -1,4 +1,5 @@
-//! The draw of a round once more: all tickets made and sorted, tests one after the other (`docs/protocol.md` §6).
+//! The oracle's draw of a round's jurors and tests (`docs/protocol.md` §6). It simply makes and
+//! sorts all tickets.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,7 @@ use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::member_test::TestId;
 use hypernode_core::types::network::{Network, Source, TestKind};
 
-/// One HN tests another.
+/// A planned test of one member by another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Test {
     pub tester: Address,
@@ -17,10 +18,10 @@ pub struct Test {
     pub kind: TestKind,
 }
 
-/// The draw of a round.
+/// The jurors and tests that are drawn for a round.
 #[derive(Debug, Clone)]
 pub struct Draw {
-    /// Of each forging slot; none when nobody is active.
+    /// The juror of each slot. Empty if no member is active.
     pub jurors: Vec<Address>,
     pub tests: Vec<Vec<Test>>,
     pub beat_rounds: u64,
@@ -44,8 +45,8 @@ impl Draw {
         })
     }
 
-    /// Whether an HN is on one side of a test.
-    pub fn is_in(&self, hn: &Address, id: TestId) -> bool {
+    /// Whether `hn` is the tester or the tested member of a test.
+    pub fn takes_part(&self, hn: &Address, id: TestId) -> bool {
         let test =
             self.tests.get(id.slot.0 as usize).and_then(|tests| tests.get(id.index as usize));
         test.is_some_and(|test| [test.tester, test.tested].contains(hn))

@@ -1,4 +1,5 @@
-//! The figures of members once more: each round looked at by itself, from the first one on (`docs/protocol.md` §16).
+//! The oracle's count of each member's rounds, blocks and tests, from the first round on
+//! (`docs/protocol.md` §16).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,29 +10,29 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
 
-use super::span::span;
-use super::{Judged, Sealed};
+use super::{CheckedBlock, Sealed, blocks_after_seal};
 
-/// What everybody did on a chain. `seals` are those below its end, from genesis on; `after` are the members after it.
+/// Computes the figures of all members on a chain. `seals` are the seals below its tip, from
+/// genesis on. `after` are the members at the tip.
 pub fn figures(
     network: &Network,
-    chain: &[&Judged],
+    chain: &[&CheckedBlock],
     seals: &[&Sealed],
     after: &BTreeSet<Address>,
 ) -> Figures {
     let (mut rounds, mut members) = (0, BTreeMap::new());
     for (at, before) in seals.iter().enumerate() {
-        let blocks = span(chain, seals, at);
+        let blocks = blocks_after_seal(chain, seals, at);
         let numbers: BTreeSet<Round> =
             blocks.iter().filter(|it| it.is_beat).map(|block| block.round).collect();
         rounds += numbers.len() as u64;
         for number in numbers {
             let of_round = blocks.iter().filter(|block| block.round == number);
-            let of_round: Vec<&Judged> = of_round.copied().collect();
-            count(network, &of_round, &before.state, &mut members);
+            let of_round: Vec<&CheckedBlock> = of_round.copied().collect();
+            count_round(network, &of_round, &before.state, &mut members);
             count_tests(&of_round, &mut members);
         }
-        // Whoever is no member at a seal begins at zero again, and every member has figures.
+        // Each seal drops the figures of former members, and adds empty ones for new members.
         let next = seals.get(at + 1).map(|next| next.state.figures.members.iter());
         let next = next.map(|members| members.map(|member| member.address).collect());
         let next: BTreeSet<Address> = next.unwrap_or_else(|| after.clone());
@@ -45,10 +46,10 @@ pub fn figures(
     Figures { rounds, members: members.into_values().collect() }
 }
 
-/// Adds the blocks of a round.
-fn count(
+/// Adds the blocks of one round to the members' figures.
+fn count_round(
     network: &Network,
-    blocks: &[&Judged],
+    blocks: &[&CheckedBlock],
     state: &SealedState,
     members: &mut BTreeMap<Address, MemberFigures>,
 ) {
@@ -79,7 +80,7 @@ fn count(
 }
 
 /// Adds the tests on which the blocks of a round report (§17).
-fn count_tests(blocks: &[&Judged], members: &mut BTreeMap<Address, MemberFigures>) {
+fn count_tests(blocks: &[&CheckedBlock], members: &mut BTreeMap<Address, MemberFigures>) {
     let Some(draw) = &blocks[0].draw_before else { return };
     let reports = blocks.iter().flat_map(|block| &block.reports);
     let said: BTreeMap<_, _> = reports.map(|(sender, it)| ((it.test, *sender), it)).collect();

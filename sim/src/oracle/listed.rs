@@ -1,5 +1,6 @@
-//! A checkpoint that network files list and that brings voters (`docs/protocol.md` §2). Not every host has such a file: a
-//! block above it is judged by the one that it was made with, which shows in the seals that its chain names.
+//! The oracle's rules for a checkpoint with new voters that operators add to the network file
+//! (`docs/protocol.md` §2). Some hosts may still have the old file. A later block is validated by
+//! the file that its forger had, which the seals named by its chain reveal.
 
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Round;
@@ -9,9 +10,9 @@ use hypernode_core::types::network::{Listed, Setting};
 use hypernode_core::types::point::SealRef;
 
 use super::state::{checkpoint_of, state_after};
-use super::{Judged, Oracle, Sealed};
+use super::{CheckedBlock, Oracle, Sealed};
 
-/// The listed checkpoint that brings voters.
+/// A checkpoint with new voters that is listed in network files.
 #[derive(Debug, Clone)]
 pub struct Listing {
     pub seal: SealRef,
@@ -21,20 +22,20 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// What the states after it count from.
-    pub fn brings(&self) -> (Round, &[Voter]) {
+    /// The round and the voters from which later states count activity, in place of genesis.
+    pub fn round_and_voters(&self) -> (Round, &[Voter]) {
         (self.round, &self.voters)
     }
 }
 
 impl Oracle {
-    /// A checkpoint will be listed. What it must be, computed anew from its block and its voters; nothing when the seal
-    /// before it is not known.
+    /// Registers a checkpoint that operators will list. Returns the checkpoint as the oracle
+    /// computes it from the block and the voters, or `None` if the previous seal is unknown.
     pub fn list(&mut self, listed: &Listed) -> Option<Checkpoint> {
         let Checkpoint { index, round, block, .. } = listed.checkpoint;
         let voters = listed.voters.clone()?;
-        let before = self.seal_below(&listed.checkpoint)?.checkpoint.id();
-        let (chain, seals) = (self.chain(&block), self.seals_down(&before)?);
+        let before = self.previous_seal(&listed.checkpoint)?.checkpoint.id();
+        let (chain, seals) = (self.chain(&block), self.round_seals_up_to(&before)?);
         let point = chain.last()?.point;
         let last = seals.last()?.state.clone();
         let registry = last.registry.clone();
@@ -61,32 +62,35 @@ impl Oracle {
         Some(checkpoint)
     }
 
-    /// Whether some hosts follow a listed checkpoint that others do not know of: each of them has a chain that the others
-    /// refuse.
-    pub fn is_parted(&self) -> bool {
+    /// Whether a checkpoint has been listed. Hosts with and without it then refuse each other's
+    /// chains.
+    pub fn has_listing(&self) -> bool {
         self.listed.is_some()
     }
 
-    /// Whether a block stands above the listed one as its network file has it.
-    pub(super) fn is_renamed(&self, header: &Header) -> bool {
+    /// Whether a block descends from the listed block and was forged with the network file that
+    /// lists it.
+    pub(super) fn is_on_listed_chain(&self, header: &Header) -> bool {
         let Some(listed) = &self.listed else { return false };
         let on_it = header.previous == listed.block && header.seal == listed.seal;
-        on_it || self.renamed.contains(&header.previous)
+        on_it || self.follows_listing.contains(&header.previous)
     }
 
-    /// The seal that a block counts as naming, for a chain above it.
-    pub(super) fn counts_as_naming(&self, block: &Judged, renamed: bool) -> SealRef {
+    /// The seal that `block` counts as naming. On a chain that follows the listed checkpoint, the
+    /// listed block counts as naming that checkpoint.
+    pub(super) fn counts_as_naming(&self, block: &CheckedBlock, follows_listing: bool) -> SealRef {
         let listed = self.listed.as_ref();
-        let listed = listed.filter(|listed| renamed && listed.block == block.point.hash);
+        let listed = listed.filter(|listed| follows_listing && listed.block == block.point.hash);
         listed.map_or(block.seal, |listed| listed.seal)
     }
 
-    /// Whether the chain of a block goes through that of a seal, as whoever holds the seal has it.
+    /// Whether `block` descends from the block of `seal`, and both agree on whether the listed
+    /// checkpoint applies.
     pub(super) fn descends_from(&self, block: &BlockHash, seal: &Checkpoint) -> bool {
         let is_meant = self.listed.as_ref().is_none_or(|listed| {
-            let renamed = *block == listed.block || self.renamed.contains(block);
-            // Another one for its index may be of the same block.
-            seal.index != listed.seal.index || renamed == (seal.seal() == listed.seal)
+            let follows_listing = *block == listed.block || self.follows_listing.contains(block);
+            // Another checkpoint with the listed index may seal the same block.
+            seal.index != listed.seal.index || follows_listing == (seal.seal() == listed.seal)
         });
         is_meant && self.goes_through(block, &seal.point())
     }

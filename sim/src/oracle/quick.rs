@@ -1,4 +1,5 @@
-//! Quick seals and further blocks once more (`docs/protocol/19-rules-2.md`).
+//! The oracle's rules for quick seals, and for further blocks within one slot
+//! (`docs/protocol/19-rules-2.md`).
 
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::checkpoint::Checkpoint;
@@ -11,22 +12,23 @@ use super::blocks::require;
 use super::{Oracle, Sealed};
 
 impl Sealed {
-    /// Whether the next seal is one of rules 2.
+    /// Whether rules 2 apply to the seal after this one.
     pub fn has_rules_2(&self) -> bool {
         has_rules_2(&self.state)
     }
 
-    /// Whether records are sealed at once after it.
+    /// Whether a pace is set after this seal, so that records are sealed at once.
     pub fn is_paced(&self) -> bool {
         pace_ms(&self.state) > 0
     }
 }
 
 impl Oracle {
-    /// The quick seals that a block can have after that seal: without a time, and with its own.
+    /// The two valid quick seals of `block` after the seal `before`: without a time, and with the
+    /// block's timestamp.
     pub fn quick_seals(&self, block: &BlockHash, before: &Sealed) -> Option<[Checkpoint; 2]> {
         let (last, chain) = (self.blocks.get(block)?, self.chain(block));
-        let round_seal = self.seals_down(&before.checkpoint.id())?.last()?.checkpoint;
+        let round_seal = self.round_seals_up_to(&before.checkpoint.id())?.last()?.checkpoint;
         let mut since = chain.iter().filter(|it| it.point.height > round_seal.height);
         let may_be = before.has_rules_2()
             && last.fault.is_none()
@@ -48,7 +50,7 @@ impl Oracle {
         may_be.then(|| [0, last.timestamp.0].map(with_time))
     }
 
-    /// How many quick seals hold, and how many further blocks are valid.
+    /// The number of valid quick seals, and of valid blocks that share their parent's slot.
     pub fn quick_counts(&self) -> (u64, u64) {
         let seals = self.seals.values().filter(|seal| seal.checkpoint.is_quick());
         let blocks = self.blocks.values().filter(|it| it.is_further && it.fault.is_none());
@@ -62,12 +64,14 @@ impl Oracle {
 
     /// The state of the anchor of a block's round.
     pub(super) fn anchor_state(&self, header: &Header) -> Option<&SealedState> {
-        let anchor = self.anchor_on(&header.previous, header.round, self.is_renamed(header));
+        let anchor =
+            self.anchor_on(&header.previous, header.round, self.is_on_listed_chain(header));
         Some(&self.seals.get(&anchor.checkpoint)?.state)
     }
 
-    /// A block of its parent's slot keeps the pace and has the mark. Under rules 2 no other has that.
-    pub(super) fn further(&self, header: &Header) -> Result<(), &'static str> {
+    /// Checks that a block in its parent's slot keeps the pace and is marked by a zero reveal.
+    /// Under rules 2, no other block may have that mark.
+    pub(super) fn check_further_block(&self, header: &Header) -> Result<(), &'static str> {
         let state = self.anchor_state(header).ok_or("on an unknown anchor")?;
         let is_marked = header.reveal == Some(Hash([0; 32]));
         let Some(parent) = self.blocks.get(&header.previous).filter(|_| self.is_further(header))

@@ -1,4 +1,4 @@
-//! What members may write, once more (`docs/protocol.md` §7).
+//! The oracle's rules for the order and size of records (`docs/protocol.md` §7).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,28 +9,28 @@ use hypernode_core::types::header::Header;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::tx::{Body, Tx};
 
-use super::{Judged, Oracle};
+use super::{CheckedBlock, Oracle};
 
-/// The topic of calls in simulated networks.
+/// The topic under which simulated clients write calls to a program.
 pub const CALLS: &str = "sim:calls";
 
 /// A record of a block.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Written {
+pub struct ChainRecord {
     pub sender: PublicKey,
     pub number: u64,
-    /// Of its message.
+    /// The round of the message that carries the record.
     pub round: Round,
     pub bytes: u64,
     pub text: String,
-    /// Whether a snapshot can stand for it.
+    /// Whether the record is a program call, which may be pruned once a snapshot covers it.
     pub is_call: bool,
 }
 
-/// A message, if it is a record.
-pub fn written(message: &Tx) -> Option<Written> {
+/// The record that a message carries, if any.
+pub fn record_of(message: &Tx) -> Option<ChainRecord> {
     let Body::Record(record) = &message.body else { return None };
-    Some(Written {
+    Some(ChainRecord {
         is_call: record.topic == CALLS,
         sender: message.sender,
         number: record.number,
@@ -40,8 +40,8 @@ pub fn written(message: &Tx) -> Option<Written> {
     })
 }
 
-/// Who has written how many records on a chain. Nobody here has written before it began.
-pub fn writers(chain: &[&Judged]) -> Vec<Writer> {
+/// Counts each member's records on a chain. Simulated networks start without records.
+pub fn writers(chain: &[&CheckedBlock]) -> Vec<Writer> {
     let mut counts: BTreeMap<PublicKey, u64> = BTreeMap::new();
     for record in chain.iter().flat_map(|block| &block.records) {
         *counts.entry(record.sender).or_default() += 1;
@@ -50,15 +50,20 @@ pub fn writers(chain: &[&Judged]) -> Vec<Writer> {
 }
 
 impl Oracle {
-    /// The records of a block go on with the numbers of their senders, each of whom has room for them in the round.
-    pub(super) fn records(&self, header: &Header, messages: &[Tx]) -> Result<(), &'static str> {
-        let records: BTreeSet<Written> = messages.iter().filter_map(written).collect();
+    /// Checks that each sender's records are numbered without gaps, and fit its quota for the
+    /// round.
+    pub(super) fn check_records(
+        &self,
+        header: &Header,
+        messages: &[Tx],
+    ) -> Result<(), &'static str> {
+        let records: BTreeSet<ChainRecord> = messages.iter().filter_map(record_of).collect();
         if records.is_empty() {
             return Ok(());
         }
         let chain = self.chain(&header.previous);
         for record in &records {
-            let is_of_sender = |it: &&Written| it.sender == record.sender;
+            let is_of_sender = |it: &&ChainRecord| it.sender == record.sender;
             let before = chain.iter().flat_map(|block| &block.records).filter(is_of_sender).count();
             let own = records.iter().filter(is_of_sender).filter(|it| it.number <= record.number);
             if record.number != (before + own.clone().count()) as u64 {
@@ -67,8 +72,8 @@ impl Oracle {
             let of_round = chain.iter().filter(|block| block.round == header.round);
             let earlier = of_round.flat_map(|block| &block.records).filter(is_of_sender);
             let bytes: u64 = earlier.chain(own).map(|it| it.bytes).sum();
-            let renamed = self.is_renamed(header);
-            let anchor = self.anchor_on(&header.previous, record.round, renamed);
+            let follows_listing = self.is_on_listed_chain(header);
+            let anchor = self.anchor_on(&header.previous, record.round, follows_listing);
             let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
             let address = self.network.address_of(&record.sender);
             let mut members = sealed.state.registry.iter().chain(&sealed.state.leaving);

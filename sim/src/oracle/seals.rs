@@ -1,4 +1,5 @@
-//! What makes a certificate one, once more: the chain of seals, each with its state (`docs/protocol.md` §10).
+//! The oracle's rules for valid certificates, and the chain of seals with their states
+//! (`docs/protocol.md` §10).
 
 use std::rc::Rc;
 
@@ -15,35 +16,33 @@ use super::Oracle;
 use super::listed::Listing;
 use super::state::{checkpoint_of, genesis_state, state_after};
 
-/// A seal that holds.
+/// A valid seal, with the state that it seals.
 #[derive(Debug, Clone)]
 pub struct Sealed {
     pub checkpoint: Checkpoint,
-    /// Identity of the seal before; of itself for genesis.
+    /// The checkpoint id of the previous seal. Genesis has its own id here.
     pub before: Hash,
-    /// For a quick seal, that of the round seal before.
+    /// The sealed state. A quick seal keeps the state of the last round seal.
     pub state: Rc<SealedState>,
 }
 
 impl Sealed {
-    /// Whether a seal of this round may come after it: genesis is before all rounds.
+    /// Whether a seal of `round` may follow this one. Any round may follow genesis.
     pub fn may_precede(&self, round: Round) -> bool {
         let is_open = self.checkpoint.is_quick() && self.checkpoint.round == round;
         self.checkpoint.index == 0 || self.checkpoint.round < round || is_open
     }
 }
 
-/// What is known of a certificate.
+/// The result of validating a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Certified {
-    /// It holds.
     Yes,
-    /// Something below it is not known yet.
+    /// The certificate's block or the previous seal is not known yet.
     Unknown,
     No(&'static str),
 }
 
-/// Seal 0.
 pub(super) fn genesis_seal(network: &Network) -> Sealed {
     let state = Rc::new(genesis_state(network));
     let point = genesis(network);
@@ -52,55 +51,56 @@ pub(super) fn genesis_seal(network: &Network) -> Sealed {
 }
 
 impl Oracle {
-    /// A seal that holds, by the identity of its checkpoint.
+    /// The valid seal with this checkpoint id.
     pub fn sealed(&self, id: &Hash) -> Option<&Sealed> {
         self.seals.get(id)
     }
 
-    /// The seals that hold, by index: more than one for an index is the end of agreement.
+    /// The valid seals with this index. There is more than one only if agreement is broken.
     pub fn seals_at(&self, index: u64) -> impl Iterator<Item = &Sealed> {
         self.seals.values().filter(move |seal| seal.checkpoint.index == index)
     }
 
-    /// Takes in a certificate, and says what is to say of it now.
+    /// Validates a certificate. If that is not possible yet, keeps it to try again later.
     pub fn certify(&mut self, certificate: &Quorum) -> Certified {
         let id = certificate.checkpoint.id();
         if self.seals.contains_key(&id) {
             return Certified::Yes;
         }
-        let verdict = self.check_certificate(certificate);
-        match verdict {
+        let result = self.check_certificate(certificate);
+        match result {
             Certified::Unknown => {
                 self.waiting.insert(id, certificate.clone());
             }
             Certified::Yes => self.retry_seals(),
             Certified::No(_) => {}
         }
-        verdict
+        result
     }
 
-    /// Looks again at the certificates of which something was missing.
+    /// Validates the waiting certificates again, after a new block or seal has become known.
     pub(super) fn retry_seals(&mut self) {
         let mut again = !self.waiting.is_empty();
         while again {
             again = false;
             for (id, certificate) in self.waiting.clone() {
-                let verdict = self.check_certificate(&certificate);
-                if verdict == Certified::Unknown {
+                let result = self.check_certificate(&certificate);
+                if result == Certified::Unknown {
                     continue;
                 }
                 self.waiting.remove(&id);
                 again = true;
-                if let Certified::No(why) = verdict {
-                    self.wrong.push((id, why));
+                if let Certified::No(why) = result {
+                    self.invalid_certificates.push((id, why));
                 }
             }
         }
     }
 
-    /// What was found wrong with certificates since the last call.
-    pub fn take_wrong(&mut self) -> Vec<(Hash, &'static str)> {
-        std::mem::take(&mut self.wrong)
+    /// Returns the waiting certificates that turned out invalid since the last call, with the
+    /// reasons.
+    pub fn take_invalid_certificates(&mut self) -> Vec<(Hash, &'static str)> {
+        std::mem::take(&mut self.invalid_certificates)
     }
 
     fn check_certificate(&mut self, certificate: &Quorum) -> Certified {
@@ -109,7 +109,7 @@ impl Oracle {
         if block.fault.is_some() {
             return Certified::No("of a block that is not valid");
         }
-        let Some(before) = self.seal_below(checkpoint) else { return Certified::Unknown };
+        let Some(before) = self.previous_seal(checkpoint) else { return Certified::Unknown };
         let before_id = before.checkpoint.id();
         let voters = before.state.voters.clone();
         if !before.may_precede(checkpoint.round) {
@@ -119,10 +119,8 @@ impl Oracle {
             return Certified::No("without two thirds of its voters");
         }
         if checkpoint.is_quick() {
-            if !self
-                .quick_seals(&checkpoint.block, before)
-                .is_some_and(|it| it.contains(checkpoint))
-            {
+            let valid = self.quick_seals(&checkpoint.block, before);
+            if !valid.is_some_and(|it| it.contains(checkpoint)) {
                 return Certified::No("as a quick seal that its block cannot have");
             }
             let sealed =
@@ -145,8 +143,8 @@ impl Oracle {
         Certified::Yes
     }
 
-    /// The seal before, on the chain of a checkpoint's block.
-    pub(super) fn seal_below(&self, checkpoint: &Checkpoint) -> Option<&Sealed> {
+    /// The seal that precedes `checkpoint` on the chain of its block.
+    pub(super) fn previous_seal(&self, checkpoint: &Checkpoint) -> Option<&Sealed> {
         let index = checkpoint.index.checked_sub(1)?;
         let mut found = self.seals_at(index);
         found.find(|seal| self.descends_from(&checkpoint.block, &seal.checkpoint))
@@ -166,47 +164,44 @@ impl Oracle {
         all && 3 * weight > 2 * total
     }
 
-    /// The state that a seal of this block after that seal would seal; nothing while the seal is not known.
+    /// The state that a seal of `block` after the seal `before` would have. `None` while `before`
+    /// is unknown.
     pub fn state_at(&mut self, block: &BlockHash, before: &Hash) -> Option<Rc<SealedState>> {
         let key = (*block, *before);
         if let Some(state) = self.states.get(&key) {
             return Some(state.clone());
         }
-        let state = Rc::new(self.recompute(block, before)?);
+        let state = Rc::new(self.compute_state(block, before, None)?);
         self.states.insert(key, state.clone());
         Some(state)
     }
 
-    /// All states that a seal of this block after that seal may seal: with the registry as it is, and with each of the
-    /// PoW ledger.
+    /// All states that a seal of `block` after the seal `before` may have: one with the current
+    /// registry, and one for each registry of the PoW ledger.
     fn states_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Rc<SealedState>> {
         let present = self.state_at(block, before);
         let ledger = self.ledger.iter();
-        let renewed = ledger.filter_map(|it| self.recompute_with(block, before, Some(it)));
+        let renewed = ledger.filter_map(|it| self.compute_state(block, before, Some(it)));
         present.into_iter().chain(renewed.map(Rc::new)).collect()
     }
 
-    fn recompute(&self, block: &BlockHash, before: &Hash) -> Option<SealedState> {
-        self.recompute_with(block, before, None)
-    }
-
-    fn recompute_with(
+    fn compute_state(
         &self,
         block: &BlockHash,
         before: &Hash,
         registry: Option<&Vec<Registered>>,
     ) -> Option<SealedState> {
-        let seals = self.seals_down(before)?;
+        let seals = self.round_seals_up_to(before)?;
         let is_below = |seal: SealRef| seals.iter().any(|it| it.checkpoint.seal() == seal);
         let listed = self.listed.as_ref().filter(|listed| is_below(listed.seal));
-        let brought = listed.map(Listing::brings);
+        let brought = listed.map(Listing::round_and_voters);
         let present = &seals.last()?.state.registry;
         let registry = registry.unwrap_or(present);
         Some(state_after(&self.network, registry, &self.chain(block), &seals, brought))
     }
 
     /// The round seals up to this seal, from genesis on.
-    pub(super) fn seals_down(&self, newest: &Hash) -> Option<Vec<&Sealed>> {
+    pub(super) fn round_seals_up_to(&self, newest: &Hash) -> Option<Vec<&Sealed>> {
         let mut seals = Vec::new();
         let mut at = self.seals.get(newest)?;
         while at.checkpoint.index > 0 {
@@ -218,14 +213,14 @@ impl Oracle {
         Some(seals)
     }
 
-    /// The checkpoint that a seal of this block after that seal would have, computed anew.
-    pub fn compute(&self, block: &BlockHash, before: &Hash) -> Option<Checkpoint> {
+    /// Computes, without the cache, the checkpoint of `block` after the seal `before`.
+    pub fn compute_checkpoint(&self, block: &BlockHash, before: &Hash) -> Option<Checkpoint> {
         let index = self.seals.get(before)?.checkpoint.index + 1;
         let point = self.blocks.get(block)?.point;
-        Some(checkpoint_of(&self.recompute(block, before)?, index, point))
+        Some(checkpoint_of(&self.compute_state(block, before, None)?, index, point))
     }
 
-    /// All checkpoints that a seal of this block after that seal may have.
+    /// All valid round checkpoints of `block` after the seal `before`.
     pub fn checkpoints_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Checkpoint> {
         let index = self.seals.get(before).map(|seal| seal.checkpoint.index + 1);
         let point = self.blocks.get(block).map(|block| block.point);
@@ -234,7 +229,7 @@ impl Oracle {
         states.iter().map(|state| checkpoint_of(state, index, point)).collect()
     }
 
-    /// The voters of an instance, by what could be the seal before.
+    /// The voters on seal `index`: one list for each valid seal that may precede it.
     pub fn voters_of(&self, index: u64) -> Vec<&[Voter]> {
         let before = index.checked_sub(1).map(|before| self.seals_at(before));
         before.into_iter().flatten().map(|seal| seal.state.voters.as_slice()).collect()

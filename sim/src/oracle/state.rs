@@ -1,4 +1,5 @@
-//! The state that a seal of a block would seal, from the first block on each time (`docs/protocol.md` §6, §7, §10).
+//! Computes the sealed state of a block from scratch, starting at genesis (`docs/protocol.md` §6,
+//! §7, §10).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -18,14 +19,11 @@ use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use super::beats::beat_rounds;
-use super::decisions::{Decided, decided};
+use super::blocks::EVIDENCE_WINDOW;
+use super::decisions::{Decided, count_ballots};
 use super::figures::figures;
 use super::records::writers;
-use super::span::span;
-use super::{Judged, Sealed};
-
-/// Rounds or seals for which evidence is good, and rounds that its penalty lasts.
-const SPAN: u64 = 24;
+use super::{CheckedBlock, Sealed, blocks_after_seal};
 
 /// The registry entries of the founders.
 fn founders(network: &Network) -> BTreeMap<Address, Registered> {
@@ -46,32 +44,36 @@ fn founders(network: &Network) -> BTreeMap<Address, Registered> {
     network.founders.iter().map(of).collect()
 }
 
-/// Round of genesis.
-fn start(network: &Network) -> Round {
+fn genesis_round(network: &Network) -> Round {
     Round(network.first_round.0.saturating_sub(1))
 }
 
-/// The state of genesis.
 pub fn genesis_state(network: &Network) -> SealedState {
     let hns: Vec<Registered> = founders(network).into_values().collect();
     state_after(network, &hns, &[], &[], None)
 }
 
-/// The state after the last block of a chain that begins with its first block, with a registry by address. `seals` are
-/// those below, ascending, from genesis on; `listed` is what a listed checkpoint among them brought: its round counts as
-/// genesis, its voters as seen.
+/// Computes the state after the last block of `chain`, which must start at height 1. `registry` is
+/// sorted by address. `seals` are the earlier seals, from genesis on. If one of them is a listed
+/// checkpoint, `listed` has its round and voters, which take the place of genesis and the founders.
 pub fn state_after(
     network: &Network,
     registry: &[Registered],
-    chain: &[&Judged],
+    chain: &[&CheckedBlock],
     seals: &[&Sealed],
     listed: Option<(Round, &[Voter])>,
 ) -> SealedState {
-    let round = chain.last().map_or(start(network), |block| block.round);
+    let round = chain.last().map_or(genesis_round(network), |block| block.round);
     let (decided, ballots) = match seals.last() {
         Some(before) => {
-            let since = span(chain, seals, seals.len() - 1);
-            decided(network, Decided::of(&before.state, registry), before, &since, round)
+            let since = blocks_after_seal(chain, seals, seals.len() - 1);
+            count_ballots(
+                network,
+                Decided::from_state(&before.state, registry),
+                before,
+                &since,
+                round,
+            )
         }
         None => (Decided::at_start(registry, &network.parameters), Vec::new()),
     };
@@ -86,14 +88,14 @@ pub fn state_after(
         false => full[full.len() - count as usize],
     };
     let mut heard = heard(network, chain, listed, since(values.voting_rounds));
-    // Whoever was no member at a seal, or was forgotten by it, has to be heard again after it.
+    // A key that a seal has dropped from `heard` must appear in a block again after that seal.
     heard.retain(|address, hn| {
         let mut later = seals.iter().filter(|seal| seal.state.round >= hn.last_round);
         later.all(|seal| seal.state.heard.iter().any(|entry| entry.address == *address))
     });
     let voters = voters(network, registry, chain, seals, &heard);
     let is_registered = |address: &Address| registry.iter().any(|entry| entry.address == *address);
-    // The entry of who has left: in the newest registry that had one.
+    // A voter that has left keeps its entry from the newest registry that had one.
     let left = voters.iter().map(|voter| network.address_of(&voter.public_key));
     let left = left.filter(|address| !is_registered(address)).filter_map(|address| {
         let mut newest = seals.iter().rev().filter(|seal| !seal.state.voids.contains(&address));
@@ -133,16 +135,16 @@ pub fn state_after(
     }
 }
 
-/// Everybody who was heard in a round or later, by address.
+/// The members that forged a block or had a message in one, in round `since` or later.
 fn heard(
     network: &Network,
-    chain: &[&Judged],
+    chain: &[&CheckedBlock],
     listed: Option<(Round, &[Voter])>,
     since: Round,
 ) -> BTreeMap<Address, Heard> {
     let founders = network.founders.iter().map(|founder| founder.public_key);
     let mut last: BTreeMap<PublicKey, Round> = match listed {
-        None => founders.map(|key| (key, start(network))).collect(),
+        None => founders.map(|key| (key, genesis_round(network))).collect(),
         Some((round, voters)) => voters.iter().map(|voter| (voter.public_key, round)).collect(),
     };
     for block in chain.iter().filter(|block| listed.is_none_or(|(round, _)| block.round > round)) {
@@ -157,20 +159,21 @@ fn heard(
     last.into_iter().map(with_address).collect()
 }
 
-/// Whether somebody forged one of these blocks, or has a message in one.
-fn is_in(blocks: &[&Judged], key: &PublicKey) -> bool {
+/// Whether `key` forged one of these blocks, or has a message in one.
+fn appears_in(blocks: &[&CheckedBlock], key: &PublicKey) -> bool {
     blocks.iter().any(|block| block.forger == *key || block.senders.contains(key))
 }
 
-/// Of each full seal, and of this one, the round of its first block; only of blocks after a round.
-fn full_seals(chain: &[&Judged], seals: &[&Sealed], after: Option<Round>) -> Vec<Round> {
+/// The first round of each full seal, including the one being computed. A seal is full if more than
+/// two thirds of the weight appear in its blocks. Blocks up to round `after` are ignored.
+fn full_seals(chain: &[&CheckedBlock], seals: &[&Sealed], after: Option<Round>) -> Vec<Round> {
     let mut full = Vec::new();
     for (at, before) in seals.iter().enumerate() {
-        let mut blocks = span(chain, seals, at);
+        let mut blocks = blocks_after_seal(chain, seals, at);
         blocks.retain(|block| after.is_none_or(|round| block.round > round));
         let voters = &before.state.voters;
         let all: u32 = voters.iter().map(|voter| u32::from(voter.weight)).sum();
-        let there = voters.iter().filter(|voter| is_in(&blocks, &voter.public_key));
+        let there = voters.iter().filter(|voter| appears_in(&blocks, &voter.public_key));
         let there: u32 = there.map(|voter| u32::from(voter.weight)).sum();
         if there * 3 > all * 2 && blocks.iter().any(|block| block.is_beat) {
             full.push(blocks[0].round);
@@ -182,11 +185,12 @@ fn full_seals(chain: &[&Judged], seals: &[&Sealed], after: Option<Round>) -> Vec
     full
 }
 
-/// Who is registered and was heard, if all but any one of those heard since the last seal are two thirds of them.
+/// The next voters. They are the registered members that were heard, provided that those heard
+/// since the last seal form a quorum even without any one of them. Otherwise the old voters stay.
 fn voters(
     network: &Network,
     registry: &[Registered],
-    chain: &[&Judged],
+    chain: &[&CheckedBlock],
     seals: &[&Sealed],
     heard: &BTreeMap<Address, Heard>,
 ) -> Vec<Voter> {
@@ -196,9 +200,9 @@ fn voters(
     });
     let next: Vec<Voter> = known.collect();
     let Some(before) = seals.last() else { return next };
-    let blocks = span(chain, seals, seals.len() - 1);
+    let blocks = blocks_after_seal(chain, seals, seals.len() - 1);
     let all: u32 = next.iter().map(|voter| u32::from(voter.weight)).sum();
-    let there: Vec<&Voter> = next.iter().filter(|it| is_in(&blocks, &it.public_key)).collect();
+    let there: Vec<&Voter> = next.iter().filter(|it| appears_in(&blocks, &it.public_key)).collect();
     let without = |lost: &&Voter| -> u32 {
         let left = there.iter().filter(|voter| voter.public_key != lost.public_key);
         left.map(|voter| u32::from(voter.weight)).sum()
@@ -207,7 +211,8 @@ fn voters(
     if is_safe {
         return next;
     }
-    // Whom the members have dropped goes, if those who stay are there. On a ledger nobody is dropped like that.
+    // A member that was voted out still loses its vote if a quorum of the others was heard. Ledger
+    // networks have no such decision.
     let old = &before.state.voters;
     let may_stay = |voter: &&Voter| {
         let address = network.address_of(&voter.public_key);
@@ -217,13 +222,13 @@ fn voters(
     let sum = |voters: &mut dyn Iterator<Item = &Voter>| -> u32 {
         voters.map(|voter| u32::from(voter.weight)).sum()
     };
-    let here = sum(&mut stay.iter().filter(|voter| is_in(&blocks, &voter.public_key)));
+    let here = sum(&mut stay.iter().filter(|voter| appears_in(&blocks, &voter.public_key)));
     let go_on = network.source == Source::Members && here * 3 > 2 * sum(&mut stay.iter());
     if go_on { stay } else { old.clone() }
 }
 
-/// Of the seal before and the reveals since.
-fn beacon(network: &Network, chain: &[&Judged], seals: &[&Sealed]) -> Hash {
+/// The new beacon: the hash of the previous seal's beacon and the secrets revealed since.
+fn beacon(network: &Network, chain: &[&CheckedBlock], seals: &[&Sealed]) -> Hash {
     let Some(before) = seals.last() else { return hash("beacon", &[&network.id().0]) };
     let since =
         chain.iter().filter(|block| block.is_beat && block.point.height > before.checkpoint.height);
@@ -235,8 +240,8 @@ fn beacon(network: &Network, chain: &[&Judged], seals: &[&Sealed]) -> Hash {
     hash("beacon", &[&bytes])
 }
 
-/// Those for the rounds after this one. Of two for one round the later counts.
-fn commitments(chain: &[&Judged], round: Round) -> Vec<Commitment> {
+/// The commitments for rounds after `round`. If a member has two for one round, the later counts.
+fn commitments(chain: &[&CheckedBlock], round: Round) -> Vec<Commitment> {
     let all = chain.iter().flat_map(|block| &block.commitments).filter(|(due, ..)| *due > round);
     let last: BTreeMap<_, _> =
         all.map(|(due, key, commitment)| ((*due, *key), *commitment)).collect();
@@ -245,41 +250,38 @@ fn commitments(chain: &[&Judged], round: Round) -> Vec<Commitment> {
         .collect()
 }
 
-/// What was said for this round.
-fn statements(chain: &[&Judged], round: Round) -> Vec<Statement> {
-    let all = chain.iter().flat_map(|block| &block.keys);
-    let of_round: BTreeSet<Statement> = all
-        .filter_map(|key| match key {
-            TxKey::Statement(statement) => (statement.round == round).then_some(*statement),
-            TxKey::Offence(_) | TxKey::Record { .. } => None,
-        })
-        .collect();
+/// The statements for `round` that the chain includes.
+fn statements(chain: &[&CheckedBlock], round: Round) -> Vec<Statement> {
+    let all = chain.iter().flat_map(|block| &block.keys).filter_map(TxKey::statement);
+    let of_round: BTreeSet<Statement> = all.filter(|it| it.round == round).collect();
     of_round.into_iter().collect()
 }
 
-/// What blocks have proven.
-fn proven(block: &Judged) -> impl Iterator<Item = &Offence> {
+/// The offences that a block has evidence of.
+fn proven_offences(block: &CheckedBlock) -> impl Iterator<Item = &Offence> {
     block.keys.iter().filter_map(|key| match key {
         TxKey::Offence(offence) => Some(offence),
         TxKey::Statement(_) | TxKey::Record { .. } => None,
     })
 }
 
-/// What the next block might prove again.
-fn offences(chain: &[&Judged], round: Round) -> Vec<Offence> {
+/// The proven offences whose evidence has not expired, so that a later block could repeat it.
+fn offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
     let named = chain.last().map_or(0, |block| block.seal.index);
-    let all: BTreeSet<Offence> = chain.iter().flat_map(|block| proven(block)).copied().collect();
+    let all: BTreeSet<Offence> =
+        chain.iter().flat_map(|block| proven_offences(block)).copied().collect();
     let again = |offence: &Offence| match offence.kind {
-        OffenceKind::Blocks { round: of } => round.0 < of.0 + SPAN,
-        OffenceKind::Votes { index } => named < index + SPAN,
+        OffenceKind::Blocks { round: of } => round.0 < of.0 + EVIDENCE_WINDOW,
+        OffenceKind::Votes { index } => named < index + EVIDENCE_WINDOW,
     };
     all.into_iter().filter(again).collect()
 }
 
-/// Counted from the round of the seal that took the evidence in; the last one wins.
+/// The penalties that last beyond `round`. Each starts at the seal that covers its evidence, and
+/// replaces the member's earlier one.
 fn penalties(
     network: &Network,
-    chain: &[&Judged],
+    chain: &[&CheckedBlock],
     seals: &[&Sealed],
     round: Round,
 ) -> Vec<Penalty> {
@@ -287,10 +289,13 @@ fn penalties(
     for block in chain {
         let taken_in = seals.iter().find(|seal| seal.checkpoint.height >= block.point.height);
         let of = taken_in.map_or(round, |seal| seal.checkpoint.round);
-        for offence in proven(block) {
+        for offence in proven_offences(block) {
             let before = seals.iter().rfind(|seal| seal.checkpoint.height < block.point.height);
             let beat_rounds = before.map_or(1, |seal| beat_rounds(network, &seal.state));
-            last.insert(network.address_of(&offence.offender), Round(of.0 + SPAN * beat_rounds));
+            last.insert(
+                network.address_of(&offence.offender),
+                Round(of.0 + EVIDENCE_WINDOW * beat_rounds),
+            );
         }
     }
     last.retain(|_, last_round| *last_round > round);

@@ -1,4 +1,5 @@
-//! A newcomer among hosts that have pruned, of which one lies; and exports that are changed.
+//! Tests of a newcomer among hosts that have pruned, one of which is Byzantine, and of tampered
+//! exports.
 
 use std::cell::RefCell;
 
@@ -15,9 +16,9 @@ use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::{Quorum, Step, Vote};
 
 use super::*;
-use crate::participants::Shape;
-use crate::scenario::honest_network::{adopted, honest_network};
-use crate::script::{Scene, Script};
+use crate::honest_network::{adopted, honest_network};
+use crate::participants::NetworkSpec;
+use crate::script::{Script, ScriptContext};
 
 const NODES: usize = 7;
 const NEWCOMER: usize = 0;
@@ -25,20 +26,25 @@ const LIAR: usize = 1;
 /// The newcomer starts in this round.
 const ROUNDS: u64 = 40;
 
-/// What hosts have noted.
+/// The notes of all hosts, each with the host's number.
 type Notes = Rc<RefCell<Vec<(usize, Note)>>>;
 
-/// Changes the answers about the past.
+/// Tampers with a host's answers to `WantPast`.
 struct Liar<F>(F);
 
-impl<F: FnMut(&PastQuestion, &mut PastAnswer, &Scene)> Script for Liar<F> {
-    fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
+impl<F: FnMut(&PastQuestion, &mut PastAnswer, &ScriptContext)> Script for Liar<F> {
+    fn tamper(
+        &mut self,
+        event: &Event,
+        mut effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
         let Event::Received { message: asked, .. } = event else { return effects };
         let Message::WantPast { question, .. } = &**asked else { return effects };
         for effect in &mut effects {
             if let Effect::Send { message, .. } = effect {
                 if let Message::Past { answer, .. } = Rc::make_mut(message) {
-                    self.0(question, answer, scene);
+                    self.0(question, answer, context);
                 }
             }
         }
@@ -46,11 +52,12 @@ impl<F: FnMut(&PastQuestion, &mut PastAnswer, &Scene)> Script for Liar<F> {
     }
 }
 
-/// All prune, and write now and then. The voters change, since hosts are away in turn. `meddle` is called in each round.
-fn past(mut meddle: impl FnMut(&mut World, u64)) -> (World, Notes) {
-    let mut shape = Shape::new(NODES);
-    (shape.slots, shape.slot_seconds, shape.activity_rounds, shape.voting_rounds) = (3, 10, 2, 3);
-    let (mut world, notes) = (honest_network("pruned", &shape), Notes::default());
+/// Runs a network in which all hosts prune and sometimes write. The voters change, since hosts are
+/// away in turn. `each_round` is called before each round.
+fn pruned_network(mut each_round: impl FnMut(&mut World, u64)) -> (World, Notes) {
+    let mut spec = NetworkSpec::new(NODES);
+    (spec.slots, spec.slot_seconds, spec.activity_rounds, spec.voting_rounds) = (3, 10, 2, 3);
+    let (mut world, notes) = (honest_network("pruned", &spec), Notes::default());
     let taken = notes.clone();
     world.event_observer = Some(Box::new(move |seen| {
         let note = |effect: &Effect| {
@@ -63,7 +70,7 @@ fn past(mut meddle: impl FnMut(&mut World, u64)) -> (World, Notes) {
     world.hosts[LIAR].is_metered = true;
     world.switch_off(NEWCOMER);
     for round in 0..ROUNDS {
-        meddle(&mut world, round);
+        each_round(&mut world, round);
         world.run_until(world.start_of(round) + 5_000);
         let away = 2 + usize::try_from(round / 8).unwrap();
         match round % 8 {
@@ -73,37 +80,37 @@ fn past(mut meddle: impl FnMut(&mut World, u64)) -> (World, Notes) {
             _ => {}
         }
     }
-    pass(&mut world, 1);
+    run_rounds(&mut world, 1);
     assert!(Floor::of(&world.hosts[NODES - 2].disk).seal > 20);
     (world, notes)
 }
 
-fn pass(world: &mut World, rounds: u64) {
+fn run_rounds(world: &mut World, rounds: u64) {
     world.run_until(world.now + rounds * (world.start_of(1) - world.start_of(0)));
 }
 
-/// Cuts a host off from all from the third on, or connects them again.
+/// Cuts or heals the paths between `host` and all hosts after `LIAR`.
 fn isolate(world: &mut World, host: usize, is_cut: bool) {
     for (from, to) in (LIAR + 1..NODES).flat_map(|other| [(host, other), (other, host)]) {
         if is_cut {
             world.net.cut(from, to);
         } else {
-            world.net.mend(from, to);
+            world.net.heal(from, to);
         }
     }
 }
 
-fn has(notes: &Notes, is_it: impl Fn(&Note) -> bool) -> bool {
+fn newcomer_noted(notes: &Notes, is_it: impl Fn(&Note) -> bool) -> bool {
     notes.borrow().iter().any(|(host, note)| *host == NEWCOMER && is_it(note))
 }
 
 fn has_jumped(notes: &Notes) -> bool {
-    has(notes, |note| matches!(note, Note::Jumped { .. }))
+    newcomer_noted(notes, |note| matches!(note, Note::Jumped { .. }))
 }
 
-/// The newcomer follows the others, and every disk has all records with their proofs.
-fn assert_whole(world: &mut World, notes: &Notes) {
-    assert!(has(notes, |note| matches!(note, Note::RecordsFetched { count: 20 })));
+/// Asserts that the newcomer has caught up, and that every disk has all records with their proofs.
+fn assert_caught_up(world: &mut World, notes: &Notes) {
+    assert!(newcomer_noted(notes, |note| matches!(note, Note::RecordsFetched { count: 20 })));
     assert!(adopted(world, NEWCOMER) + 1 >= adopted(world, NODES - 1));
     world.check_disks();
     assert_eq!(world.checks.violations, []);
@@ -111,34 +118,34 @@ fn assert_whole(world: &mut World, notes: &Notes) {
 
 #[test]
 fn newcomer_jumps_over_changed_voters_gets_all_records_and_forges() {
-    let (mut world, notes) = past(|_, _| {});
+    let (mut world, notes) = pruned_network(|_, _| {});
     world.start_at(NEWCOMER, world.now);
     world.run_until(world.now + 5_000);
     assert!(has_jumped(&notes));
-    pass(&mut world, 12);
-    assert!(has(&notes, |note| matches!(note, Note::Forged { .. })));
-    assert_whole(&mut world, &notes);
+    run_rounds(&mut world, 12);
+    assert!(newcomer_noted(&notes, |note| matches!(note, Note::Forged { .. })));
+    assert_caught_up(&mut world, &notes);
 }
 
 #[test]
 fn power_cuts_during_a_jump_and_during_pruning_lose_nothing() {
-    let (mut world, notes) = past(|_, _| {});
-    // Each life is a little longer than the one before.
+    let (mut world, notes) = pruned_network(|_, _| {});
+    // The node runs a little longer each time before it loses power.
     for life_ms in (2_000..4_000).step_by(20) {
         world.start_at(NEWCOMER, world.now);
         world.run_until(world.now + life_ms);
         world.switch_off(NEWCOMER);
     }
     world.start_at(NEWCOMER, world.now);
-    pass(&mut world, 3);
-    assert_whole(&mut world, &notes);
+    run_rounds(&mut world, 3);
+    assert_caught_up(&mut world, &notes);
 }
 
 #[test]
 fn peer_that_leaves_out_a_record_is_banned_and_others_send_it() {
     for left_out in [0, 4, 9] {
-        let (mut world, notes) = past(|_, _| {});
-        let leave_out = move |_: &PastQuestion, answer: &mut PastAnswer, _: &Scene| {
+        let (mut world, notes) = pruned_network(|_, _| {});
+        let leave_out = move |_: &PastQuestion, answer: &mut PastAnswer, _: &ScriptContext| {
             if let PastAnswer::Blocks { blocks, .. } = answer {
                 blocks.remove(left_out.min(blocks.len() - 1));
             }
@@ -146,26 +153,26 @@ fn peer_that_leaves_out_a_record_is_banned_and_others_send_it() {
         world.corrupt(LIAR, Box::new(Liar(leave_out)));
         isolate(&mut world, NEWCOMER, true);
         world.start_at(NEWCOMER, world.now);
-        pass(&mut world, 2);
-        assert!(has(&notes, |note| matches!(
+        run_rounds(&mut world, 2);
+        assert!(newcomer_noted(&notes, |note| matches!(
             note,
             Note::PeerBanned { reason: ByeReason::Invalid, .. }
         )));
         assert!(pruned::missing_records(&world.hosts[NEWCOMER].disk).is_some());
         isolate(&mut world, NEWCOMER, false);
-        pass(&mut world, 6);
-        assert_whole(&mut world, &notes);
+        run_rounds(&mut world, 6);
+        assert_caught_up(&mut world, &notes);
     }
 }
 
 #[test]
 fn newcomer_does_not_jump_to_seals_that_do_not_follow_from_its_own() {
     // One member makes itself the only voter, by a checkpoint in its own network file.
-    let (mut world, notes) = past(|world, round| {
+    let (mut world, notes) = pruned_network(|world, round| {
         if round == 0 {
             world.corrupt(
                 LIAR,
-                Box::new(Liar(|_: &PastQuestion, _: &mut PastAnswer, _: &Scene| {})),
+                Box::new(Liar(|_: &PastQuestion, _: &mut PastAnswer, _: &ScriptContext| {})),
             );
             world.checks.seals.may_break = true;
             isolate(world, LIAR, true);
@@ -173,13 +180,13 @@ fn newcomer_does_not_jump_to_seals_that_do_not_follow_from_its_own() {
             let host = &world.hosts[LIAR];
             let listed = host.node().unwrap().listing(Round(7), Round(1), &[], &host.disk).unwrap();
             world.checks.oracle.list(&listed);
-            world.list_at(LIAR, &listed);
+            world.restart_with_checkpoint(LIAR, &listed);
         }
     });
     assert!(Floor::of(&world.hosts[LIAR].disk).seal > 10, "{:?}", world.status(LIAR));
     isolate(&mut world, NEWCOMER, true);
     world.start_at(NEWCOMER, world.now);
-    pass(&mut world, 3);
+    run_rounds(&mut world, 3);
     assert!(!has_jumped(&notes));
     assert_eq!(world.status(NEWCOMER).unwrap().kept.unwrap().jump, Some(JumpState::Unconnected));
 }
@@ -187,9 +194,9 @@ fn newcomer_does_not_jump_to_seals_that_do_not_follow_from_its_own() {
 #[test]
 fn newcomer_does_not_jump_on_false_signatures_nor_between_two_histories() {
     for has_keys in [false, true] {
-        let (mut world, notes) = past(|_, _| {});
+        let (mut world, notes) = pruned_network(|_, _| {});
         let participants = world.participants.clone();
-        let forge = move |question: &PastQuestion, answer: &mut PastAnswer, _: &Scene| {
+        let forge = move |question: &PastQuestion, answer: &mut PastAnswer, _: &ScriptContext| {
             let PastAnswer::Link { certificate, voters, .. } = answer else { return };
             if *question != (PastQuestion::Link { from: u64::MAX }) {
                 return;
@@ -203,40 +210,34 @@ fn newcomer_does_not_jump_on_false_signatures_nor_between_two_histories() {
                 let signer =
                     if has_keys { participants.host_of(&voter.public_key).unwrap() } else { LIAR };
                 let (step, key) = ((checkpoint.index, 0, Step::Commit), &participants.keys[signer]);
-                (
-                    at,
-                    Vote::sign(
-                        step,
-                        Some(checkpoint.id()),
-                        key,
-                        &participants.network,
-                        &participants.verifier,
-                    )
-                    .signature,
-                )
+                let (network, verifier) = (&participants.network, &participants.verifier);
+                (at, Vote::sign(step, Some(checkpoint.id()), key, network, verifier).signature)
             });
             *certificate = Quorum::new(checkpoint, 0, &votes.collect::<Vec<_>>());
         };
         world.corrupt(LIAR, Box::new(Liar(forge)));
         if has_keys {
-            // No newer seal ends the dispute.
+            // Stop sealing, so that no newer seal can end the dispute.
             (4..NODES).for_each(|host| world.switch_off(host));
         } else {
             isolate(&mut world, NEWCOMER, true);
         }
         world.start_at(NEWCOMER, world.now);
-        pass(&mut world, 2);
+        run_rounds(&mut world, 2);
         assert!(!has_jumped(&notes));
-        assert_eq!(has(&notes, |note| matches!(note, Note::JumpDisputed { .. })), has_keys);
+        assert_eq!(
+            newcomer_noted(&notes, |note| matches!(note, Note::JumpDisputed { .. })),
+            has_keys
+        );
     }
 }
 
 #[test]
 fn node_that_is_to_keep_all_fetches_what_it_has_pruned() {
-    let (mut world, _) = past(|world, _| world.hosts[LIAR].retention.keep = Keep::All);
+    let (mut world, _) = pruned_network(|world, _| world.hosts[LIAR].retention.keep = Keep::All);
     world.hosts[2].retention.keep = Keep::All;
     world.restart(2, 1_000);
-    pass(&mut world, 3);
+    run_rounds(&mut world, 3);
     let rows = |host: usize, table| {
         world.hosts[host].disk.rows(table).take(30).map(|it| it.0.clone()).collect::<Vec<_>>()
     };
@@ -253,7 +254,7 @@ fn node_that_is_to_keep_all_fetches_what_it_has_pruned() {
 
 #[test]
 fn import_with_a_changed_or_missing_item_is_refused_or_has_all_records() {
-    let (world, _) = past(|world, _| world.hosts[LIAR].retention.keep = Keep::All);
+    let (world, _) = pruned_network(|world, _| world.hosts[LIAR].retention.keep = Keep::All);
     let (network, mut rng) = (&world.participants.network, Rng::from_text("changes"));
     for host in [LIAR, 2] {
         let items = export(&world.hosts[host].disk, network).unwrap();

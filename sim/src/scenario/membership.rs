@@ -1,7 +1,7 @@
 //! Scenarios in which members join, move, vanish, decide or test each other. Each says what it
 //! measures, and tests in `tests/sim` say what must come out.
 //!
-//! May import: `runner`, `honest_network`.
+//! May import: `runner`.
 
 pub(super) mod changes;
 pub(super) mod decisions;
@@ -9,10 +9,8 @@ pub(super) mod friends;
 pub(super) mod homes;
 #[cfg(test)]
 mod joining;
-/// Tests between members, of whom some are broken or lie.
 pub mod member_tests;
 pub(super) mod outages;
 pub(super) mod outdated;
 pub(super) mod registry;
 pub(super) mod vanish;
-pub(super) mod village;

@@ -1,6 +1,6 @@
-//! What nodes do for programs: fresh reads, and letting old calls go.
+//! Tests of what nodes do for programs: fresh reads, and the pruning of old calls.
 //!
-//! May import: `honest_network`, `quick`, `quiet`.
+//! May import: `quick`, `quiet`.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,20 +18,20 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::message::past::PastAnswer;
 use hypernode_core::types::message::space::SpaceMessage;
 
-use super::honest_network::{honest_network, round_ms, run_while};
 use super::quick::{paced, write};
 use super::quiet::{NODES, assert_sound, run_to};
+use crate::honest_network::{honest_network, round_ms, run_while};
 use crate::oracle::CALLS;
-use crate::participants::Shape;
+use crate::participants::NetworkSpec;
 use crate::pruning::{export, import};
-use crate::script::{Scene, Script};
+use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 /// Changes each message that its host sends.
 struct Liar(fn(&mut Message));
 
 impl Script for Liar {
-    fn bend(&mut self, _: &Event, mut effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+    fn tamper(&mut self, _: &Event, mut effects: Vec<Effect>, _: &ScriptContext) -> Vec<Effect> {
         for effect in &mut effects {
             if let Effect::Send { message, .. } = effect {
                 self.0(Rc::make_mut(message));
@@ -104,13 +104,9 @@ struct Deaf {
 }
 
 impl Script for Deaf {
-    fn hides(&mut self, event: &Event, _: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
         matches!(event, Event::Received { message, .. } if !message.votes().is_empty()
             || self.to_seals && matches!(**message, Message::Seals { .. }))
-    }
-
-    fn bend(&mut self, _: &Event, effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
-        effects
     }
 }
 
@@ -119,7 +115,7 @@ fn fresh_read_writes_nothing_and_fails_without_a_quorum() {
     let mut world = paced("cut off", 10, 30, 1);
     run_to(&mut world, 16);
     assert_eq!(read(&mut world, 4), (Some(final_height(&world, 4)), false));
-    world.split(&vec![0, 0, 0, 1, 1], false);
+    world.split(&[0, 0, 0, 1, 1], false);
     assert_eq!((read(&mut world, 0).0, read(&mut world, 4).0), (None, None));
 }
 
@@ -142,21 +138,22 @@ fn read_is_never_told_to_write_while_the_voters_are_off() {
 
 #[test]
 fn read_in_a_large_network_is_told_to_write() {
-    let mut world = honest_network("large", &Shape::new(48));
+    let mut world = honest_network("large", &NetworkSpec::new(48));
     run_to(&mut world, 4);
     assert_eq!(read(&mut world, 7).0, None);
     assert_eq!(read_failure(&world, 7), FreshReadFailure::NotConnected);
 }
 
-fn order(world: &mut World, host: usize, topic: &str, content: String) {
+fn write_record(world: &mut World, host: usize, topic: &str, content: String) {
     let order = WriteOrder { topic: topic.to_owned(), content, number: None, key: None };
     world.request(host, world.round().unwrap(), Request::Write(Box::new(order)));
     world.run_until(world.now + 2_000);
 }
 
-/// In each round three hosts call, and in some one writes. After round 30, `holders` hosts say that they hold a snapshot. The last
-/// host is away from round `leaves` on. Returns the snapshot, too.
-fn called(holders: usize, leaves: u64) -> (World, Snapshot) {
+/// Runs a network in which three hosts write calls in each round, and one sometimes writes another
+/// record. In round 30, `holders` hosts announce the returned snapshot. The last host is away from
+/// round `leaves` on.
+fn network_with_calls(holders: usize, leaves: u64) -> (World, Snapshot) {
     let mut world = paced("calls", 10, 1, 1);
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     (0..NODES).for_each(|host| world.restart(host, 100));
@@ -172,7 +169,7 @@ fn called(holders: usize, leaves: u64) -> (World, Snapshot) {
         if round % 5 == 0 {
             write(&mut world, 1);
         }
-        (0..3).for_each(|host| order(&mut world, host, CALLS, format!("call {round}")));
+        (0..3).for_each(|host| write_record(&mut world, host, CALLS, format!("call {round}")));
         if round == leaves {
             world.switch_off(NODES - 1);
         }
@@ -182,8 +179,9 @@ fn called(holders: usize, leaves: u64) -> (World, Snapshot) {
             let below = chain.iter().filter(|it| it.point.height < snapshot.height);
             snapshot.records =
                 below.flat_map(|it| &it.records).filter(|it| it.is_call).count() as u64;
-            (0..holders)
-                .for_each(|host| order(&mut world, host, snapshot::TOPIC, snapshot.to_text()));
+            (0..holders).for_each(|host| {
+                write_record(&mut world, host, snapshot::TOPIC, snapshot.to_text())
+            });
         }
     }
     (world, snapshot)
@@ -199,7 +197,7 @@ fn blocks_below(world: &World, host: usize, height: Height) -> usize {
 
 #[test]
 fn calls_stay_while_too_few_hold_their_snapshot() {
-    let (world, snapshot) = called(3, 0);
+    let (world, snapshot) = network_with_calls(3, 0);
     assert_eq!(snapshot::calls_gone_below(&world.hosts[0].disk, CALLS), Height(0));
     assert!(blocks_below(&world, 0, snapshot.height) > 20);
     assert_sound(world);
@@ -207,9 +205,9 @@ fn calls_stay_while_too_few_hold_their_snapshot() {
 
 #[test]
 fn old_calls_go_and_a_host_that_jumps_gets_all_other_records() {
-    // It has no records at all, or calls whose paths nobody has any more.
+    // The returning host has either no records, or calls that the others have pruned.
     for leaves in [14, 22] {
-        let (mut world, snapshot) = called(4, leaves);
+        let (mut world, snapshot) = network_with_calls(4, leaves);
         assert_eq!(blocks_below(&world, 0, snapshot.height), 4);
         world.start_at(NODES - 1, world.now);
         run_to(&mut world, 52);
@@ -228,7 +226,7 @@ fn old_calls_go_and_a_host_that_jumps_gets_all_other_records() {
 
 #[test]
 fn record_that_is_left_out_among_gone_calls_is_missed() {
-    let (mut world, _) = called(4, 14);
+    let (mut world, _) = network_with_calls(4, 14);
     let network = world.participants.network.clone();
     let items = export(&world.hosts[0].disk, &network).unwrap();
     let now = world.hosts[0].clock.now(world.now);

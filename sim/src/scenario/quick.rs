@@ -1,8 +1,9 @@
-//! Networks with quick seals: with a pace, in late views, and at the bound.
+//! Tests of quick seals: with a pace, in late views, and when the unsealed chain reaches its
+//! maximum length.
 //!
-//! May import: `honest_network`, `quiet`.
+//! May import: `quiet`.
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::Event;
 use hypernode_core::contract::tables;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::retention::policy::Keep;
@@ -10,9 +11,9 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{adopted, all_sealed_round, round_ms, run_while, state_of};
 use super::quiet::{NODES, assert_sound, health, run_to, switched};
-use crate::script::{Scene, Script};
+use crate::honest_network::{adopted, all_sealed_round, round_ms, run_while, state_of};
+use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 pub fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
@@ -24,7 +25,7 @@ pub fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> W
 pub fn final_records(world: &World, host: usize) -> usize {
     assert_eq!(world.checks.violations, []);
     let height = world.hosts[host].node().unwrap().sealed_height();
-    let chain = world.checks.oracle.down(&world.checks.tips[host].hash);
+    let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
     chain.filter(|it| it.point.height <= height).map(|it| it.records.len()).sum()
 }
 
@@ -37,9 +38,9 @@ pub fn write(world: &mut World, host: usize) -> u64 {
     world.now.max(world.hosts[host].flushed_at) - since
 }
 
-/// The waits of 100 single writes at random times, sorted. Links take 30 ms, and flushes 15.
-fn waits(world: &mut World, hosts: usize) -> Vec<u64> {
-    world.net.level(30);
+/// The sorted latencies of 100 single writes at random times. Links take 30 ms, and flushes 15 ms.
+fn write_latencies(world: &mut World, hosts: usize) -> Vec<u64> {
+    world.net.set_latency(30);
     world.hosts.iter_mut().for_each(|host| host.flush_ms = 15);
     let mut rng = Rng::from_text("writes");
     let one = |_| {
@@ -59,7 +60,7 @@ fn waits(world: &mut World, hosts: usize) -> Vec<u64> {
 #[test]
 fn write_among_friends_is_final_within_a_second() {
     let mut world = paced("friends", 10, 30, 1_000);
-    assert!(waits(&mut world, NODES)[50] < 1_000);
+    assert!(write_latencies(&mut world, NODES)[50] < 1_000);
     assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
     assert_sound(world);
 }
@@ -76,7 +77,7 @@ fn write_after_an_empty_block_does_not_wait_for_the_next_slot() {
 fn writes_go_on_with_a_dead_member() {
     let mut world = paced("dead", 10, 30, 1_000);
     world.switch_off(NODES - 1);
-    assert!(waits(&mut world, NODES - 1)[99] < round_ms(&world));
+    assert!(write_latencies(&mut world, NODES - 1)[99] < round_ms(&world));
     assert_sound(world);
 }
 
@@ -143,7 +144,7 @@ fn proof_ends_with_a_time_that_the_voters_vouch_for() {
 #[test]
 fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     let mut world = paced("programs", 1, 1, 1);
-    world.net.level(1);
+    world.net.set_latency(1);
     let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
     let begun = world.now;
     for number in 0..200 {
@@ -180,22 +181,18 @@ fn chain_ends_at_the_bound_until_the_voters_return() {
 }
 
 /// A host that learns of no other chain, but can fetch a block by its hash.
-struct Apart;
+struct IgnoresForks;
 
-impl Script for Apart {
-    fn hides(&mut self, event: &Event, _: &Scene) -> bool {
+impl Script for IgnoresForks {
+    fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
         matches!(event, Event::Received { message, .. } if matches!(**message, Message::NewBlock { .. } | Message::Intersect { .. }))
-    }
-
-    fn bend(&mut self, _: &Event, effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
-        effects
     }
 }
 
 #[test]
 fn seals_go_on_although_forks_never_come_together() {
     let mut world = paced("apart", 10, 1, 0);
-    world.hosts.iter_mut().for_each(|host| host.script = Some(Box::new(Apart)));
+    world.hosts.iter_mut().for_each(|host| host.script = Some(Box::new(IgnoresForks)));
     run_to(&mut world, 16);
     let before = adopted(&world, 0);
     run_to(&mut world, 40);

@@ -1,6 +1,7 @@
-//! Networks that have decided on beats. The oracle judges each block and each seal of them.
+//! Tests of networks that forge only in beats while they are idle. The oracle validates each block
+//! and seal.
 //!
-//! May import: `honest_network`.
+//! May import: no other scenario.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,24 +13,24 @@ use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
 
-use super::honest_network::{adopted, honest_network, state_of};
-use crate::participants::Shape;
+use crate::honest_network::{adopted, honest_network, state_of};
+use crate::participants::NetworkSpec;
 use crate::world::World;
 
 pub const NODES: usize = 5;
 const BEAT: u64 = 10;
 
-/// Five members, who have decided by round 10.
+/// Five members that have decided on a beat every ten rounds.
 fn quiet(seed: &str) -> World {
     switched(seed, 10, &[Setting { parameter: BEAT_ROUNDS, value: BEAT }])
 }
 
-/// The same with slots of so many seconds, and these decisions.
+/// Five members in round 12, which have voted for `settings` in round 2.
 pub fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
-    let mut shape = Shape { record_bytes: 1 << 20, strangers: 1, ..Shape::new(NODES) };
-    (shape.slots, shape.slot_seconds) = (5, slot_seconds);
-    (shape.activity_rounds, shape.voting_rounds) = (1, 3);
-    let mut world = honest_network(seed, &shape);
+    let mut spec = NetworkSpec { record_bytes: 1 << 20, strangers: 1, ..NetworkSpec::new(NODES) };
+    (spec.slots, spec.slot_seconds) = (5, slot_seconds);
+    (spec.activity_rounds, spec.voting_rounds) = (1, 3);
+    let mut world = honest_network(seed, &spec);
     run_to(&mut world, 2);
     for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
         world.vote_on_setting(host, Round(2), setting);
@@ -38,7 +39,7 @@ pub fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
     world
 }
 
-/// Into the second slot of a round.
+/// Runs until the middle of the second slot of `round`.
 pub fn run_to(world: &mut World, round: u64) {
     world.run_until(world.start_of(round) + world.participants.network.clock.slot_ms * 3 / 2);
 }
@@ -87,7 +88,7 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
     let (status, figures) = (world.status(0).unwrap(), state_of(&world, 0).unwrap().figures);
     assert_eq!((status.duties.missed, status.seal.round), (0, Round(50)));
     assert!(figures.members.iter().all(|it| it.rounds == figures.rounds && it.tests.passed > 0));
-    let beat = world.checks.oracle.down(&world.checks.tips[0].hash).take(5);
+    let beat = world.checks.oracle.ancestors(&world.checks.tips[0].hash).take(5);
     assert!(
         beat.filter(|block| block.reveal.is_some()).count() == 5,
         "secrets outlast the silence"

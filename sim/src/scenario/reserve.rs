@@ -1,6 +1,6 @@
 //! How members get rid of one that writes too much: their disks keep a reserve, and their votes follow its seat.
 //!
-//! May import: `honest_network`, `quick`, `quiet`.
+//! May import: `quick`, `quiet`.
 
 use std::rc::Rc;
 
@@ -14,15 +14,15 @@ use hypernode_core::types::extension::Extension;
 use hypernode_core::types::extension::reserve::Refused;
 use hypernode_core::types::key::SecretKey;
 
-use super::honest_network::{round_ms, state_of};
 use super::quick::paced;
 use super::quiet::{NODES, assert_sound};
+use crate::honest_network::{round_ms, state_of};
 use crate::world::World;
 
 /// The host that writes without pause.
 const HOG: usize = NODES - 1;
 
-/// Five members, of which one has stored most, and of which these are down to their reserve.
+/// Five members, of which `HOG` has stored most. The disks of `hosts` are down to their reserve.
 fn short_of_space(seed: &str, hosts: &[usize]) -> World {
     let mut world = paced(seed, 10, 30, 1_000);
     world.write_padded(HOG, world.round().unwrap(), 50_000);

@@ -1,6 +1,6 @@
 //! What else comes with rules 2: the switch, several decisions in one seal, long records, and private networks.
 //!
-//! May import: `honest_network`, `quick`, `quiet`.
+//! May import: `quick`, `quiet`.
 
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
@@ -10,9 +10,9 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 
-use super::honest_network::{adopted, round_ms, run_while, state_of};
 use super::quick::final_records;
 use super::quiet::{NODES, assert_sound, health, run_to, switched};
+use crate::honest_network::{adopted, round_ms, run_while, state_of};
 use crate::world::World;
 
 const SWITCH: Setting = Setting { parameter: BEAT_ROUNDS, value: 1 };
@@ -101,7 +101,7 @@ fn idle_network_without_two_of_five_voters_is_not_healthy() {
 #[test]
 fn voters_change_without_waiting_for_a_beat() {
     let mut world = switched("voters", 10, &[Setting { parameter: BEAT_ROUNDS, value: 100 }]);
-    let member = world.participants.network.address_of(&world.hosts[4].public());
+    let member = world.participants.address(4);
     // No round has the ballots of two thirds.
     for host in 0..4 {
         run_to(&mut world, 13 + 2 * host as u64);
@@ -144,7 +144,7 @@ fn records_have_up_to_60_kib_after_the_switch() {
         (0..12).for_each(|_| world.write_padded(0, Round(12), 60 * 1024));
         world.write_padded(0, Round(12), 60 * 1024 + 1);
         run_to(&mut world, 15);
-        assert_eq!((world.checks.promised.len(), final_records(&world, 4)), (written, written));
+        assert_eq!((world.checks.acked_writes.len(), final_records(&world, 4)), (written, written));
         assert_sound(world);
     }
 }

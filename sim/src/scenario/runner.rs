@@ -8,52 +8,55 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use hypernode_core::contract::event::{Effect, Event};
-use hypernode_core::contract::note::{Note, Ruling};
+use hypernode_core::contract::note::Note;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
-use crate::participants::{Participants, Shape};
+use crate::checks::is_misbehaviour;
+use crate::participants::{NetworkSpec, Participants};
 use crate::script::ObservedEvent;
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.
 const LEAD_MS: u64 = 20_000;
-/// Slots in which the last round may be sealed.
+/// The extra slots that the seal of the last round may take.
 const LAST_SEAL_SLOTS: u64 = 5;
-/// Draws of participants until a network suits the scenario.
+/// How often participants are drawn at most, to find a network that suits the scenario.
 const DRAWS_MAX: u32 = 200;
 
-/// Who said what, and what became of it, as far as a scenario may ask.
+/// What the hosts received and did during an attack.
 #[derive(Default)]
-pub struct Notes {
-    /// Who charged whom, and for what.
-    pub charged: Vec<(usize, Option<PublicKey>, ByeReason)>,
-    /// Blocks that hosts hold whole, and ends of chains that they followed, with the hosts.
+pub struct Observations {
+    /// The host behind each disconnect or ban for misbehaviour.
+    pub charged: Vec<usize>,
+    /// For each block, the hosts that have stored it.
     pub stored: BTreeMap<BlockHash, BTreeSet<usize>>,
+    /// For each block, the hosts that have had it as their tip.
     pub followed: BTreeMap<BlockHash, BTreeSet<usize>>,
-    /// Blocks that hosts refused, by code.
+    /// For each block and refusal code, the hosts that have refused it.
     pub refused: BTreeMap<(BlockHash, &'static str), BTreeSet<usize>>,
     /// Hosts that heard a proposal of a value.
     pub proposals: BTreeMap<Hash, BTreeSet<usize>>,
-    /// Hosts to which a block was announced, and that received a header at the end of an answer.
+    /// For each block, the hosts to which it was announced.
     pub announced: BTreeMap<BlockHash, BTreeSet<usize>>,
+    /// For each block, the hosts that received its header as the last one of an answer.
     pub headers: BTreeMap<BlockHash, BTreeSet<usize>>,
     /// Hosts that sent a prepare of their own, by index, view and value.
     pub prepares: BTreeMap<(u64, u32, Option<Hash>), BTreeSet<usize>>,
-    /// Two checkpoints for an index: who noticed, and whether it halted.
-    pub conflicts: BTreeSet<(usize, u64, bool)>,
+    /// The hosts that have noticed two checkpoints for one index.
+    pub conflicts: BTreeSet<usize>,
     /// When each host had each seal.
     pub sealed: BTreeMap<(usize, u64), u64>,
     keys: Vec<PublicKey>,
 }
 
-impl Notes {
-    fn take(&mut self, seen: &ObservedEvent) {
+impl Observations {
+    fn record(&mut self, seen: &ObservedEvent) {
         if let Event::Received { message, .. } = seen.event {
             if let Message::Proposal(proposal) = &**message {
                 let value = proposal.checkpoint.id();
@@ -67,21 +70,15 @@ impl Notes {
             }
         }
         for effect in seen.effects {
-            match effect {
-                Effect::Note(note) => self.take_note(seen, note),
-                Effect::Send { message, .. } => self.take_votes(seen.host, message),
-                Effect::Guard(_)
-                | Effect::Persist(_)
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. }
-                | Effect::Stop(_) => {}
+            if let Effect::Note(note) = effect {
+                self.record_note(seen, note);
+            } else if let Effect::Send { message, .. } = effect {
+                self.record_votes(seen.host, message);
             }
         }
     }
 
-    fn take_votes(&mut self, host: usize, message: &Message) {
+    fn record_votes(&mut self, host: usize, message: &Message) {
         let own = message.votes().iter().filter(|vote| vote.voter == self.keys[host]);
         for vote in own.filter(|vote| vote.step == Step::Prepare) {
             let key = (vote.index, vote.view, vote.value);
@@ -89,122 +86,70 @@ impl Notes {
         }
     }
 
-    fn take_note(&mut self, seen: &ObservedEvent, note: &Note) {
+    fn record_note(&mut self, seen: &ObservedEvent, note: &Note) {
         let host = seen.host;
-        match note {
-            Note::PeerClosed { key, reason, .. } | Note::PeerBanned { key, reason, .. } => {
-                if is_charge(*reason) {
-                    self.charged.push((host, *key, *reason));
-                }
+        if let Note::PeerClosed { reason, .. } | Note::PeerBanned { reason, .. } = note {
+            if is_misbehaviour(*reason) {
+                self.charged.push(host);
             }
-            Note::BlockStored { point, .. } | Note::Forged { point, .. } => {
-                self.stored.entry(point.hash).or_default().insert(host);
-            }
-            Note::TipChanged { tip, .. } => {
-                self.followed.entry(tip.hash).or_default().insert(host);
-            }
-            Note::BlockRefused { point, why } => {
-                self.refused.entry((point.hash, why.code())).or_default().insert(host);
-            }
-            Note::SealConflict { index, ruling } => {
-                self.conflicts.insert((host, *index, *ruling == Ruling::Halts));
-            }
-            Note::Sealed { seal, .. } => {
-                self.sealed.entry((host, seal.index)).or_insert(seen.time);
-            }
-            Note::SlotMissed { .. }
-            | Note::SignatureRefused { .. }
-            | Note::ViewEntered { .. }
-            | Note::SignState { .. }
-            | Note::KeyElsewhere { .. }
-            | Note::Halted { .. }
-            | Note::Equivocation(_)
-            | Note::MessageAccepted { .. }
-            | Note::MessagesMoved { .. }
-            | Note::JoinRequested { .. }
-            | Note::MemberAway { .. }
-            | Note::MemberBack { .. }
-            | Note::PeerReady { .. }
-            | Note::ClockStepped { .. }
-            | Note::ClockTrust { .. }
-            | Note::SyncStarted { .. }
-            | Note::SealDiscarded { .. }
-            | Note::LedgerState { .. }
-            | Note::LedgerRolledBack { .. }
-            | Note::Jumped { .. }
-            | Note::JumpDisputed { .. }
-            | Note::RecordsFetched { .. }
-            | Note::Pruned { .. }
-            | Note::SyncFinished => {}
+        } else if let Note::BlockStored { point, .. } | Note::Forged { point, .. } = note {
+            self.stored.entry(point.hash).or_default().insert(host);
+        } else if let Note::TipChanged { tip, .. } = note {
+            self.followed.entry(tip.hash).or_default().insert(host);
+        } else if let Note::BlockRefused { point, why } = note {
+            self.refused.entry((point.hash, why.code())).or_default().insert(host);
+        } else if let Note::SealConflict { .. } = note {
+            self.conflicts.insert(host);
+        } else if let Note::Sealed { seal, .. } = note {
+            self.sealed.entry((host, seal.index)).or_insert(seen.time);
         }
     }
 
-    /// Honest hosts of a set.
-    pub fn honest(set: Option<&BTreeSet<usize>>, world: &World) -> u64 {
+    /// Counts the honest hosts in `set`.
+    pub fn count_honest(set: Option<&BTreeSet<usize>>, world: &World) -> u64 {
         let hosts = set.into_iter().flatten();
         hosts.filter(|host| world.hosts[**host].honest).count() as u64
     }
 
-    /// Charges by honest hosts, whoever was charged.
+    /// How often honest hosts have disconnected or banned a peer for misbehaviour.
     pub fn charges(&self, world: &World) -> u64 {
-        self.charged.iter().filter(|(host, ..)| world.hosts[*host].honest).count() as u64
+        self.charged.iter().filter(|host| world.hosts[**host].honest).count() as u64
     }
 }
 
-/// Whether a connection that ends for this reason is held against the peer.
-fn is_charge(reason: ByeReason) -> bool {
-    match reason {
-        ByeReason::Invalid
-        | ByeReason::Protocol
-        | ByeReason::Identity
-        | ByeReason::Budget
-        | ByeReason::Promise => true,
-        ByeReason::Stopping
-        | ByeReason::Duplicate
-        | ByeReason::Own
-        | ByeReason::Full
-        | ByeReason::Rotation
-        | ByeReason::Timeout
-        | ByeReason::Banned
-        | ByeReason::Probe => false,
-    }
-}
-
-/// A short network: every HN is a juror of each round when there are as many slots.
-pub fn shape(nodes: usize, slots: u32) -> Shape {
-    let mut shape = Shape::new(nodes);
-    (shape.slot_seconds, shape.slots) = (20, slots);
-    shape
+/// A network with short slots. With as many slots as nodes, every member is a juror in each round.
+pub fn spec(nodes: usize, slots: u32) -> NetworkSpec {
+    NetworkSpec { slots, slot_seconds: 20, ..NetworkSpec::new(nodes) }
 }
 
 /// The first network of the seed that suits a scenario.
 pub fn participants(
     seed: &str,
-    shape: &Shape,
+    spec: &NetworkSpec,
     suits: impl Fn(&Participants) -> bool,
 ) -> Rc<Participants> {
     let mut rng = Rng::from_text(seed);
     let mut draws = (0..DRAWS_MAX).map(|_| {
         let mut draw = Rng::from_text(&format!("{seed} {}", rng.next_u64()));
-        Participants::new(shape, &mut draw)
+        Participants::new(spec, &mut draw)
     });
     Rc::new(draws.find(suits).expect("one of many draws suits"))
 }
 
-/// A world of honest hosts that start a little before round 0, but for the first ones, which are `absent`; and what is
-/// noted of it.
+/// Creates a world without faults, and the observations that it fills. All hosts but the first
+/// `absent` start shortly before round 0.
 pub fn world(
     seed: &str,
     participants: Rc<Participants>,
     absent: usize,
-) -> (World, Rc<RefCell<Notes>>) {
+) -> (World, Rc<RefCell<Observations>>) {
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
     let keys = participants.keys.iter().map(|key| key.public()).collect();
     let mut rng = Rng::from_text(seed).fork("world");
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
-    let notes = Rc::new(RefCell::new(Notes { keys, ..Notes::default() }));
+    let notes = Rc::new(RefCell::new(Observations { keys, ..Observations::default() }));
     let taken = notes.clone();
-    world.event_observer = Some(Box::new(move |seen| taken.borrow_mut().take(seen)));
+    world.event_observer = Some(Box::new(move |seen| taken.borrow_mut().record(seen)));
     for host in absent..world.participants.nodes {
         let at = rng.below(LEAD_MS / 4);
         world.start_at(host, at);
@@ -223,22 +168,23 @@ pub fn first_proposer(participants: &Participants) -> usize {
     voter.and_then(|voter| participants.host_of(&voter.public_key)).expect("founders vote")
 }
 
-/// Until every honest host has sealed the last of so many rounds, within a few slots; then all that must hold at the end.
+/// Runs until every honest host has sealed the last round, or a few slots longer at most, and then
+/// checks seals and disks.
 pub fn finish(world: &mut World, rounds: u64) {
     let clock = world.participants.network.clock;
     let last = Round(rounds - 1);
     world.run_until(world.start_of(rounds) - clock.slot_ms / 2);
     let late = world.start_of(rounds) + LAST_SEAL_SLOTS * clock.slot_ms;
-    while world.now < late && !world.checks.is_full() && !world.all_have_sealed(last) {
+    while world.now < late && !world.checks.should_stop() && !world.all_have_sealed(last) {
         world.run_until(world.now + clock.slot_ms / 4);
     }
-    if !world.checks.is_full() {
+    if !world.checks.should_stop() {
         world.check_seals(last);
         world.check_disks();
     }
 }
 
-/// The seals that all honest hosts have, from genesis on: those of the first honest host.
+/// The seals of the first honest host, from genesis on.
 pub fn seals(world: &World) -> Vec<Checkpoint> {
     let honest = world.hosts.iter().position(|host| host.honest);
     let mut at = honest.and_then(|host| world.checks.seals.adopted(host)).map(Checkpoint::id);

@@ -11,41 +11,43 @@ use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
 use crate::clock::HostClock;
-use crate::participants::{Participants, Shape};
+use crate::participants::{NetworkSpec, Participants};
 use crate::traffic::{Traffic, VOTING_KINDS};
 use crate::world::World;
 
-/// Time is looked at in steps of this.
+/// The resolution of the measured times.
 const STEP_MS: u64 = 10;
-/// And told of in steps of this.
-const TELL_MS: u64 = 10_000;
-/// Rounds at the start that do not count, since genesis closes no round; and how many slots of the first there are: enough
-/// for hosts to find each other and to be heard of in a block.
+/// The virtual time between two progress reports.
+const PROGRESS_MS: u64 = 10_000;
+/// The rounds at the start that are not measured. In them, hosts find each other and first appear
+/// in a block.
 const LEAD_ROUNDS: u64 = 1;
 const LEAD_SLOTS: u32 = 3;
 
-/// Seals of a network without faults.
+/// The latency and traffic of sealing in a network without faults.
 #[derive(Debug)]
 pub struct Sealing {
     pub nodes: u64,
-    /// Rounds that count, each with the milliseconds from the end of its last forging slot until the first host, half of
-    /// the hosts and the last host had its certificate; nothing for who had none within a slot.
+    /// For each measured round, the time from the end of its forging slots until the first host had
+    /// the seal. `None` if that took more than a slot.
     pub first_ms: Vec<Option<u64>>,
+    /// Like `first_ms`, until half of the hosts had the seal.
     pub half_ms: Vec<Option<u64>>,
+    /// Like `first_ms`, until all hosts had the seal.
     pub last_ms: Vec<Option<u64>>,
     /// Views that all seals took together.
     pub views: u64,
     pub seals: u64,
-    /// Bytes of votes, proposals and quorums that a host received in a round, on average; and of everything.
+    /// The average bytes of votes, proposals and quorums that a host received in a round.
     pub vote_bytes: u64,
     pub bytes: u64,
-    /// Votes that a host received in a round, on average, each as often as it came.
+    /// The average number of votes that a host received in a round, including duplicates.
     pub votes: u64,
     pub violations: Vec<Violation>,
 }
 
 impl Sealing {
-    /// The median of delays, those that never came last.
+    /// The median of `delays`, in which `None` counts as the longest.
     pub fn median(delays: &[Option<u64>]) -> Option<u64> {
         let mut sorted: Vec<u64> = delays.iter().map(|ms| ms.unwrap_or(u64::MAX)).collect();
         sorted.sort_unstable();
@@ -58,38 +60,40 @@ impl Sealing {
 #[derive(Debug, Clone, Copy)]
 pub struct Trial {
     pub nodes: usize,
-    /// Those that count, and the forging slots of each: the main network has 19.
+    /// The number of measured rounds.
     pub rounds: u64,
     pub slots: u32,
     pub link_ms: u64,
     /// Tests between members in a slot: the main network has 10.
     pub tests_per_slot: u32,
-    /// For comparing two networks: they draw different proposers, and the clock of a proposer can be 300 ms off.
+    /// Whether all clocks are exact. Use it to compare two networks, since they draw different
+    /// proposers, whose clocks can be 300 ms off.
     pub has_exact_clocks: bool,
 }
 
-/// Simulates it. `tell` hears now and then how much of the time is over, in percent.
-pub fn sealing(seed: &str, trial: Trial, tell: &mut dyn FnMut(u64)) -> Sealing {
-    sealing_with_loss(seed, (trial, 0), tell)
+/// Measures sealing in the network that `trial` describes. `on_progress` receives the progress in
+/// percent.
+pub fn sealing(seed: &str, trial: Trial, on_progress: &mut dyn FnMut(u64)) -> Sealing {
+    sealing_with_loss(seed, (trial, 0), on_progress)
 }
 
-/// The same on links that lose so many frames of a thousand.
+/// Like [`sealing`], on links that lose `loss` frames of a thousand.
 pub fn sealing_with_loss(
     seed: &str,
     (trial, loss): (Trial, u64),
-    tell: &mut dyn FnMut(u64),
+    on_progress: &mut dyn FnMut(u64),
 ) -> Sealing {
     let Trial { nodes, rounds, slots, link_ms, tests_per_slot, has_exact_clocks } = trial;
     let mut rng = Rng::from_text(seed);
-    let shape = Shape { slots, tests_per_slot, ..Shape::new(nodes) };
-    let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
+    let spec = NetworkSpec { slots, tests_per_slot, ..NetworkSpec::new(nodes) };
+    let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let clock = participants.network.clock;
     let start = clock.start_of(Round(0), Slot(clock.slots.saturating_sub(LEAD_SLOTS)));
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
-    world.net.level(link_ms);
+    world.net.set_latency(link_ms);
     for host in 0..nodes {
-        // Both ends of a link count.
-        world.net.trouble[host].loss = loss / 2;
+        // The losses of both ends of a link add up.
+        world.net.impairments[host].loss = loss / 2;
         if has_exact_clocks {
             world.hosts[host].clock = HostClock::exact(start);
         }
@@ -111,8 +115,8 @@ pub fn sealing_with_loss(
     let (begin, last) = (world.now, world.start_of(LEAD_ROUNDS + rounds));
     let mut pass = |world: &mut World, until: u64| {
         while world.now < until {
-            world.run_until(until.min(world.now + TELL_MS));
-            tell(100 * (world.now - begin) / (last - begin));
+            world.run_until(until.min(world.now + PROGRESS_MS));
+            on_progress(100 * (world.now - begin) / (last - begin));
         }
     };
     let lead = world.start_of(LEAD_ROUNDS);
@@ -120,9 +124,9 @@ pub fn sealing_with_loss(
     let before = Traffic::sum(&world.traffic);
     for round in LEAD_ROUNDS..LEAD_ROUNDS + rounds {
         let end = world.start_of(round) + forging_ms;
-        // By a clock that is ahead it is over a little earlier.
+        // Start measuring early, because a host whose clock is ahead ends the round early.
         pass(&mut world, end - clock.slot_ms / 4);
-        let times = adopted(&mut world, nodes, Round(round), end);
+        let times = measure_seal_times(&mut world, nodes, Round(round), end);
         found.first_ms.push(times.first().copied());
         found.half_ms.push(times.get(nodes / 2).copied());
         found.last_ms.push(times.get(nodes - 1).copied());
@@ -142,9 +146,9 @@ pub fn sealing_with_loss(
     found
 }
 
-/// Runs until all hosts have the seal of a round, for at most a slot after its last forging slot, which ends at `end`. For
-/// each that has it the milliseconds since then, in their order.
-fn adopted(world: &mut World, nodes: usize, round: Round, end: u64) -> Vec<u64> {
+/// Runs until all hosts have the seal of `round`, or until a slot after `end`. Returns, sorted, how
+/// long after `end` each host had it.
+fn measure_seal_times(world: &mut World, nodes: usize, round: Round, end: u64) -> Vec<u64> {
     let mut held: BTreeMap<usize, u64> = BTreeMap::new();
     let until = end + world.participants.network.clock.slot_ms;
     while world.now < until && held.len() < nodes {

@@ -1,15 +1,16 @@
 //! What a node stores in a round when nothing goes wrong.
 //!
-//! May import: `honest_network`.
+//! May import: no other scenario.
 
 use hypernode_core::contract::tables::{Batch, Table};
 
-use super::honest_network::honest_network;
-use crate::participants::Shape;
+use crate::honest_network::honest_network;
+use crate::participants::NetworkSpec;
 
-/// All rows of one of so many hosts after each of so many rounds, with the main network's parameters.
+/// Runs a network with the main network's parameters, and returns all rows of one host's database
+/// after each round.
 pub fn stored(nodes: usize, rounds: u64) -> Vec<Batch> {
-    let mut world = honest_network("stored", &Shape::new(nodes));
+    let mut world = honest_network("stored", &NetworkSpec::new(nodes));
     let after = |round: u64| {
         world.run_until(world.start_of(round) - 1_000);
         let disk = &world.hosts[0].disk;

@@ -1,79 +1,77 @@
-//! Controls of a scenario: it can switch off hosts, split the network and lose votes at a moment that it chooses. A plan of
-//! faults (`trouble.rs`) draws such moments from the seed.
+//! Controls with which a scenario switches off hosts, splits the network and drops votes at a
+//! moment that it chooses. A fault plan (`injection.rs`) draws such moments from the seed.
 
 use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::step::Input;
-use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
 use super::World;
-use super::trouble::AFTERMATH_MS;
+use super::injection::{GRACE_MS, paths_across};
 use crate::host::Crash;
-use crate::network::other;
+use crate::network::other_end;
 
-/// Who is on which side of a cut, by number of host.
-pub type Sides = Vec<usize>;
-
-/// Votes that get lost although connections stand.
+/// A rule that drops the votes of one step while the connections stay open.
 #[derive(Debug, Clone)]
 pub struct Loss {
     pub index: u64,
     pub step: Step,
-    /// Whether a host gets none of them.
+    /// For each host, whether the votes sent to it are dropped.
     pub to: Vec<bool>,
-    /// From the first of them on, so long.
+    /// For how long votes are dropped, counted from `since`.
     pub for_ms: u64,
-    /// When the first one was sent.
+    /// When the first matching vote was sent.
     pub since: Option<u64>,
 }
 
 impl World {
-    /// The power of a host is gone, and stays so until it is started again.
+    /// Cuts a host's power. It stays off until it is started again.
     pub fn switch_off(&mut self, host: usize) {
         self.trace.mark(self.now, host, "off");
-        self.hosts[host].wanted = false;
+        self.hosts[host].should_run = false;
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, true);
         }
-        self.excuse();
+        self.excuse_all_hosts();
     }
 
-    /// The operator ends a process in order, and starts it again after a while.
+    /// Ends a host's process, and starts it again after `after_ms`.
     pub fn restart(&mut self, host: usize, after_ms: u64) {
         self.trace.mark(self.now, host, "restart");
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, false);
         }
         self.start_at(host, self.now + after_ms);
-        self.excuse();
+        self.excuse_all_hosts();
     }
 
     /// The operator stops a node, which says goodbye to its peers. It stays off until it is started again.
     pub fn stop(&mut self, host: usize) {
         self.trace.mark(self.now, host, "stop");
         self.note_down(host, true);
-        self.hosts[host].wanted = false;
+        self.hosts[host].should_run = false;
         self.deliver(host, Input::Stopping, 0);
         let now = self.hosts[host].clock.now(self.now);
         if let Some(farewell) = self.hosts[host].node().and_then(|node| node.farewell(now)) {
-            self.send(host, &self.net.of(host), Rc::new(farewell));
+            self.send(host, &self.net.connections(host), Rc::new(farewell));
         }
-        self.send(host, &self.net.of(host), Rc::new(Message::Bye(ByeReason::Stopping)));
-        self.net.of(host).into_iter().for_each(|peer| self.close(peer, Fault::None));
+        self.send(host, &self.net.connections(host), Rc::new(Message::Bye(ByeReason::Stopping)));
+        self.net.connections(host).into_iter().for_each(|peer| self.close(peer, Fault::None));
         self.kill(host, false);
-        self.excuse();
+        self.excuse_all_hosts();
     }
 
-    /// The line of a host dies, or works again. The host runs on, and nobody is told.
+    /// Takes a host's internet connection down or up. The host keeps running, and no node is
+    /// notified.
     pub fn set_line_dead(&mut self, host: usize, is_dead: bool) {
         if std::mem::replace(&mut self.hosts[host].is_line_dead, is_dead) == is_dead {
             return;
         }
-        let sides = (0..self.hosts.len()).map(|other| usize::from(other == host)).collect();
+        let sides: Vec<_> = (0..self.hosts.len()).map(|other| usize::from(other == host)).collect();
         if is_dead {
             self.note_down(host, false);
             self.split(&sides, false);
@@ -83,57 +81,61 @@ impl World {
         }
     }
 
-    /// The line of a host gets a new address. Nothing arrives on its old connections any more, and neither side is told.
+    /// Sends a message from a host to all its peers, bypassing its node.
+    pub fn broadcast(&mut self, host: usize, message: Message) {
+        let peers = self.ready_peers(host);
+        self.inject_effects(host, vec![Effect::Send { peers, message: Rc::new(message) }]);
+    }
+
+    /// Gives a host a new IP address. Its old connections fall silent, and neither end is notified.
     pub fn change_address(&mut self, host: usize, ip: IpAddr) {
         self.trace.mark(self.now, host, "move");
         self.hosts[host].endpoint.ip = ip;
-        for peer in self.net.of(host) {
-            self.net.lose(peer);
-            self.net.lose(other(peer));
+        for peer in self.net.connections(host) {
+            self.net.drop_frames(peer);
+            self.net.drop_frames(other_end(peer));
         }
-        self.net.through(host).into_iter().for_each(|peer| self.net.lose(peer));
-        self.excuse();
+        self.net.relayed_by(host).into_iter().for_each(|peer| self.net.drop_frames(peer));
+        self.excuse_all_hosts();
     }
 
-    /// The PoW ledger of a host has news.
-    pub fn tell_ledger(&mut self, host: usize, news: LedgerNews) {
+    pub fn deliver_ledger_news(&mut self, host: usize, news: LedgerNews) {
         self.deliver(host, Event::Ledger(news), 0);
     }
 
-    /// A crash waits for a host.
-    pub fn expect_crash(&mut self, host: usize, crash: Crash) {
+    pub fn schedule_crash(&mut self, host: usize, crash: Crash) {
         self.hosts[host].crash = Some(crash);
-        self.excuse();
+        self.excuse_all_hosts();
     }
 
-    /// Nothing goes from one side to another any more. When it snaps, connections between them end at once with all that
-    /// is on its way; otherwise they time out.
-    pub fn split(&mut self, sides: &Sides, snaps: bool) {
+    /// Partitions the network. `sides` has the side of each host. If `resets` is set, connections
+    /// across the partition end at once and lose their frames in flight. Otherwise they time out.
+    pub fn split(&mut self, sides: &[usize], resets: bool) {
         self.trace.mark(self.now, 0, "split");
-        let ways = ways(sides);
-        self.sever_ways(&ways);
-        if snaps {
-            self.snap(&ways);
+        let paths = paths_across(sides);
+        self.cut_paths(&paths);
+        if resets {
+            self.reset_paths(&paths);
         }
-        self.excuse();
+        self.excuse_all_hosts();
     }
 
-    /// The sides hear each other again.
-    pub fn rejoin(&mut self, sides: &Sides) {
+    /// Heals a partition that `split` has made.
+    pub fn rejoin(&mut self, sides: &[usize]) {
         self.trace.mark(self.now, 0, "rejoin");
-        self.mend_ways(&ways(sides));
-        self.excuse();
+        self.heal_paths(&paths_across(sides));
+        self.excuse_all_hosts();
     }
 
-    /// Whoever is late now is late because of what was done to the world.
-    fn excuse(&mut self) {
-        let until = self.now + AFTERMATH_MS;
+    /// Excuses late answers of all hosts for the next `GRACE_MS`.
+    fn excuse_all_hosts(&mut self) {
+        let until = self.now + GRACE_MS;
         for host in &mut self.hosts {
-            host.disturbed_until = host.disturbed_until.max(until);
+            host.excused_until = host.excused_until.max(until);
         }
     }
 
-    /// Whether a scenario loses this message on its way to a peer's other end.
+    /// Whether a scenario drops this message on the connection `peer`.
     pub(super) fn is_lost(&mut self, message: &Message, peer: PeerId) -> bool {
         if self.losses.is_empty() {
             return false;
@@ -155,7 +157,7 @@ impl World {
     }
 }
 
-/// Votes in a message that a loss is about. Prepares also come as a whole.
+/// Counts the votes in a message that match `loss`, including those in a prepare quorum.
 fn votes_in(message: &Message, loss: &Loss) -> u64 {
     let ours = |index: u64, step: Step| (index, step) == (loss.index, loss.step);
     let mut quorum = None;
@@ -169,10 +171,4 @@ fn votes_in(message: &Message, loss: &Loss) -> u64 {
     let whole = whole.map_or(0, |quorum| quorum.signatures.len());
     let single = message.votes().iter().filter(|vote| ours(vote.index, vote.step)).count();
     (single + whole) as u64
-}
-
-/// Both ways between hosts of different sides.
-fn ways(sides: &Sides) -> Vec<(usize, usize)> {
-    let pairs = (0..sides.len()).flat_map(|from| (0..sides.len()).map(move |to| (from, to)));
-    pairs.filter(|(from, to)| sides[*from] != sides[*to]).collect()
 }

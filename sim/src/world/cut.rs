@@ -1,4 +1,4 @@
-//! Cuts that come just when a step of an instance begins: the worst moment to lose votes.
+//! Partitions that begin just when a voting step does, which is the worst moment to lose votes.
 
 use hypernode_core::contract::event::Fault;
 use hypernode_core::types::message::Message;
@@ -6,62 +6,63 @@ use hypernode_core::types::seal::Step;
 
 use super::{Task, World};
 
-/// A cut that waits for its step, or has come with it.
+/// A partition that the first message of a voting step triggers.
 #[derive(Debug, Clone, Copy)]
 pub struct StepCut {
-    /// Number of the fault.
+    /// The index of the fault in the plan.
     pub fault: usize,
-    step: Moment,
-    /// Whether what has brought it on still gets through.
+    step: CutTrigger,
+    /// Whether the partition begins only after the triggering message was sent.
     after: bool,
-    /// Whether connections end with it, and with them what is on its way.
-    snaps: bool,
+    /// Whether connections across the partition are reset, and lose their frames in flight.
+    resets: bool,
     length_ms: u64,
-    /// When it ends, once it has come.
+    /// When the partition ends. `None` until it is triggered.
     until: Option<u64>,
 }
 
-/// What a cut waits for.
+/// The kind of message that triggers a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Moment {
+enum CutTrigger {
     Proposal,
     Prepare,
     Commit,
     Seal,
 }
 
-fn moment(message: &Message) -> Option<Moment> {
+fn trigger_of(message: &Message) -> Option<CutTrigger> {
     if let Message::Seals { .. } = message {
-        return Some(Moment::Seal);
+        return Some(CutTrigger::Seal);
     }
     message.votes().first().map(|vote| match vote.step {
-        Step::Propose => Moment::Proposal,
-        Step::Prepare => Moment::Prepare,
-        Step::Commit => Moment::Commit,
+        Step::Propose => CutTrigger::Proposal,
+        Step::Prepare => CutTrigger::Prepare,
+        Step::Commit => CutTrigger::Commit,
     })
 }
 
 impl World {
-    /// A cut waits from now on.
-    pub(super) fn arm(&mut self, index: usize) {
+    /// Makes the `VoteCut` fault with this index wait for its trigger.
+    pub(super) fn arm_step_cut(&mut self, index: usize) {
         let mut rng = World::rng_of(&self.plan[index]);
         let clock = self.participants.network.clock;
-        let round = clock.slot_ms * u64::from(clock.slots + clock.seal_slots);
+        let round = clock.round_ms();
         let lengths = [2_000, 20_000, 70_000, clock.slot_ms, 5 * clock.slot_ms, round];
-        let steps = [Moment::Proposal, Moment::Prepare, Moment::Commit, Moment::Seal];
+        let steps =
+            [CutTrigger::Proposal, CutTrigger::Prepare, CutTrigger::Commit, CutTrigger::Seal];
         let cut = StepCut {
             fault: index,
             step: steps[rng.index(steps.len())],
             after: rng.one_in(2),
-            snaps: rng.one_in(2),
+            resets: rng.one_in(2),
             length_ms: lengths[rng.index(lengths.len())],
             until: None,
         };
         self.step_cuts.push(cut);
     }
 
-    /// The fault of a cut is over, or the cut itself.
-    pub(super) fn disarm(&mut self, index: usize) {
+    /// Ends the `VoteCut` fault with this index if its time is up, and heals its partition.
+    pub(super) fn end_step_cut(&mut self, index: usize) {
         let Some(at) = self.step_cuts.iter().position(|cut| cut.fault == index) else { return };
         let cut = self.step_cuts[at];
         let over = cut.until.unwrap_or(self.plan[index].until) <= self.now;
@@ -70,35 +71,36 @@ impl World {
         }
         self.step_cuts.remove(at);
         if cut.until.is_some() {
-            self.mend(index);
+            self.heal_paths(&self.paths_of(&self.plan[index]));
         }
     }
 
-    /// Cuts the network if this message is what a cut waits for.
-    pub(super) fn step_sent(&mut self, message: &Message, is_out: bool) {
-        let Some(moment) = moment(message) else { return };
+    /// Partitions the network if a cut waits for this message. Called before and after sending, as
+    /// `is_out` says.
+    pub(super) fn trigger_step_cut(&mut self, message: &Message, is_out: bool) {
+        let Some(trigger) = trigger_of(message) else { return };
         let waits =
-            |cut: &StepCut| cut.until.is_none() && cut.step == moment && cut.after == is_out;
+            |cut: &StepCut| cut.until.is_none() && cut.step == trigger && cut.after == is_out;
         let Some(at) = self.step_cuts.iter().position(waits) else { return };
         let cut = self.step_cuts[at];
         let fault = self.plan[cut.fault];
         let until = (self.now + cut.length_ms).min(fault.until);
         self.step_cuts[at].until = Some(until);
         self.trace.mark(self.now, fault.host, "cut");
-        self.disturb_until(&fault, until);
-        self.sever(cut.fault);
-        if cut.snaps {
-            self.snap(&self.ways(&fault));
+        self.excuse_until(&fault, until);
+        self.cut_paths(&self.paths_of(&fault));
+        if cut.resets {
+            self.reset_paths(&self.paths_of(&fault));
         }
         self.queue.add(until, Task::FaultEnds(cut.fault));
     }
 
-    /// Connections across a cut end, with all that is on its way.
-    pub(super) fn snap(&mut self, ways: &[(usize, usize)]) {
-        for (from, to) in ways.iter().copied() {
-            for peer in self.net.over(from, to) {
-                self.net.lose(peer);
-                self.queue.add(self.now, Task::Gone { peer, fault: Fault::None });
+    /// Resets all connections over these paths. Their frames in flight are lost.
+    pub(super) fn reset_paths(&mut self, paths: &[(usize, usize)]) {
+        for (from, to) in paths.iter().copied() {
+            for peer in self.net.ends_on_path(from, to) {
+                self.net.drop_frames(peer);
+                self.queue.add(self.now, Task::ConnectionLost { peer, fault: Fault::None });
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Connections of the world: how they come to stand, what goes over them, and how they end.
+//! Opens connections between hosts, carries their frames, and closes them.
 
 use std::rc::Rc;
 
@@ -13,13 +13,13 @@ use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};
 
 use super::{Task, World};
 use crate::host::Host;
-use crate::network::{Content, DIAL_TIMEOUT_MS, Frame, Sent, other};
+use crate::network::{Content, DIAL_TIMEOUT_MS, Delivery, Frame, Process, other_end};
 use crate::router::Router;
 
-/// Of so many frames, one is decoded again: what is sent must be what a peer can read.
+/// One in this many frames is decoded again, to check that a peer could read it.
 const DECODED_ONE_IN: u64 = 61;
 
-/// How a connection has come about.
+/// How a connection was established.
 #[derive(Debug, Clone, Copy)]
 pub enum Origin {
     /// By a dial to this endpoint, whose port is open.
@@ -35,10 +35,11 @@ impl World {
         self.hosts.iter().position(|host| host.endpoint == endpoint)
     }
 
-    /// A host dials. If it `punches`, it also dials from its listening port.
+    /// Dials `endpoint` from a host. If `punches` is set, it also dials from its listening port, to
+    /// punch a hole.
     pub(super) fn dial(&mut self, index: usize, endpoint: Endpoint, punches: bool) {
-        let now = self.now;
-        let Host { life, endpoint: own, router, .. } = self.hosts[index];
+        let (now, process) = (self.now, self.process(index));
+        let Host { incarnation, endpoint: own, router, .. } = self.hosts[index];
         let punches = punches && router != Router::Random;
         let entry = |target: usize| match self.hosts[target].router {
             Router::Open => Some((target, Origin::Dialled(endpoint))),
@@ -47,58 +48,65 @@ impl World {
             }
             Router::Ordinary | Router::Random => None,
         };
-        let failed = |why| Task::DialFailed { host: index, life, endpoint, why };
+        let failed = |why| Task::DialFailed { process, endpoint, why };
         if let Some((target, origin)) = self.host_at(endpoint).and_then(entry) {
-            let round_trip = self.net.way(index, target) + self.net.way(target, index);
-            if !self.net.is_parted(index, target) {
+            let round_trip =
+                self.net.draw_latency(index, target) + self.net.draw_latency(target, index);
+            if !self.net.is_partitioned(index, target) {
                 if self.hosts[target].node().is_none() {
                     return self.queue.add(now + round_trip, failed(DialFailure::Refused));
                 }
-                let ends = [(index, life), (target, self.hosts[target].life)];
-                let (peer, _) = self.net.connect(ends, None);
+                let ends = [process, self.process(target)];
+                let peer = self.net.connect(ends, None);
                 // One round trip for TCP, one for the first two messages of the handshake.
                 return self.queue.add(now + 2 * round_trip, Task::Open { peer, origin });
             }
         }
         if punches && !self.hosts[index].is_line_dead {
-            self.holes.punch(own, endpoint, life, now);
-            let task = Task::PunchFailed { host: index, life, endpoint };
+            self.holes.punch(own, endpoint, incarnation, now);
+            let task = Task::PunchFailed { process, endpoint };
             return self.queue.add(now + DIAL_TIMEOUT_MS, task);
         }
         self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
     }
 
     /// A dial from the listening port has timed out, unless the other side's dial has ended it before.
-    pub(super) fn punch_failed(&mut self, host: usize, life: u32, endpoint: Endpoint) {
-        if self.hosts[host].life == life {
-            self.end_punch(host, endpoint, self.now - DIAL_TIMEOUT_MS);
+    pub(super) fn punch_failed(&mut self, process: Process, endpoint: Endpoint) {
+        if self.process(process.host) == process {
+            self.end_punch(process.host, endpoint, self.now - DIAL_TIMEOUT_MS);
         }
     }
 
     /// Tells a host that its dial from the listening port has failed, if it still waits for one that began by this time.
     fn end_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
-        let Host { life, endpoint: own, .. } = self.hosts[host];
-        if self.holes.end_dial(own, endpoint, life, dialled_by) {
+        let Host { incarnation, endpoint: own, .. } = self.hosts[host];
+        if self.holes.end_dial(own, endpoint, incarnation, dialled_by) {
             self.deliver(host, Event::DialFailed { endpoint, why: DialFailure::Silent }, 0);
         }
     }
 
-    /// Whether this run of a host's process still goes on.
-    fn runs(&self, (host, life): (usize, u32)) -> bool {
-        self.hosts[host].node().is_some() && self.hosts[host].life == life
+    /// The current incarnation of a host's node.
+    pub(super) fn process(&self, host: usize) -> Process {
+        Process { host, incarnation: self.hosts[host].incarnation }
     }
 
-    /// Whether the process of an end still runs, and that of its relay.
-    fn lives(&self, peer: PeerId) -> bool {
+    /// Whether this incarnation of a host's node is still running.
+    fn is_running(&self, process: Process) -> bool {
+        self.hosts[process.host].node().is_some() && self.process(process.host) == process
+    }
+
+    /// Whether the node that owns this end is still running, and so is its relay.
+    fn is_end_alive(&self, peer: PeerId) -> bool {
         let end = self.net.end(peer);
-        self.runs((end.host, end.life)) && self.net.relay(peer).is_none_or(|it| self.runs(it))
+        self.is_running(Process { host: end.host, incarnation: end.incarnation })
+            && self.net.relay(peer).is_none_or(|it| self.is_running(it))
     }
 
     pub(super) fn open(&mut self, peer: PeerId, origin: Origin) {
-        if !self.lives(peer) {
+        if !self.is_end_alive(peer) {
             return;
         }
-        if self.net.is_broken(peer) || !self.lives(other(peer)) {
+        if self.net.is_broken(peer) || !self.is_end_alive(other_end(peer)) {
             if let Origin::Dialled(endpoint) | Origin::Punched(endpoint) = origin {
                 let event = Event::DialFailed { endpoint, why: DialFailure::Handshake };
                 self.deliver(self.net.end(peer).host, event, 0);
@@ -107,29 +115,33 @@ impl World {
         }
         let stands = self.now + self.net.delay(peer);
         self.net.open(peer, self.now);
-        self.net.not_before(other(peer), stands);
-        self.queue.add(stands, Task::Accept { peer: other(peer), origin });
-        self.connected(peer, origin, true);
+        self.net.hold_frames_until(other_end(peer), stands);
+        self.queue.add(stands, Task::Accept { peer: other_end(peer), origin });
+        self.notify_connected(peer, origin, true);
     }
 
     pub(super) fn accept(&mut self, peer: PeerId, origin: Origin) {
-        if matches!(origin, Origin::Punched(_)) && self.lives(peer) {
+        if matches!(origin, Origin::Punched(_)) && self.is_end_alive(peer) {
             let dialler = self.hosts[self.net.host_of(peer)].endpoint;
             self.end_punch(self.net.end(peer).host, dialler, self.now);
         }
-        if !self.lives(peer) {
-            return self.queue.add(self.now, Task::Gone { peer: other(peer), fault: Fault::None });
+        if !self.is_end_alive(peer) {
+            return self
+                .queue
+                .add(self.now, Task::ConnectionLost { peer: other_end(peer), fault: Fault::None });
         }
         self.net.open(peer, self.now);
-        self.connected(peer, origin, false);
+        self.notify_connected(peer, origin, false);
     }
 
-    fn connected(&mut self, peer: PeerId, origin: Origin, dialled: bool) {
-        // The same again for the same two processes: what they sign for it is then known, and most of a run was signing.
+    fn notify_connected(&mut self, peer: PeerId, origin: Origin, dialled: bool) {
+        // The same two incarnations always get the same handshake hash. Their signatures of it are
+        // then cached, and signing would otherwise dominate a run.
         let end = self.net.end(PeerId(peer.0 & !1));
         let far = self.net.end(PeerId(peer.0 | 1));
         let ends = [end.host, far.host].map(|host| (host as u64).to_be_bytes());
-        let lives = [end.life, far.life].map(|life| u64::from(life).to_be_bytes());
+        let lives = [end.incarnation, far.incarnation]
+            .map(|incarnation| u64::from(incarnation).to_be_bytes());
         let channel = hash("channel", &[&ends.concat(), &lives.concat()]);
         let (host, dialler) = (self.net.end(peer).host, self.hosts[end.host].endpoint);
         let endpoint = match origin {
@@ -154,13 +166,13 @@ impl World {
         }
         let (host, bytes) = (self.net.end(peer).host, frame.bytes);
         self.traffic[host].received(&frame);
-        if let Some((relay, _)) = self.net.relay(peer) {
-            self.traffic[relay].relayed(&frame);
+        if let Some(relay) = self.net.relay(peer) {
+            self.traffic[relay.host].relayed(&frame);
         }
         let input = match frame.content {
             Content::Message(message) => {
                 if self.hosts[host].honest && !self.hosts[self.net.host_of(peer)].honest {
-                    self.checks.heard_of_villain(&message);
+                    self.checks.on_byzantine_message(&message);
                 }
                 Event::Received { peer, message, bytes }.into()
             }
@@ -169,8 +181,8 @@ impl World {
         self.deliver(host, input, frame.number);
     }
 
-    /// The other end, or the way to it, is gone.
-    pub(super) fn gone(&mut self, peer: PeerId, fault: Fault) {
+    /// Closes an end whose connection was lost, and notifies its node.
+    pub(super) fn on_connection_lost(&mut self, peer: PeerId, fault: Fault) {
         if !self.net.end(peer).open {
             return;
         }
@@ -182,26 +194,26 @@ impl World {
     pub(super) fn close(&mut self, peer: PeerId, fault: Fault) {
         if self.net.end(peer).open {
             let at = self.net.close(peer, self.now, false);
-            self.queue.add(at, Task::Gone { peer: other(peer), fault });
+            self.queue.add(at, Task::ConnectionLost { peer: other_end(peer), fault });
         }
     }
 
-    /// A cut has lasted longer than TCP waits.
+    /// Ends a connection that is still cut when TCP's timeout expires.
     pub(super) fn time_out(&mut self, peer: PeerId) {
         if self.net.is_broken(peer) {
-            self.gone(peer, Fault::None);
-            self.gone(other(peer), Fault::None);
+            self.on_connection_lost(peer, Fault::None);
+            self.on_connection_lost(other_end(peer), Fault::None);
         }
     }
 
     pub(super) fn send(&mut self, index: usize, peers: &[PeerId], message: Rc<Message>) {
         let bytes = message.to_frame();
         let frame = self.frame(index, peers, Content::Message(message.clone()), &bytes);
-        self.checks.sent(self.now, index, &self.hosts, &message);
+        self.checks.on_sent(self.now, index, &self.hosts, &message);
         if frame.number % DECODED_ONE_IN == 0 || bytes.len() > 16 * 1024 {
             self.check_frame(index, &message, &bytes);
         }
-        self.step_sent(&message, false);
+        self.trigger_step_cut(&message, false);
         let drops =
             self.hosts[index].drops_after_bodies && matches!(&*message, Message::Bodies { .. });
         for peer in peers.iter().copied() {
@@ -209,15 +221,15 @@ impl World {
                 continue;
             }
             self.traffic[index].sent(&frame);
-            self.carry(peer, &frame);
+            self.transmit(peer, &frame);
             if drops {
-                self.queue.add(self.now, Task::Gone { peer, fault: Fault::None });
+                self.queue.add(self.now, Task::ConnectionLost { peer, fault: Fault::None });
             }
         }
-        self.step_sent(&message, true);
+        self.trigger_step_cut(&message, true);
     }
 
-    /// Sends an extension. They are few, so each is decoded again.
+    /// Sends an extension frame. These are rare, so each one is decoded again as a check.
     pub(super) fn send_extension(
         &mut self,
         index: usize,
@@ -233,7 +245,7 @@ impl World {
         let frame = self.frame(index, peers, Content::Extension(message), &bytes);
         for peer in peers {
             self.traffic[index].sent(&frame);
-            self.carry(*peer, &frame);
+            self.transmit(*peer, &frame);
         }
     }
 
@@ -245,7 +257,7 @@ impl World {
         Frame { content, bytes, number: self.frames }
     }
 
-    /// What an honest host sends is what a peer reads.
+    /// Checks that an encoded frame is within its size limit and decodes to the same message.
     fn check_frame(&mut self, index: usize, message: &Message, bytes: &[u8]) {
         let kind = message.kind();
         let body = bytes.get(FRAME_HEAD..).unwrap_or_default();
@@ -257,18 +269,22 @@ impl World {
         }
     }
 
-    pub(super) fn carry(&mut self, peer: PeerId, frame: &Frame) {
+    pub(super) fn transmit(&mut self, peer: PeerId, frame: &Frame) {
         let now = self.now.max(self.hosts[self.net.end(peer).host].flushed_at);
-        let arrive = || Task::Arrive { peer: other(peer), frame: frame.clone() };
+        let arrive = || Task::Arrive { peer: other_end(peer), frame: frame.clone() };
         match self.net.send(peer, frame, now) {
-            Sent::Arrives(at) => self.queue.add(at, arrive()),
-            Sent::Twice(at, again) => {
+            Delivery::Arrives(at) => self.queue.add(at, arrive()),
+            Delivery::Twice(at, again) => {
                 self.queue.add(at, arrive());
                 self.queue.add(again, arrive());
             }
-            Sent::Held | Sent::Dropped => {}
-            Sent::Stuck => self.queue.add(now, Task::Gone { peer, fault: Fault::Stuck }),
-            Sent::Reset => self.queue.add(now + 1000, Task::Gone { peer, fault: Fault::None }),
+            Delivery::Held | Delivery::Dropped => {}
+            Delivery::Stuck => {
+                self.queue.add(now, Task::ConnectionLost { peer, fault: Fault::Stuck })
+            }
+            Delivery::Reset => {
+                self.queue.add(now + 1000, Task::ConnectionLost { peer, fault: Fault::None })
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What operators do after faults that no node can mend alone (`docs/operate/recovery.md`).
+//! What operators do after faults that no node can recover from alone (`docs/operate/recovery.md`).
 //!
 //! Voters sign a seal and keep its block; then the databases of all who had both are replaced by older copies. Their votes bind them
 //! to a block that nobody has any more, so this index is never sealed again. It takes a network of one or two members. The
@@ -22,43 +22,44 @@ use hypernode_core::types::seal::Quorum;
 use super::{Task, World};
 use crate::host::Host;
 
-/// Whoever was heard in so many rounds before the listed one votes on.
+/// The voters of a listed checkpoint are the members that were heard within this many rounds before
+/// it.
 const SEEN_ROUNDS: u64 = 3;
-/// A peer may still have a lost prepare quorum in memory, or the voters may agree without it. Operators wait so many slots for that.
-const PATIENCE_SLOTS: u64 = 10;
+/// A peer may still have a lost prepare quorum in memory, or the voters may agree without it. Operators wait this many slots for that.
+const OPERATOR_WAIT_SLOTS: u64 = 10;
 
 impl World {
-    /// The operators look whether the newest seal is lost, and list a checkpoint in its place; again a slot later while there is
-    /// no block yet that they could list, or while a further seal is lost.
-    pub fn operate(&mut self) {
+    /// Lists a checkpoint if sealing is stuck because a seal or a quorum was lost. Runs again a
+    /// slot later if there is no block to list yet, or if a further seal is lost.
+    pub fn recover_by_operators(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
             let is_stuck = |host| self.has_lost_its_quorum(host) || self.has_lost_certificate(host);
             if !self.needs_one_of(is_stuck) {
                 return;
             }
-            let patience = PATIENCE_SLOTS * self.participants.network.clock.slot_ms;
+            let patience = OPERATOR_WAIT_SLOTS * self.participants.network.clock.slot_ms;
             let until = *self.quorum_lost_since.get_or_insert(self.now) + patience;
             if self.now < until {
-                return self.queue.add(until, Task::Operate);
+                return self.queue.add(until, Task::RecoverByOperators);
             }
         }
         self.make_founder_forget_lost_seal();
-        if let Some(listed) = self.replacement() {
+        if let Some(listed) = self.checkpoint_to_list() {
             self.checks.oracle.list(&listed);
             self.all_restarted_at = Some(self.now);
-            (0..self.hosts.len()).for_each(|host| self.list_at(host, &listed));
+            (0..self.hosts.len()).for_each(|host| self.restart_with_checkpoint(host, &listed));
             if !self.has_voted_beyond(listed.checkpoint.index) {
                 return;
             }
         }
-        self.queue.add(self.now + self.participants.network.clock.slot_ms, Task::Operate);
+        self.queue
+            .add(self.now + self.participants.network.clock.slot_ms, Task::RecoverByOperators);
     }
 
     /// A node that has been sent the lost seal waits for its block, and forges nothing. If its old copy has no block above its own last
     /// seal, there is nothing to list. So the copy is put back once more, and all others are kept away until the node has forged.
     fn make_founder_forget_lost_seal(&mut self) {
-        let mut honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        let (Some(founder), None) = (honest.next(), honest.next()) else { return };
+        let [founder] = self.honest_hosts().collect::<Vec<_>>()[..] else { return };
         let host = &self.hosts[founder];
         let adopted = self.checks.seals.adopted(founder);
         let (index, height) = adopted.map_or((0, 0), |seal| (seal.index, seal.height.0));
@@ -77,14 +78,14 @@ impl World {
         honest.filter_map(|host| host.disk.signed.vote).any(|vote| vote.index > index)
     }
 
-    /// A host starts again after this checkpoint was added to its network file.
-    pub fn list_at(&mut self, host: usize, listed: &Listed) {
+    /// Adds a checkpoint to a host's network file, and restarts the host.
+    pub fn restart_with_checkpoint(&mut self, host: usize, listed: &Listed) {
         let present = self.hosts[host].network.as_ref().unwrap_or(&self.participants.network);
         let mut network = Network::clone(present);
         if !network.checkpoints.contains(listed) {
             network.checkpoints.push(listed.clone());
         }
-        // Written and read again, as an operator would have it.
+        // Go through the file's text, as an operator's edit would.
         let text = network.to_toml();
         let mut parsed =
             Network::parse(&text).expect("the file of a network that lists a checkpoint");
@@ -116,7 +117,8 @@ impl World {
         let Some(vote) = host.disk.signed.vote else { return false };
         let newest = tables::last_seal(&host.disk).ok().flatten();
         if vote.index > newest.map_or(0, |seal| seal.checkpoint().index) + 1 {
-            // It votes on the next seal already, and its database has lost the one before.
+            // The founder already votes on the next seal, but its database has lost the previous
+            // one.
             return true;
         }
         if vote.lock.is_none() {
@@ -154,10 +156,9 @@ impl World {
 
     /// What `hypernode network checkpoint` prints for the last round that is over. A node that waits for a lost block has forged nothing
     /// for long: then the rounds are counted from its last block.
-    fn replacement(&self) -> Option<Listed> {
+    fn checkpoint_to_list(&self) -> Option<Listed> {
         let over = Round(self.round()?.0.checked_sub(1)?);
-        let mut running = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        running.find_map(|index| {
+        self.honest_hosts().find_map(|index| {
             let last = self.status(index)?.tip.round.map_or(over, |tip| tip.min(over));
             let since = Round(last.0.saturating_sub(SEEN_ROUNDS));
             self.hosts[index].node()?.listing(last, since, &[], &self.hosts[index].disk)
@@ -170,13 +171,15 @@ mod tests {
     use hypernode_core::types::seal::Step;
 
     use super::*;
-    use crate::scenario::honest_network::{adopted, honest_network, round_ms, small};
+    use crate::honest_network::{adopted, honest_network, round_ms, small};
     use crate::world::Loss;
 
-    /// A network of one member, in round 5, whose database has lost so many seals after the second one.
+    /// A network of one member in round 5, whose database has lost `seals` seals after the second
+    /// one.
     fn lone_founder_that_lost(seals: u64) -> World {
         let mut world = honest_network("alone", &small(1));
-        // A copy without the last block of round 2, put back when that block is sealed.
+        // Make a backup without the last block of round 2, and restore it when that block is
+        // sealed.
         world.run_until(world.end_of_forging(2) - 70_000);
         world.hosts[0].disk.back_up();
         world.run_until(world.end_of_forging(1 + seals) + 30_000);
@@ -184,7 +187,7 @@ mod tests {
         world.switch_off(0);
         world.hosts[0].disk.restore();
         world.start_at(0, world.now);
-        // Its vote is for a block that nobody has: it forges, and seals nothing.
+        // The founder is bound to a block that nobody has, so it forges but seals nothing.
         world.run_until(world.end_of_forging(5));
         assert_eq!(adopted(&world, 0), 2);
         world
@@ -193,18 +196,18 @@ mod tests {
     #[test]
     fn lone_founder_seals_again_after_its_newest_seal_was_lost() {
         let mut world = lone_founder_that_lost(1);
-        world.operate();
+        world.recover_by_operators();
         world.run_until(world.now + 2 * round_ms(&world));
         let newest = world.checks.seals.adopted(0).expect("it was sealed before").round;
         assert!(newest >= Round(6), "the newest seal is of round {newest}");
         assert_eq!(world.checks.violations, []);
     }
 
-    /// The campaign found this with seed 33706.
+    /// Regression test for seed 33706.
     #[test]
     fn lone_founder_seals_again_after_two_seals_were_lost() {
         let mut world = lone_founder_that_lost(2);
-        world.operate();
+        world.recover_by_operators();
         world.run_until(world.start_of(9));
         let network = world.hosts[0].network.as_ref().expect("the file was changed");
         let listed: Vec<u64> = network.checkpoints.iter().map(|it| it.checkpoint.index).collect();
@@ -236,11 +239,11 @@ mod tests {
         world.run_until(world.end_of_forging(2) + 3_000);
         world.switch_off(0);
         world.hosts[0].disk.restore();
-        // When it is back, another round is over, and both would seal a later block.
+        // When host 0 is back, another round is over, and both would seal a later block.
         world.start_at(0, world.start_of(4));
         world.run_until(world.start_of(7));
         assert_eq!([adopted(&world, 0), adopted(&world, 1)], [2, 2]);
-        world.operate();
+        world.recover_by_operators();
         world.run_until(world.start_of(11));
         world.check_seals(Round(10));
         assert_eq!(world.checks.violations, []);

@@ -1,4 +1,4 @@
-//! Clients that submit reports of tests to the HNs that are in them, and that write; and operators who vote.
+//! Requests that simulated clients and operators make: test reports, writes and votes.
 
 use hypernode_core::contract::event::{Answer, Event, Request, RequestId, WriteOrder};
 use hypernode_core::types::clock::Round;
@@ -13,7 +13,7 @@ use super::World;
 use crate::participants::Participants;
 
 /// The id of each request whose client waits for the answer.
-pub(super) const ASKED: RequestId = RequestId(u64::MAX);
+pub(super) const BLOCKING_REQUEST: RequestId = RequestId(u64::MAX);
 
 impl World {
     /// A client of some host submits made-up reports on that host's tests of a round. If the client is faster than the node with its own
@@ -35,11 +35,11 @@ impl World {
         round: Round,
         mut say: impl FnMut(TestRole) -> Option<(Outcome, u16)>,
     ) {
-        let Some(tip) = self.best_honest() else { return };
+        let Some(tip) = self.honest_tip() else { return };
         let Some(plan) = self.checks.oracle.draw(&tip.hash, round) else { return };
         let Participants { network, keys, verifier, .. } = &*self.participants;
         let address = network.address_of(&keys[host].public());
-        let tests = plan.all_tests().filter(|(id, _)| plan.is_in(&address, *id));
+        let tests = plan.all_tests().filter(|(id, _)| plan.takes_part(&address, *id));
         let reports = tests.filter_map(|(id, test)| {
             let role = if test.tester == address { TestRole::Tester } else { TestRole::Tested };
             let (outcome, took_ms) = say(role)?;
@@ -74,19 +74,14 @@ impl World {
         self.vote(host, round, decision, draw % 16 != 1);
     }
 
-    /// Clients of a host write, sometimes more than the host may write in a round.
-    pub(super) fn write(&mut self, host: usize, round: Round, draw: u64) {
-        self.write_texts(host, round, if draw % 8 == 0 { 12 } else { 1 });
-    }
-
-    /// Clients of a host order so many records, each with a text of its own.
+    /// Writes `count` records with distinct texts through a host.
     pub fn write_texts(&mut self, host: usize, round: Round, count: usize) {
         (0..count).for_each(|_| self.write_padded(host, round, 0));
     }
 
-    /// A client of a host orders a record whose text has at least so many bytes.
+    /// Writes one record through a host, with its text padded to `bytes`.
     pub fn write_padded(&mut self, host: usize, round: Round, bytes: usize) {
-        let id = RequestId(self.requests.len() as u64);
+        let id = RequestId(self.request_rounds.len() as u64);
         let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
         self.texts.insert(id, content.clone());
         let (topic, number, key) = ("sim".to_owned(), None, None);
@@ -94,16 +89,16 @@ impl World {
         self.request(host, round, Request::Write(Box::new(order)));
     }
 
-    /// A client asks a host. Nothing if its node does not answer at once.
+    /// Sends a request to a host's node. Returns `None` unless the node answers at once.
     pub(crate) fn ask(&mut self, host: usize, request: Request) -> Option<Answer> {
         self.hosts[host].node()?;
-        self.deliver(host, Event::Request { id: ASKED, request }, 0);
+        self.deliver(host, Event::Request { id: BLOCKING_REQUEST, request }, 0);
         self.answer.take()
     }
 
     pub(crate) fn request(&mut self, host: usize, round: Round, request: Request) {
-        let id = RequestId(self.requests.len() as u64);
-        self.requests.push(round);
+        let id = RequestId(self.request_rounds.len() as u64);
+        self.request_rounds.push(round);
         self.deliver(host, Event::Request { id, request }, 0);
     }
 }

@@ -1,4 +1,5 @@
-//! Runs `hypernode watch` beside each member's node, and holds what owners are told against what has happened (`alarms.rs`).
+//! Runs `hypernode watch` beside each member's node, and passes its alerts to the checks in
+//! `alarms.rs`.
 
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::monitor::health::judge;
@@ -10,40 +11,42 @@ use crate::alarms::{Alarms, Mail, Witness};
 use crate::router::Router;
 use crate::watch_client::WatchClient;
 
-/// How often a client asks its node.
-const PAUSE_MS: u64 = 5_000;
-/// A status is expensive, so only one look in so many includes it.
-const LOOKS_PER_STATUS: u64 = 4;
+/// How often a watch client polls its node.
+const POLL_MS: u64 = 5_000;
+/// A status is expensive, so only one in this many polls includes it.
+const POLLS_PER_STATUS: u64 = 4;
 /// The reasons for bad health that mean that a node reaches too few members.
 const CUT_OFF_REASONS: [&str; 2] = ["no_peers", "few_peers"];
 
 impl World {
-    /// Gives each member a client that writes to owners. What they write is judged from a time on. Call it before any host runs.
-    pub fn watch_members(&mut self, judged_from: u64) {
+    /// Starts a watch client for each member. Their alerts are checked from `checked_from` on. Call
+    /// this before any host runs.
+    pub fn watch_members(&mut self, checked_from: u64) {
         let nodes = self.participants.nodes;
-        self.alarms = Alarms::new(nodes, judged_from);
+        self.alarms = Alarms::new(nodes, checked_from);
         self.clients = (0..nodes).map(|_| WatchClient::default()).collect();
         for host in 0..nodes {
-            let at = self.now + self.rng.below(PAUSE_MS);
+            let at = self.now + self.rng.below(POLL_MS);
             self.queue.add(at, Task::Watch(host));
         }
     }
 
     /// The relay of the connection between two hosts, or `Some(None)` if it is direct. Nothing if they are not connected.
     pub fn route(&self, from: usize, to: usize) -> Option<Option<usize>> {
-        let ready = self.ready(from);
+        let ready = self.ready_peers(from);
         let peers = self.net.between(from, to).into_iter().filter(|peer| ready.contains(peer));
-        peers.map(|peer| self.net.relay(peer).map(|(relay, _)| relay)).min()
+        peers.map(|peer| self.net.relay(peer).map(|relay| relay.host)).min()
     }
 
-    /// A host's node has started, or its line works again.
+    /// Records that a member is up, if its node runs and its internet connection works.
     pub(super) fn note_up(&mut self, host: usize) {
         if self.hosts[host].node().is_some() && !self.hosts[host].is_line_dead {
             self.alarms.came_up(host, self.now);
         }
     }
 
-    /// A host's node or its line is about to end. `is_leaving` says whether the node says goodbye.
+    /// Records that a member is about to go down, and who witnesses that. `is_leaving` says whether
+    /// the node says goodbye.
     pub(super) fn note_down(&mut self, host: usize, is_leaving: bool) {
         let watchers = self.watchers_of(host);
         let witness = |(turn, &watcher): (usize, &usize)| {
@@ -56,24 +59,24 @@ impl World {
         self.alarms.went_down(host, self.now, is_leaving, witnesses);
     }
 
-    /// The client of a host looks at its node, and again after a pause.
+    /// Runs one poll of a host's watch client, and schedules the next.
     pub(super) fn watch(&mut self, host: usize) {
-        self.queue.add(self.now + PAUSE_MS, Task::Watch(host));
+        self.queue.add(self.now + POLL_MS, Task::Watch(host));
         let is_open = |host: &usize| self.hosts[*host].router == Router::Open;
         let open_ports: Vec<usize> = (0..self.participants.nodes).filter(is_open).collect();
         let untold = self.alarms.check_deadline(host, self.now, &open_ports);
-        self.complain(host, untold);
+        self.report_once(host, untold);
         let is_isolated = self.is_isolated(host);
-        self.clients[host].looked(is_isolated, !self.hosts[host].is_line_dead, self.now);
-        self.write_to_others(host);
-        self.write_to_own_owner(host);
-        if self.hosts[host].honest && self.alarms.is_calm(self.now) {
-            let wrong = self.check_calm(host);
-            self.complain(host, wrong);
+        self.clients[host].on_poll(is_isolated, !self.hosts[host].is_line_dead, self.now);
+        self.alert_other_owners(host);
+        self.alert_own_owner(host);
+        if self.hosts[host].honest && self.alarms.are_all_settled(self.now) {
+            let wrong = self.check_connectivity(host);
+            self.report_once(host, wrong);
         }
     }
 
-    fn write_to_others(&mut self, host: usize) {
+    fn alert_other_owners(&mut self, host: usize) {
         let call = |sent| {
             Request::Watch(Box::new(WatchCall { can_tell: true, sent, ..WatchCall::default() }))
         };
@@ -82,14 +85,14 @@ impl World {
         for Notice { member, occasion, .. } in notices {
             let Some(about) = self.participants.host_of(&member) else { continue };
             if self.clients[host].send(about, occasion, has_line, self.now) {
-                self.mail(Mail { at: self.now, by: host, to: about, about, occasion });
+                self.deliver_mail(Mail { at: self.now, by: host, to: about, about, occasion });
                 self.ask(host, call(vec![(member, occasion)]));
             }
         }
     }
 
     /// Tells the owner of a host which other members its node calls away, and which are back.
-    fn write_to_own_owner(&mut self, host: usize) {
+    fn alert_own_owner(&mut self, host: usize) {
         let (has_line, now) = (!self.hosts[host].is_line_dead, self.now);
         for about in 0..self.participants.nodes {
             let Some(presence) = self.hosts[host].node().map(Node::presence) else { return };
@@ -97,14 +100,15 @@ impl World {
             let occasion = if client.called_away.contains(&about) {
                 (presence.is_there(&key) && has_line).then_some(Occasion::Back)
             } else {
-                let is_away = presence.away(&key).is_some() && client.is_sure(has_line, now);
+                let is_away =
+                    presence.away(&key).is_some() && client.trusts_connection(has_line, now);
                 (is_away && has_line).then_some(Occasion::Away)
             };
             let Some(occasion) = occasion else { continue };
             if !client.called_away.remove(&about) {
                 client.called_away.insert(about);
             }
-            self.mail(Mail { at: now, by: host, to: host, about, occasion });
+            self.deliver_mail(Mail { at: now, by: host, to: host, about, occasion });
         }
     }
 
@@ -112,21 +116,22 @@ impl World {
     fn is_isolated(&self, host: usize) -> bool {
         let is_member = |peer| self.net.host_of(peer) < self.participants.nodes;
         let cut_off = self.hosts[host].node().and_then(|node| node.presence().cut_off());
-        cut_off.is_some() || !self.ready(host).into_iter().any(is_member)
+        cut_off.is_some() || !self.ready_peers(host).into_iter().any(is_member)
     }
 
-    fn mail(&mut self, mail: Mail) {
-        let wrong = self.alarms.mailed(mail);
-        // A villain may be banned, and then nobody reaches it.
-        self.complain(mail.by, wrong.filter(|_| self.hosts[mail.about].honest));
+    fn deliver_mail(&mut self, mail: Mail) {
+        let wrong = self.alarms.record_mail(mail);
+        // A Byzantine host may be banned, and then it rightly counts as away.
+        self.report_once(mail.by, wrong.filter(|_| self.hosts[mail.about].honest));
     }
 
-    /// Says what is wrong with a host when all members have been up for a while.
-    fn check_calm(&self, host: usize) -> Option<String> {
+    /// Returns a violation if a host lacks connections or watchers, or says so, although all
+    /// members have been up for a while.
+    fn check_connectivity(&self, host: usize) -> Option<String> {
         if self.hosts[host].node()?.presence().cut_off().is_some() {
             return Some("false alarm: calls itself cut off while all are up".to_owned());
         }
-        if self.now / PAUSE_MS % LOOKS_PER_STATUS > 0 {
+        if self.now / POLL_MS % POLLS_PER_STATUS > 0 {
             return None;
         }
         let status = self.status(host)?;
@@ -155,7 +160,7 @@ impl World {
     }
 
     /// Notes a violation by an honest host, unless it is the same as the last one of that host.
-    fn complain(&mut self, host: usize, what: Option<String>) {
+    fn report_once(&mut self, host: usize, what: Option<String>) {
         let Some(what) = what.filter(|_| self.hosts[host].honest) else { return };
         let last = self.checks.violations.iter().rfind(|it| it.host == Some(host));
         if last.is_none_or(|last| last.what != what) {

@@ -29,7 +29,7 @@ fn wait_for_check(net: &Village, name: &str, level: &str, words: &str) {
 
 #[test]
 fn owners_learn_who_cannot_send_and_get_what_was_muted() {
-    let mut net = Village::of(&["anna", "ben", "cleo"]);
+    let mut net = Village::new(&["anna", "ben", "cleo"]);
     net.configure("anna", "contact = \"anna@example.org\"");
     net.configure("ben", "contact = \"http://192.168.1.20:8080/ben\"");
     ["anna", "ben", "cleo"].iter().for_each(|name| net.start(name));

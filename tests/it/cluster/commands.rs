@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The answer of a command in JSON, which has this schema; the same command for people prints something.
+/// Runs a command with and without `--json`, checks the schema, and returns the JSON answer.
 fn ask(net: &Devnet, node: usize, command: &str, schema: &str) -> Value {
     let config = net.config(node);
     let words: Vec<&str> = command.split(' ').chain(["--config", &config]).collect();
@@ -158,7 +158,7 @@ fn follow_prints_each_block_once_in_order_and_ends_with_its_reader() {
         assert!(below.is_none_or(|below| below == block["previous"]), "{block}");
         below = Some(block["hash"].clone());
     }
-    // Its reader has gone: the next block ends it, quietly.
+    // Without a reader, `follow` must exit quietly at the next block.
     let end = wait_for("its end", || follow.try_wait().expect("it is our child"));
     assert_eq!(end.code(), Some(0));
 }

@@ -62,7 +62,7 @@ struct Port {
 
 impl Port {
     fn start() -> Port {
-        let (mut net, at) = (Village::of(&["anna"]), Village::free_endpoint());
+        let (mut net, at) = (Village::new(&["anna"]), Village::free_endpoint());
         net.configure("anna", &format!("http = \"{at}\"\nhttp_names = [\"node.example.org\"]"));
         // A stopped node's tokens are in its file.
         let writer = bearer(&net, &["writer", "--write"]);

@@ -60,7 +60,7 @@ impl Drop for Member {
     }
 }
 
-/// An address of this process, so that tests beside this one do not take it.
+/// An address derived from the process id, so that concurrent test runs do not collide.
 fn listen(number: u8) -> String {
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     format!("127.{}.{middle}.{low}:{}", 100 + high % 50, 6_900 + u16::from(number))
@@ -104,7 +104,7 @@ fn friends_make_a_network_and_join_it() {
     });
     let network = fs::read_to_string(cleo.dir.join("network.toml")).expect("it was written");
     assert!(network.contains("[[checkpoint]]"), "{network}");
-    // Who wants to take the place of a member has to show the key to a member.
+    // A newcomer that wants to replace a member has to show its key to a member.
     assert_eq!(cleo.ask("invite", &[])["error"]["code"], "cannot_invite");
     assert_eq!(anna.ask("members", &["admit", "ben"])["error"]["code"], "no_request");
 }

@@ -18,7 +18,7 @@ const OWNER: &str = "Bis11ts5cGHRMjfxG9eshT2sSaFBTofqkFbRCYSB6KtyQ3gfFiGaVW";
 
 /// Mines on ledgers, until it is dropped.
 struct Miner {
-    /// Locked while it mines.
+    /// Whether mining is paused. The miner holds the lock while it mines.
     paused: Arc<Mutex<bool>>,
     copy_held: Arc<AtomicBool>,
     ended: Arc<AtomicBool>,
@@ -26,7 +26,8 @@ struct Miner {
 }
 
 impl Miner {
-    /// Each round of it mines a block on each of these, then copies the first to `copy`, unless that is held back.
+    /// Starts a thread that keeps mining a block on each ledger. It then copies the first ledger to
+    /// `copy`, unless that is held back.
     fn start(ledgers: Vec<PathBuf>, copy: Option<PathBuf>) -> Miner {
         let (paused, ended) = (Arc::new(Mutex::new(false)), Arc::new(AtomicBool::new(false)));
         let copy_held = Arc::new(AtomicBool::new(false));
@@ -53,7 +54,7 @@ impl Miner {
         self.copy_held.store(is_held, Ordering::Relaxed);
     }
 
-    /// No block is on its way when this returns.
+    /// Pauses or resumes mining. No block is being mined when this returns.
     fn pause(&self, paused: bool) {
         *self.paused.lock().expect("nobody has panicked") = paused;
     }
@@ -83,7 +84,7 @@ fn height(ledger: &Path) -> i64 {
     connection.query_row(sql, [], |row| row.get(0)).expect("it has blocks")
 }
 
-/// A whole copy, put in the place of the one before.
+/// Replaces `to` atomically with a consistent copy of the ledger `from`.
 fn copy_ledger(from: &Path, to: &Path) {
     let draft = to.with_extension("draft");
     let connection = Connection::open(from).expect("a ledger");
@@ -98,7 +99,7 @@ impl Devnet {
         self.dir.join("ledger.db")
     }
 
-    /// What a node is told beside its configuration, from its next start on.
+    /// Adds a drop-in file to a node's configuration, for its next start.
     fn drop_in(&self, node: usize, text: &str) {
         let folder = self.dir.join(format!("node-{node}/conf.d"));
         fs::create_dir(&folder).expect("a folder");
@@ -111,7 +112,7 @@ impl Devnet {
         self.wait(what, |net| net.ask(node).filter(|status| status["masternode"] == is))
     }
 
-    /// So many rounds, in which seals keep coming.
+    /// Waits until `rounds` more rounds are sealed.
     fn wait_for_seals(&mut self, rounds: u64) -> Value {
         let round = self.wait_until_answering(1)["round"].as_u64().expect("a number") + rounds;
         let sealed = move |status: &Value| status["seal"]["round"].as_u64() >= Some(round);
@@ -341,7 +342,7 @@ fn registrations_follow_a_ledger_that_two_of_five_lack() {
 #[test]
 fn registrations_follow_a_ledger_that_rolls_back_and_stalls() {
     let (mut net, ledger, miner) = devnet_with_late_ledger();
-    // Sealed in, and then the ledger takes it back.
+    // A registration is sealed, and then the ledger rolls it back.
     let sixth = Newcomer::start(&net, 6);
     let before = height(&ledger);
     sixth.register(&ledger);
@@ -352,7 +353,7 @@ fn registrations_follow_a_ledger_that_rolls_back_and_stalls() {
     miner.pause(false);
     net.wait_for_masternode(6, false);
 
-    // It stands still for three rounds: what is registered meanwhile waits, and seals go on.
+    // The ledger stalls for three rounds. A new registration has to wait, and seals go on.
     miner.pause(true);
     sixth.register(&ledger);
     net.wait_for_seals(3);
@@ -381,7 +382,7 @@ fn two_differing_ledgers_of_five_only_delay_registry_changes() {
     }
     net.wait_for_seals(3);
     assert_eq!(net.ask(6).expect("it answers")["masternode"], false, "60 % are not enough");
-    // Once they are the same it is in force.
+    // Once both ledgers agree, the registration comes into force.
     miner.pause(true);
     copy_ledger(&ledger, &other);
     miner.pause(false);

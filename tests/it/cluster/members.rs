@@ -20,7 +20,7 @@ impl Newcomer {
         let network = net.dir.join("network.toml").display().to_string();
         let made = json(&hypernode(&["init", "--json", "--network", &network, "--dir", &dir]));
         let config = format!("{dir}/hypernode.toml");
-        // An address of this process, so that tests beside this one do not take it.
+        // Derive the address from the process id, so that concurrent test runs do not collide.
         let [_, high, middle, low] = std::process::id().to_be_bytes();
         let process = Command::new(env!("CARGO_BIN_EXE_hypernode"))
             .args(["run", "--config", &config])

@@ -11,9 +11,9 @@ use serde_json::json;
 use super::village::Village;
 use super::*;
 
-/// Running, and idle under rules 2. The next beat is half an hour away.
+/// Starts a network, and waits until it is idle under rules 2. The next beat is half an hour away.
 pub(super) fn friends(names: &[&str]) -> Village {
-    let mut net = Village::of(names);
+    let mut net = Village::new(names);
     for name in names {
         let file = net.path(&format!("{name}/network.toml"));
         fs::write(&file, Profile::Friends.line() + &fs::read_to_string(&file).unwrap()).unwrap();

@@ -29,7 +29,7 @@ fn members_write_and_all_read_the_same_in_one_order() {
     let ask = |node: usize, words: &[&str]| {
         hypernode(&[words, &["--config", &configs[node - 1]]].concat())
     };
-    // Its chain has to be there before a node writes.
+    // A node accepts writes only when it has caught up.
     let write = |node: usize, words: &[&str]| {
         let command = [&["write", "--json"], words].concat();
         wait_for("a node that is ready", || {

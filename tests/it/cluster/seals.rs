@@ -46,7 +46,8 @@ fn sealing_goes_on_without_one_node_of_five_and_waits_for_two() {
     let signed = voters(&net, &status["seal"]["index"], "voters");
     assert!(signed.iter().all(|(address, signed)| !signed || *address != absent[1]), "{signed:?}");
     send(stopped, Signal::CONT);
-    // Who was away for a round is no voter: of two who leave one after the other only the second is missed.
+    // A member that was away for a round has lost its vote. Wait for its return, so that both
+    // absent members are missed.
     net.wait("five voters again", |net| {
         let status = net.ask(1)?;
         (voters(net, &status["seal"]["index"], "next_voters").len() == 5).then_some(())

@@ -54,7 +54,7 @@ fn dropped_voter_is_told_when_it_is_still_needed_and_when_it_may_go() {
 #[test]
 fn member_of_a_private_network_learns_that_it_was_dropped_while_it_was_off() {
     let names = ["anna", "ben", "cleo", "dora"];
-    let mut net = Village::of(&names);
+    let mut net = Village::new(&names);
     for name in names {
         let file = net.path(&format!("{name}/network.toml"));
         let network = fs::read_to_string(&file).unwrap();

@@ -1,4 +1,5 @@
-//! What runs beside a node: its troubles show in the node's health, and its doors let in only who may come.
+//! Tests of the services beside a node: their failures show in the node's health, and their ports
+//! check access.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use super::*;
 
-/// So that the villages of one process listen on different ports.
+/// The next free port, so that the villages of one process do not collide.
 static PORT: AtomicU16 = AtomicU16::new(7_100);
 
 pub struct Village {
@@ -17,7 +17,7 @@ pub struct Village {
 
 impl Village {
     /// Makes the files of these founders, each with a network file of its own. Rounds take three seconds.
-    pub fn of(names: &[&str]) -> Village {
+    pub fn new(names: &[&str]) -> Village {
         let village = Village { folder: tempfile::tempdir().unwrap(), processes: BTreeMap::new() };
         let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
         let mut network = format!(
@@ -40,15 +40,15 @@ impl Village {
         village
     }
 
-    /// The same, running and healthy.
+    /// Creates and starts these founders, and waits until they are healthy.
     pub fn running(names: &[&str]) -> Village {
-        let mut village = Village::of(names);
+        let mut village = Village::new(names);
         names.iter().for_each(|name| village.start(name));
         names.iter().for_each(|name| village.wait_until_healthy(name));
         village
     }
 
-    /// An address of this process, so that other runs of the tests do not take it.
+    /// An address derived from the process id, so that concurrent test runs do not collide.
     pub fn free_endpoint() -> String {
         let [_, high, middle, low] = std::process::id().to_be_bytes();
         format!("127.{}.{middle}.{low}:{}", 50 + high % 50, PORT.fetch_add(1, Ordering::Relaxed))
@@ -92,7 +92,7 @@ impl Village {
         self.spawn(name, name, &["run"]);
     }
 
-    /// Ends a process in order.
+    /// Stops a process with SIGTERM, and waits for it.
     pub fn stop(&mut self, label: &str) {
         let mut process = self.processes.remove(label).unwrap();
         rustix::process::kill_process(rustix::process::Pid::from_child(&process), Signal::TERM)

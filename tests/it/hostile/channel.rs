@@ -13,7 +13,7 @@ use super::target::{Attack, Target};
 use crate::cluster::wait_for;
 use crate::sample::{any_hash, key};
 
-/// How often each of them tries: many times what the log may say.
+/// How often each attack is repeated. That is far more than the log may mention.
 const TIMES: u64 = 150;
 /// Ten times what a peer may send at once.
 const FRAMES: u64 = 50_000;
@@ -50,7 +50,7 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
         let last = stranger_key(1, TIMES - 1).public();
         assert_eq!(banned.iter().map(|it| it.public_key).find(|key| *key == last), Some(last));
         assert!(banned.len() <= 64, "{}", banned.len());
-        // Whoever comes again with the same key is told why he may not.
+        // A peer that returns with a banned key is told so.
         let mut again = handshake(attack);
         let hello = again.hello(&stranger_key(1, TIMES - 1));
         again.send(&Message::Hello(hello));
@@ -64,7 +64,8 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
             stranger.wait_for_end();
         }
         attack.wait_for_ends("damaged", TIMES);
-        // It may have come from somebody on the way, who wants the owner of the key banned.
+        // Garbage may come from a man in the middle who wants the key banned, so it leads to no
+        // ban.
         let PeersDocument { banned, .. } = attack.target.node().peers();
         let last = stranger_key(2, TIMES - 1).public();
         assert!(banned.iter().all(|it| it.public_key != last));
@@ -93,9 +94,9 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
     });
 }
 
-/// Who the node says that it is.
+/// Waits for the node's `Hello`.
 fn hello(stranger: &mut Stranger) -> Hello {
-    let hello = stranger.hear(|message| matches!(message, Message::Hello(_))).unwrap();
+    let hello = stranger.wait_for_message(|message| matches!(message, Message::Hello(_))).unwrap();
     let Message::Hello(hello) = hello else { unreachable!("it is one") };
     hello
 }
@@ -104,7 +105,7 @@ fn hello(stranger: &mut Stranger) -> Hello {
 fn flooding_observers_are_dropped_and_bounded_in_memory() {
     let mut target = Target::start(3, &[1, 1], 2, 0);
     target.attack("ten times the budget", |attack| {
-        // Nobody answers it.
+        // The node does not answer this message.
         let burst = Message::Gone { request: 0 }.to_frame().repeat(1_000);
         for number in 0..OBSERVERS_MAX {
             let mut stranger = observer(attack, &stranger_key(5, number as u64));
@@ -133,7 +134,7 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
         let frame = Message::Have(vec![TxId(any_hash("nowhere")); 64]).to_frame();
         let mut slow: Vec<Stranger> =
             (0..SLOW).map(|number| observer(attack, &stranger_key(8, number))).collect();
-        // Until the node has had enough, long before the frame is whole; the pace is the attack.
+        // Send slowly until the node disconnects, long before the frame is complete.
         for byte in frame {
             if attack.ends().values().sum::<u64>() >= SLOW {
                 break;
@@ -152,14 +153,14 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
         }
         assert_eq!(held.len(), 3 * OBSERVERS_MAX, "each gets in");
         attack.wait_for_ends("full", 2 * OBSERVERS_MAX as u64);
-        // The oldest have given way.
+        // The oldest observers were evicted.
         assert!(held.pop().expect("the newest").send(&Message::Ping { nonce: 1 }));
         assert_eq!(held.remove(0).wait_for_bye(), Some(ByeReason::Full));
         held
     });
 }
 
-/// One that reads nothing any more.
+/// Connects an observer that stops reading after its greeting.
 fn observer_that_does_not_read(attack: &Attack<'_>, number: u64) -> Stranger {
     let stream = connect_narrow(attack.from, attack.at());
     let stranger = Stranger::handshake(stream, attack.network()).unwrap();

@@ -1,5 +1,5 @@
-//! A founder who is registered and draws slots, and breaks his word: what he announces never comes, or is from the
-//! future, or is another's.
+//! Attacks by a registered founder that has slots. What it announces never arrives, lies in the
+//! future, or belongs to another member.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,13 @@ use super::stranger::{Stranger, connect};
 use super::target::{Attack, Target};
 use crate::cluster::wait_for;
 
-/// Three who are honest, and have too little weight to seal: so genesis says whose slot it is. And one who is not.
+/// Three honest founders and a hostile one. The honest ones cannot seal alone, so all jurors are
+/// drawn from genesis.
 const WEIGHTS: [u8; 4] = [1, 1, 1, 3];
 const FOUNDER: usize = 3;
 /// Announcements of messages, [`IDS_MAX`] in each: three times what a node waits for of one peer.
 const ANNOUNCEMENTS: u64 = 200;
-/// Wants that one peer may owe.
+/// The most unanswered `Want` requests to one peer.
 const UNANSWERED_MAX: usize = 10;
 /// Blocks announced at once: as many as the budget lets pass.
 const BLOCKS: u64 = 1_000;
@@ -31,7 +32,8 @@ fn founder_that_withholds_announced_data_stops_nobody() {
         let ids: Vec<TxId> = (0..ANNOUNCEMENTS * IDS_MAX as u64).map(any_id).collect();
         let mut founder =
             founder_that_sends(attack, ids.chunks(IDS_MAX).map(|it| Message::Have(it.to_vec())));
-        let wants = said(&mut founder).into_iter().filter(|it| matches!(it, Message::Want(_)));
+        let wants =
+            drain_messages(&mut founder).into_iter().filter(|it| matches!(it, Message::Want(_)));
         assert_eq!(wants.count(), UNANSWERED_MAX);
         let peers = attack.target.node().peers().peers;
         let owed = peers.iter().map(|peer| peer.unanswered).max();
@@ -43,7 +45,7 @@ fn founder_that_withholds_announced_data_stops_nobody() {
         let (mut slots, mut wants) = (BTreeSet::new(), 0);
         wait_for("slots of the founder", || {
             let (status, round, slot) = now(attack)?;
-            if is_his(attack, round, slot) && slots.insert((round, slot)) {
+            if is_hostile_slot(attack, round, slot) && slots.insert((round, slot)) {
                 for number in 0..2 {
                     let ids = vec![any_id(number)];
                     let header = header(attack, &status, round, slot, number, &ids);
@@ -51,7 +53,10 @@ fn founder_that_withholds_announced_data_stops_nobody() {
                 }
             }
             // A block that comes after the next one is asked for by nobody.
-            wants += said(&mut founder).iter().filter(|it| matches!(it, Message::Want(_))).count();
+            wants += drain_messages(&mut founder)
+                .iter()
+                .filter(|it| matches!(it, Message::Want(_)))
+                .count();
             (slots.len() >= 3 && wants > 0).then_some(())
         });
         assert!(wants <= UNANSWERED_MAX, "{wants}");
@@ -63,7 +68,7 @@ fn founder_that_withholds_announced_data_stops_nobody() {
         let later = (0..BLOCKS).map(|number| Round(round.0 + 1_000 + number));
         let headers = later.map(|round| header(attack, &status, round, Slot(0), 0, &[]));
         let mut founder = founder_that_sends(attack, headers.map(empty_block));
-        said(&mut founder);
+        drain_messages(&mut founder);
         let peers = attack.target.node().peers().peers;
         let early = peers.iter().map(|peer| u64::from(peer.early_blocks)).max();
         assert_eq!(early, Some(BLOCKS), "it can be seen who shows them");
@@ -73,11 +78,11 @@ fn founder_that_withholds_announced_data_stops_nobody() {
     });
     target.attack("blocks in slots of others", |attack| {
         let (status, round, slot) = wait_for("a slot of another", || {
-            now(attack).filter(|(_, round, slot)| !is_his(attack, *round, *slot))
+            now(attack).filter(|(_, round, slot)| !is_hostile_slot(attack, *round, *slot))
         });
         let headers = (0..BLOCKS).map(|number| header(attack, &status, round, slot, number, &[]));
         let mut founder = founder_that_sends(attack, headers.map(empty_block));
-        said(&mut founder);
+        drain_messages(&mut founder);
         let refused = attack.target.node().status().unwrap().refused_blocks;
         assert!(refused.values().sum::<u64>() >= BLOCKS, "{refused:?}");
         founder
@@ -90,7 +95,8 @@ fn founder(attack: &Attack<'_>) -> Stranger {
     stranger.greet(&attack.target.sample.keys()[FOUNDER]).unwrap()
 }
 
-/// The messages are made before it connects: meanwhile it could answer no ping.
+/// Connects as the hostile founder and sends `messages`. They are built first, because it could not
+/// answer pings meanwhile.
 fn founder_that_sends(attack: &Attack<'_>, messages: impl Iterator<Item = Message>) -> Stranger {
     let messages: Vec<Message> = messages.collect();
     let mut founder = founder(attack);
@@ -108,8 +114,8 @@ fn any_id(number: u64) -> TxId {
     TxId(hash("never", &[&number.to_be_bytes()]))
 }
 
-/// What the node has said, after it has taken in all that was sent.
-fn said(stranger: &mut Stranger) -> Vec<Message> {
+/// Collects the node's messages until it has handled everything that was sent to it.
+fn drain_messages(stranger: &mut Stranger) -> Vec<Message> {
     const LAST: u64 = 77;
     stranger.send(&Message::Ping { nonce: LAST });
     let mut messages = Vec::new();
@@ -128,12 +134,12 @@ fn now(attack: &Attack<'_>) -> Option<(Status, Round, Slot)> {
     (!status.seal_slot).then_some((status, round, slot))
 }
 
-fn is_his(attack: &Attack<'_>, round: Round, slot: Slot) -> bool {
+fn is_hostile_slot(attack: &Attack<'_>, round: Round, slot: Slot) -> bool {
     let sample = &attack.target.sample;
     sample.juror(round.0, slot.0).public() == sample.keys()[FOUNDER].public()
 }
 
-/// A header of his on the node's tip.
+/// Signs a header of the hostile founder on the node's tip.
 fn header(
     attack: &Attack<'_>,
     status: &Status,

@@ -1,4 +1,4 @@
-//! Strangers at the door: none of them comes as far as to say who he is.
+//! Attacks by strangers that never get as far as proving an identity.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, TcpStream};
@@ -9,20 +9,20 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::stranger::{Stranger, connect, preamble, say_and_wait, wait_for_end};
+use super::stranger::{Stranger, connect, preamble, send_and_wait, wait_for_end};
 use super::target::{Attack, Target};
 use crate::sample::{any_hash, key, network_text};
 use crate::test_node::TestNode;
 
-/// How often each of them tries: many times what the log may say.
+/// How often each attack is repeated. That is far more than the log may mention.
 const TIMES: u64 = 200;
 /// Connections at once, of which the node takes a few.
 const CONNECTIONS: usize = 2_000;
-/// Descriptors that this process needs beside those.
+/// The descriptors that this process needs besides the attack's connections.
 const OWN_DESCRIPTORS: u64 = 200;
 /// Connections that shake hands, and then take their time to say who they are.
 const SLOW_GREETINGS: u32 = 8;
-/// Where somebody else comes from.
+/// The address of a client that is not part of the attack.
 const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(127, 76, 1, 1);
 /// Handshakes that the node lets strangers have under way.
 const PENDING_MAX: usize = 256;
@@ -34,7 +34,7 @@ fn failed_handshakes_leave_nothing_behind() {
         let mut rng = Rng::new(&any_hash("garbage"));
         for _ in 0..TIMES {
             let bytes: Vec<u8> = (0..8).flat_map(|_| rng.next_u64().to_be_bytes()).collect();
-            say_and_wait(connect(attack.from, attack.at()), &bytes);
+            send_and_wait(connect(attack.from, attack.at()), &bytes);
         }
         attack.wait_for_ends("wrong_magic", TIMES);
     });
@@ -88,13 +88,13 @@ fn slow_handshakes_are_closed() {
         let elsewhere = connect(ELSEWHERE, attack.at());
         assert!(Stranger::handshake(elsewhere, attack.network()).is_some(), "{:?}", attack.ends());
         let all = u64::from(SLOW_GREETINGS) + u64::try_from(handshakes.len()).unwrap();
-        // Until the node has had enough; the pace is the attack.
+        // Send slowly until the node disconnects.
         for second in 0..bytes.len() {
             if attack.ends().values().sum::<u64>() >= all {
                 break;
             }
             for stream in &mut handshakes {
-                // Who found no place is told so by now.
+                // The node may have closed this connection already.
                 let _ = stream.write_all(&bytes[second..=second]);
             }
             for (stranger, bytes) in &mut greetings {
@@ -141,7 +141,7 @@ fn slow_handshakes_are_closed() {
 /// Sends the same bytes on many connections, one after the other.
 fn repeat(attack: &Attack<'_>, bytes: &[u8], code: &str) {
     for _ in 0..TIMES {
-        say_and_wait(connect(attack.from, attack.at()), bytes);
+        send_and_wait(connect(attack.from, attack.at()), bytes);
     }
     attack.wait_for_ends(code, TIMES);
 }
@@ -152,7 +152,7 @@ fn attacker_peers(attack: &Attack<'_>) -> usize {
     peers.filter(|peer| peer.endpoint.starts_with(&from)).count()
 }
 
-/// Gives this process as many descriptors as it may have; how many connections it can make then.
+/// Raises the descriptor limit to its maximum. Returns how many connections that allows.
 fn raise_descriptors() -> usize {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();

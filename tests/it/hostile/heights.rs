@@ -19,10 +19,10 @@ use crate::sample::{Sample, any_hash, key};
 const MILLION: u64 = 1_000_000;
 /// Rounds since the network began, without a block: enough for a long chain of one founder alone.
 const ROUNDS: u64 = 400_000;
-/// Three who are honest, and have too little weight to seal; and one who is not.
+/// Three honest founders, who cannot seal alone, and a hostile one.
 const WEIGHTS: [u8; 4] = [1, 1, 1, 3];
 const FOUNDER: usize = 3;
-/// How often each of those tries who have nothing.
+/// How often a peer without any blocks repeats its claim.
 const TIMES: u32 = 20;
 
 /// A chain of one founder alone. It is made before it is asked for: a node does not wait long.
@@ -41,7 +41,7 @@ impl Chain {
         chain
     }
 
-    /// The headers above a point of it.
+    /// The next headers of the chain above `point`.
     fn above(&self, point: &Point) -> Vec<SignedHeader> {
         let from = self.heights[&point.hash];
         self.headers[from..from + HEADERS_MAX].to_vec()
@@ -77,7 +77,7 @@ impl Chain {
 }
 
 /// A connection that shows a tip at height 1,000,000, and is asked for its headers.
-fn promise(attack: &Attack<'_>, key: &SecretKey) -> (Stranger, u32, Point) {
+fn claim_long_chain(attack: &Attack<'_>, key: &SecretKey) -> (Stranger, u32, Point) {
     let stranger =
         Stranger::handshake(connect(attack.from, attack.at()), attack.network()).unwrap();
     let mut stranger = stranger.greet(key).unwrap();
@@ -87,7 +87,8 @@ fn promise(attack: &Attack<'_>, key: &SecretKey) -> (Stranger, u32, Point) {
     let seal = Anchor::genesis(attack.network()).seal;
     let tip = Tip { point, round, slot, weight: MILLION, seal, forger: None };
     stranger.send(&Message::Tip(tip));
-    let find = stranger.hear(|message| matches!(message, Message::Find { .. })).unwrap();
+    let find =
+        stranger.wait_for_message(|message| matches!(message, Message::Find { .. })).unwrap();
     let Message::Find { request, .. } = find else { unreachable!("it is one") };
     stranger.send(&Message::Intersect { request, point: genesis(attack.network()) });
     let (request, above) = wanted(&mut stranger).unwrap();
@@ -95,7 +96,8 @@ fn promise(attack: &Attack<'_>, key: &SecretKey) -> (Stranger, u32, Point) {
 }
 
 fn wanted(stranger: &mut Stranger) -> Option<(u32, Point)> {
-    let asked = stranger.hear(|message| matches!(message, Message::WantHeaders { .. }))?;
+    let asked =
+        stranger.wait_for_message(|message| matches!(message, Message::WantHeaders { .. }))?;
     let Message::WantHeaders { request, above } = asked else { return None };
     Some((request, above))
 }
@@ -105,7 +107,7 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
     let mut target = Target::start(4, &WEIGHTS, FOUNDER, ROUNDS);
     target.attack("a million heights, and no header", |attack| {
         for number in 0..TIMES {
-            let (mut stranger, request, _) = promise(attack, &key(1_000 + number));
+            let (mut stranger, request, _) = claim_long_chain(attack, &key(1_000 + number));
             stranger.send(&Message::Headers { request, headers: Vec::new() });
             assert_eq!(stranger.wait_for_bye(), Some(ByeReason::Promise));
         }
@@ -117,7 +119,7 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
         let signature = hypernode_core::types::key::Signature([7; 64]);
         let headers = vec![SignedHeader { header, signature }; HEADERS_MAX];
         for number in 0..TIMES {
-            let (mut stranger, request, _) = promise(attack, &key(2_000 + number));
+            let (mut stranger, request, _) = claim_long_chain(attack, &key(2_000 + number));
             stranger.send(&Message::Headers { request, headers: headers.clone() });
             assert_eq!(stranger.wait_for_bye(), Some(ByeReason::Invalid));
         }
@@ -127,7 +129,7 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
         let sample = &attack.target.sample;
         let chain = Chain::new(sample);
         let founder = &sample.keys()[FOUNDER];
-        let (mut stranger, mut request, mut above) = promise(attack, founder);
+        let (mut stranger, mut request, mut above) = claim_long_chain(attack, founder);
         let mut taken = 0;
         loop {
             let headers = chain.above(&above);
@@ -138,7 +140,7 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
                 matches!(it, Message::WantHeaders { .. })
                     || taken >= WINDOW_MAX && matches!(it, Message::WantBodies { .. })
             };
-            match stranger.hear(is_next).unwrap() {
+            match stranger.wait_for_message(is_next).unwrap() {
                 Message::WantHeaders { request: number, above: point } => {
                     (request, above) = (number, point);
                 }

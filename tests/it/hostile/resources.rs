@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// How often a watch looks.
-const LOOK: Duration = Duration::from_millis(5);
+/// How often the monitor takes a sample.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// What a process holds at a moment.
 #[derive(Debug, Clone, Copy, Default)]
@@ -19,20 +19,20 @@ pub struct ResourceUsage {
     pub sockets: usize,
 }
 
-/// Looks at a process again and again for the most that it holds.
+/// Samples a process to find its peak usage.
 pub struct ResourceMonitor {
     ended: Arc<AtomicBool>,
     peak: JoinHandle<ResourceUsage>,
 }
 
 impl ResourceUsage {
-    /// Of a process that runs.
+    /// Reads the current usage of a running process.
     pub fn of(process: u32) -> ResourceUsage {
         let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
         let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse().ok());
         let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten();
-        // One may be closed before it is looked at.
+        // A descriptor may be closed before its link is read.
         let targets = descriptors.flatten().filter_map(|entry| fs::read_link(entry.path()).ok());
         let targets: Vec<PathBuf> = targets.collect();
         let is_socket = |target: &&PathBuf| target.to_string_lossy().starts_with("socket:");
@@ -53,7 +53,6 @@ impl ResourceUsage {
 }
 
 impl ResourceMonitor {
-    /// Watches from now on.
     pub fn start(process: u32) -> ResourceMonitor {
         let ended = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&ended);
@@ -61,14 +60,14 @@ impl ResourceMonitor {
             let mut peak = ResourceUsage::default();
             while !seen.load(Ordering::Relaxed) {
                 peak = peak.most(ResourceUsage::of(process));
-                thread::sleep(LOOK);
+                thread::sleep(SAMPLE_INTERVAL);
             }
             peak
         });
         ResourceMonitor { ended, peak }
     }
 
-    /// The most that was seen.
+    /// Stops sampling, and returns the peak usage.
     pub fn stop(self) -> ResourceUsage {
         self.ended.store(true, Ordering::Relaxed);
         self.peak.join().unwrap()

@@ -25,7 +25,7 @@ pub struct Stranger {
     channel: Channel,
     owed: Owed,
     decoder: FrameDecoder,
-    /// What each side said in the handshake.
+    /// The bytes that this side sent in the handshake.
     pub sent: Vec<u8>,
     pub heard: Vec<u8>,
 }
@@ -35,7 +35,7 @@ pub fn connect(from: Ipv4Addr, to: Endpoint) -> TcpStream {
     open(from, to, None)
 }
 
-/// The same with a small place for what comes in, so that what the node sends stays with the node.
+/// Connects with a small receive buffer, so that the node has to queue what it sends.
 pub fn connect_narrow(from: Ipv4Addr, to: Endpoint) -> TcpStream {
     open(from, to, Some(4096))
 }
@@ -60,8 +60,8 @@ pub fn preamble(network: &Network) -> Vec<u8> {
 }
 
 /// Sends bytes, as far as the other side takes them, and waits until it has closed.
-pub fn say_and_wait(mut stream: TcpStream, bytes: &[u8]) {
-    // It may have closed already.
+pub fn send_and_wait(mut stream: TcpStream, bytes: &[u8]) {
+    // The node may have closed the connection already.
     let _ = stream.write_all(bytes);
     wait_for_end(stream);
 }
@@ -72,7 +72,7 @@ pub fn wait_for_end(mut stream: TcpStream) {
     while read(&mut stream, &mut rest) > 0 {}
 }
 
-/// How many bytes came; none at the end, however it came.
+/// Returns the number of bytes read, or 0 if the connection was closed or reset.
 fn read(stream: &mut TcpStream, bytes: &mut [u8]) -> usize {
     match stream.read(bytes) {
         Ok(count) => count,
@@ -109,7 +109,7 @@ impl Stranger {
         }
     }
 
-    /// What proves a key on this connection.
+    /// Signs a `Hello` that proves `key` on this connection.
     pub fn hello(&self, key: &SecretKey) -> Hello {
         let role = [0];
         let parts: [&[u8]; 3] = [&self.channel.hash.0, &role, &key.public().0];
@@ -122,7 +122,7 @@ impl Stranger {
     pub fn greet(mut self, key: &SecretKey) -> Option<Stranger> {
         let hello = self.hello(key);
         self.send(&Message::Hello(hello));
-        self.hear(|message| matches!(message, Message::Tip(_)))?;
+        self.wait_for_message(|message| matches!(message, Message::Tip(_)))?;
         Some(self)
     }
 
@@ -132,13 +132,13 @@ impl Stranger {
         self.send_plain(&message.to_frame())
     }
 
-    /// Sends plaintext, whatever it is, in good records.
+    /// Encrypts and sends arbitrary bytes.
     pub fn send_plain(&mut self, plain: &[u8]) -> bool {
         let bytes = self.seal(plain);
         self.send_bytes(&bytes)
     }
 
-    /// The records of this plaintext, to be sent next.
+    /// Encrypts `plain`. The result must be the next bytes that are sent.
     pub fn seal(&mut self, plain: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.channel.sealer.seal(plain, &mut bytes).unwrap();
@@ -172,8 +172,8 @@ impl Stranger {
         }
     }
 
-    /// Reads until such a message.
-    pub fn hear(&mut self, is_it: impl Fn(&Message) -> bool) -> Option<Message> {
+    /// Reads messages until one matches `is_it`.
+    pub fn wait_for_message(&mut self, is_it: impl Fn(&Message) -> bool) -> Option<Message> {
         let start = Instant::now();
         loop {
             let message = self.next()?;
@@ -184,9 +184,9 @@ impl Stranger {
         }
     }
 
-    /// Reads until the node has closed; why, if it says so.
+    /// Reads until the node says goodbye, and returns its reason.
     pub fn wait_for_bye(&mut self) -> Option<ByeReason> {
-        let bye = self.hear(|message| matches!(message, Message::Bye(_)))?;
+        let bye = self.wait_for_message(|message| matches!(message, Message::Bye(_)))?;
         let Message::Bye(reason) = bye else { return None };
         Some(reason)
     }

@@ -18,13 +18,13 @@ use crate::test_node::TestNode;
 const ANONYMOUS_KIB_MAX: u64 = 48 * 1024;
 /// Connections of strangers that a node holds at once: pending handshakes, without a hello, observers, being closed.
 const CONNECTIONS_MAX: usize = 256 + 64 + 48 + 64;
-/// Its own, and those of commands.
+/// The node's descriptors for anything but connections of strangers.
 const OTHERS_MAX: usize = 64;
 /// Lines of the log that an attack may cause.
 const LINES_MAX: usize = 60;
-/// And a slot: who forged, the tip, the seal.
+/// The log lines that each block may add: its forger, the tip and the seal.
 const LINES_PER_BLOCK: usize = 6;
-/// Blocks by which the chain grows meanwhile.
+/// The blocks by which the chain must grow during an attack.
 const GROWTH: u64 = 2;
 
 /// The network. Its first founder is attacked.
@@ -38,12 +38,12 @@ pub struct Target {
 /// What an attack sees.
 pub struct Attack<'a> {
     pub target: &'a Target,
-    /// Where it comes from: no other attack does.
+    /// The source address, which is unique to this attack.
     pub from: Ipv4Addr,
 }
 
 impl Target {
-    /// Starts so many founders of those with these weights, on a network that began so many rounds ago.
+    /// Starts the first `honest` founders of a network that began `rounds` rounds ago.
     pub fn start(place: u8, weights: &[u8], honest: usize, rounds: u64) -> Target {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
         let [.., high, low] = std::process::id().to_be_bytes();
@@ -73,7 +73,6 @@ impl Target {
         target
     }
 
-    /// The network of all.
     pub fn network(&self) -> &Rc<Network> {
         &self.sample.network
     }
@@ -83,12 +82,12 @@ impl Target {
         &self.members[0]
     }
 
-    /// Where it listens.
+    /// The endpoint of the attacked node.
     pub fn at(&self) -> Endpoint {
         self.sample.network.founders[0].endpoint.unwrap()
     }
 
-    /// Waits until it is so with all.
+    /// Waits until the status of every honest node satisfies `is_so`.
     pub fn wait(&mut self, what: &str, is_so: impl Fn(&Status) -> bool) {
         for member in &mut self.members {
             member.wait(what, &is_so);
@@ -137,7 +136,6 @@ impl Target {
 }
 
 impl Attack<'_> {
-    /// The network of all.
     pub fn network(&self) -> &Rc<Network> {
         self.target.network()
     }
@@ -147,7 +145,7 @@ impl Attack<'_> {
         self.target.at()
     }
 
-    /// How connections from here have ended, and how many so.
+    /// Counts this attack's closed connections by reason.
     pub fn ends(&self) -> BTreeMap<String, u64> {
         let mut ends = BTreeMap::new();
         let from = format!("{}:", self.from);
@@ -159,12 +157,11 @@ impl Attack<'_> {
         ends
     }
 
-    /// Waits until so many have ended so.
+    /// Waits until `count` connections are closed, and asserts that all had the reason `code`.
     pub fn wait_for_ends(&self, code: &str, count: u64) {
         let what = format!("{count} of {code}");
         let ends = wait_for(&what, || {
             let ends = self.ends();
-            // Whatever became of them, so many are over.
             (ends.values().sum::<u64>() >= count).then_some(ends)
         });
         assert_eq!(ends.get(code), Some(&count), "{ends:?}");

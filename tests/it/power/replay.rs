@@ -1,8 +1,8 @@
 //! What a card could hold after a power cut, from the record of what a process did to its files.
 //!
-//! A change is safe when its file was flushed after it, a name when its directory was. Of what is not safe a card may
-//! have the first so many and of the next one the beginning, or any, or of each piece of it any sectors, of which some
-//! have stopped half way; and of a file the length without the bytes.
+//! A write is durable once its file is flushed, and a name once its directory is. Of the other
+//! changes, a card may keep a prefix, any subset, or single sectors, some of them torn. It may also
+//! keep a file's length without its bytes.
 //!
 //! Not here: cards that lie about a flush, that damage what was safe before (neighbours in flash), or that leave a sector
 //! neither old nor new; and LMDB's lock file, which is written through a map and made anew by whoever opens first.
@@ -29,7 +29,7 @@ pub struct Operation {
 pub enum Action {
     Create,
     MakeDir,
-    /// `waits`: it returned when the bytes were on disk.
+    /// `waits` says whether the call returned only after the bytes were on disk.
     Write {
         at: usize,
         bytes: Vec<u8>,
@@ -84,7 +84,7 @@ fn number(rest: &mut &[u8]) -> usize {
     usize::try_from(u64::from_ne_bytes(bytes)).expect("it fits a memory")
 }
 
-/// What may have happened of what is not safe.
+/// Which of the unflushed changes may survive a power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
     InOrder,
@@ -103,7 +103,7 @@ enum Node {
     File(usize),
 }
 
-/// What is not safe yet.
+/// A change that is not durable yet.
 #[derive(Debug, Clone)]
 enum Change {
     Write {
@@ -115,7 +115,7 @@ enum Change {
         file: usize,
         length: usize,
     },
-    /// A name stands for something, and another for nothing any more.
+    /// A directory entry is added, removed, or both.
     Name {
         now: Option<(String, Node)>,
         gone: Option<String>,
@@ -125,7 +125,7 @@ enum Change {
 /// A card while a process works on it.
 #[derive(Debug, Clone, Default)]
 pub struct Card {
-    /// Safe bytes of each file that was ever made, and safe names.
+    /// The durable bytes of each file that was ever created.
     files: Vec<Vec<u8>>,
     names: BTreeMap<String, Node>,
     /// Names as the process sees them.
@@ -134,25 +134,25 @@ pub struct Card {
 }
 
 impl Card {
-    /// The process does this, and it ends.
+    /// Applies an operation that has completed.
     pub fn work(&mut self, operation: &Operation) {
         let begun = self.waiting.len();
         self.begin(operation);
         match (&operation.action, self.seen.get(&operation.path)) {
             (Action::Flush, Some(Node::File(file))) => {
                 let file = *file;
-                self.settle(|change| change.file() == Some(file));
+                self.make_durable(|change| change.file() == Some(file));
             }
-            (Action::Flush, _) => self.settle(|change| change.is_name_in(&operation.path)),
+            (Action::Flush, _) => self.make_durable(|change| change.is_name_in(&operation.path)),
             (Action::Write { waits: true, .. }, _) => {
                 let write = self.waiting[begun].clone();
-                self.settle(|change| change.overlaps(&write));
+                self.make_durable(|change| change.overlaps(&write));
             }
             _ => {}
         }
     }
 
-    /// The process does this, and the power goes before it knows the end of it.
+    /// Starts an operation, without making anything durable.
     pub fn begin(&mut self, operation: &Operation) {
         let path = operation.path.clone();
         let file = |seen: &BTreeMap<String, Node>| match seen.get(&operation.path) {
@@ -183,13 +183,13 @@ impl Card {
     }
 
     /// Changes that match are safe from here on.
-    fn settle(&mut self, is_safe: impl Fn(&Change) -> bool) {
+    fn make_durable(&mut self, is_safe: impl Fn(&Change) -> bool) {
         for change in std::mem::take(&mut self.waiting) {
-            if is_safe(&change) { self.happen(&change) } else { self.waiting.push(change) }
+            if is_safe(&change) { self.apply(&change) } else { self.waiting.push(change) }
         }
     }
 
-    fn happen(&mut self, change: &Change) {
+    fn apply(&mut self, change: &Change) {
         match change {
             Change::Write { file, at, bytes } => write(&mut self.files[*file], *at, bytes),
             Change::Cut { file, length } => self.files[*file].resize(*length, 0),
@@ -197,14 +197,14 @@ impl Card {
         }
     }
 
-    /// The power goes: what of the rest has happened, a die says.
+    /// Cuts the power, and draws which unflushed changes survive.
     pub fn lose(&mut self, loss: Loss, rng: &mut Rng) {
         let waiting = std::mem::take(&mut self.waiting);
         let kept = rng.below(waiting.len() as u64 + 1);
         let likely = [10, 50, 90][usize::try_from(rng.below(3)).expect("three")];
         for (change, number) in waiting.iter().zip(0..) {
             match (loss, change) {
-                (Loss::InOrder, _) if number < kept => self.happen(change),
+                (Loss::InOrder, _) if number < kept => self.apply(change),
                 // The one that was under way stops at any byte.
                 (Loss::InOrder, Change::Write { file, at, bytes }) => {
                     let length = rng.index(bytes.len() + 1);
@@ -222,7 +222,7 @@ impl Card {
                         write(&mut self.files[*file], at, &part[..length]);
                     }
                 }
-                _ if rng.below(100) < likely => self.happen(change),
+                _ if rng.below(100) < likely => self.apply(change),
                 // A file may have its length already, and not yet its bytes.
                 (_, Change::Write { file, at, bytes }) if rng.one_in(3) => {
                     let file = &mut self.files[*file];
@@ -262,7 +262,7 @@ impl Change {
         name.rsplit_once('/').map_or("", |(dir, _)| dir) == dir
     }
 
-    /// Whether it is of the same bytes: of two versions the page cache has the later one.
+    /// Whether two writes touch the same bytes. The page cache then holds only the later one.
     fn overlaps(&self, write: &Change) -> bool {
         match (self, write) {
             (
@@ -289,7 +289,7 @@ fn write(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     file[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// Cut where sectors begin, each with its place.
+/// Splits a write at sector boundaries. Returns each part with its offset.
 fn sectors(at: usize, bytes: &[u8]) -> Vec<(&[u8], usize)> {
     let first = (SECTOR - at % SECTOR).min(bytes.len());
     let (head, tail) = bytes.split_at(first);

@@ -425,7 +425,7 @@ fn chain_message() -> impl Strategy<Value = Message> {
     ]
 }
 
-/// What a hostile hand does to good bytes.
+/// A way to corrupt an encoding.
 #[derive(Debug, Clone)]
 pub enum Damage {
     Flip(prop::sample::Index, u8),
@@ -448,8 +448,8 @@ pub fn damage() -> impl Strategy<Value = Damage> {
 }
 
 impl Damage {
-    /// The bytes after it.
-    pub fn done_to(&self, bytes: &[u8]) -> Vec<u8> {
+    /// Returns a copy of `bytes` with this damage.
+    pub fn apply(&self, bytes: &[u8]) -> Vec<u8> {
         let mut bytes = bytes.to_vec();
         let place = |at: &prop::sample::Index, bytes: &Vec<u8>| at.index(bytes.len().max(1));
         match self {

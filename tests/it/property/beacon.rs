@@ -13,7 +13,7 @@ use hypernode_core::types::tx::Tx;
 use crate::history::{History, committed, equivocation, proof};
 use crate::sample::Sample;
 
-/// As many as a forger would try.
+/// How many secrets the cheating forger tries.
 const SECRETS: u64 = 10_000;
 
 /// A chain up to the last slot of round 3, in which its juror is to reveal a secret; that slot is still empty.
@@ -60,7 +60,7 @@ fn private_forger_cannot_choose_plans_by_trying_secrets() {
         taken += u32::from(verdict != Err(Refusal::Reveal));
     }
     assert_eq!(taken, 0);
-    // Neither does anything else that it can put into its block.
+    // Nothing else that the forger can put into its block changes the plans either.
     let expected = plans_after(&history, Some(&good));
     let offender = &sample.keys()[0];
     let proof = proof(&sample, &sample.keys()[1], 3, equivocation(&sample, offender, 2));

@@ -17,7 +17,7 @@ use proptest::sample::Index;
 use super::cases;
 use crate::sample::{Sample, any_hash, identified, key};
 
-/// One of few messages, so that keys meet.
+/// A message from a small set, so that keys often collide.
 fn unsigned(round: u64, sender: u8, kind: Option<u32>) -> Tx {
     let body = match kind {
         None => Body::Heartbeat { version: 1, commitment: Hash([0; 32]), capacity: 1 },
@@ -164,7 +164,7 @@ proptest! {
         prop_assert_eq!(rules.check_header(&block.header, &parent), Ok(()));
         prop_assert!(rules.check_root(header, &block.messages.clone().into()).is_ok());
         prop_assert_eq!(rules.check_body(header, &block.messages.clone().into(), &state), Ok(()));
-        // Whoever checks has seen none of the signatures.
+        // Validate with a cold signature cache.
         let stranger = Sample::edited(&weights, &[
             ("messages_min = 0", &limits[0]),
             ("senders_min = 0", &limits[1]),
@@ -172,7 +172,7 @@ proptest! {
         ]);
         prop_assert_eq!(stranger.rules().check_header(&block.header, &parent), Ok(()));
         prop_assert_eq!(stranger.rules().check_body(header, &block.messages.clone().into(), &state), Ok(()));
-        // What is left out is not valid beside what is in.
+        // Each message that was left out must be invalid, or conflict with an included one.
         for (id, why) in left_out {
             let tx = offered.iter().find(|tx| tx.id() == id).expect("one of those offered");
             let alone = rules.check_message(tx, &sample.block_context(3), &state);

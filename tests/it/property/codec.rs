@@ -86,7 +86,7 @@ proptest! {
     ) {
         let whole = message.to_frame();
         // The length is made right again, so that the damage reaches the decoder.
-        let damaged = |body: &[u8], damage: &Damage| damage.done_to(body);
+        let damaged = |body: &[u8], damage: &Damage| damage.apply(body);
         let body = damages.iter().fold(whole[FRAME_HEAD..].to_vec(), |body, damage| damaged(&body, damage));
         let length = u32::try_from(body.len()).expect("a small body").to_be_bytes();
         let frame = [&whole[..1], &length, &body].concat();
@@ -141,9 +141,9 @@ proptest! {
         round_trip(&seal.certificate);
         round_trip(&seal.certificate.checkpoint);
         round_trip(&vote);
-        every_record(&damage.done_to(&encode(&seal)));
-        every_record(&damage.done_to(&encode(&vote)));
-        every_record(&damage.done_to(&encode(&signed)));
+        every_record(&damage.apply(&encode(&seal)));
+        every_record(&damage.apply(&encode(&vote)));
+        every_record(&damage.apply(&encode(&signed)));
     }
 
     #[test]
@@ -153,9 +153,9 @@ proptest! {
         damage in arbitrary::damage(),
         noise in vec(any::<u8>(), 0..200),
     ) {
-        every_record(&damage.done_to(&encode(&block)));
-        every_record(&damage.done_to(&encode(&block.messages)));
-        every_record(&damage.done_to(&encode(&header)));
+        every_record(&damage.apply(&encode(&block)));
+        every_record(&damage.apply(&encode(&block.messages)));
+        every_record(&damage.apply(&encode(&header)));
         every_record(&noise);
     }
 
@@ -173,7 +173,7 @@ proptest! {
         let text = address.to_string();
         prop_assert_eq!(Address::parse(&text, prefix), Ok(address));
         prop_assert!(Address::parse(&text, prefix.wrapping_add(1)).is_err());
-        if let Ok(other) = String::from_utf8(damage.done_to(text.as_bytes())) {
+        if let Ok(other) = String::from_utf8(damage.apply(text.as_bytes())) {
             let read = Address::parse(&other, prefix);
             prop_assert!(read.is_err() || read == Ok(address) && other == text, "{} is {:?}", other, read);
         }
@@ -200,7 +200,7 @@ proptest! {
     fn network_round_trips_through_its_file(weights in vec(1_u8..4, 0..9), damage in arbitrary::damage()) {
         let network = Sample::new(&weights).network;
         prop_assert_eq!(Network::parse(&network.to_toml()), Ok(Network::clone(&network)));
-        if let Ok(text) = String::from_utf8(damage.done_to(network_text(&weights, &[]).as_bytes())) {
+        if let Ok(text) = String::from_utf8(damage.apply(network_text(&weights, &[]).as_bytes())) {
             if let Ok(other) = Network::parse(&text) {
                 prop_assert_eq!(Network::parse(&other.to_toml()), Ok(other));
             }
@@ -302,7 +302,8 @@ fn lists_in_messages_about_seals_have_limits() {
 
 #[test]
 fn list_lengths_are_checked_before_memory_is_reserved() {
-    // request 0, and one more than there may be, of which nothing follows: read one by one, they would be malformed.
+    // Each body has request 0 and a list length just above the limit, but no items. Reading the
+    // items first would give another error.
     for (kind, body) in [(10, [0, 129, 1].as_slice()), (23, &[0, 65])] {
         let error = CodecError::TooLong;
         assert_eq!(Message::from_body(kind, body), Err(FrameError::Body { kind, error }));

@@ -81,7 +81,7 @@ fn absent_voter_keeps_its_vote_when_three_voters_would_be_left() {
     (1..20).for_each(|number| round(&mut history, number, &[0, 1, 2]));
     let state = &history.newest().state;
     assert_eq!((state.active().count(), state.voters.len()), (3, 4));
-    // So that any other one may be away next, once the first is back.
+    // Once the absent member is back, any other one may be away.
     (20..40).for_each(|number| round(&mut history, number, &[1, 2, 3]));
     assert_eq!(history.newest().state.voters.len(), 4);
 }
@@ -113,7 +113,7 @@ fn equivocator_draws_no_tickets_for_24_rounds_but_still_votes() {
     history.forge(3, 0, &[message]);
     let second = history.seal();
     assert_eq!(second.state.penalties, [Penalty { address, last_round: Round(27) }]);
-    // And when it is over, it is forgotten.
+    // An expired penalty is removed from the state.
     history.forge(27, 0, &[]);
     assert_eq!(history.seal().state.penalties, []);
 }

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use super::cases;
 use crate::sample::{Sample, key};
 
-/// Number `place` of the eight-byte numbers of a hash, modulo.
+/// Reads the eight-byte number at index `place` of a hash, modulo `of`.
 fn pick(score: &Hash, place: usize, of: usize) -> usize {
     let bytes: [u8; 8] = score.0[8 * place..8 * place + 8].try_into().expect("8 bytes");
     let number = u64::from_be_bytes(bytes) % u64::try_from(of).expect("a length");

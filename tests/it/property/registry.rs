@@ -192,7 +192,7 @@ proptest! {
             next.follower.resume(summary);
             let height = next.follower.tip().map(|block| block.height);
             prop_assert!(height.is_some(), "it is taken");
-            // What was told before the start is not told again.
+            // Outcomes from before the summary are not reported again.
             next.said = reader.said.clone();
             next.said.retain(|at, _| Some(*at) <= height);
         }
@@ -200,7 +200,7 @@ proptest! {
         next.check(&replay(&rules.1, &world.rows));
         let [tip, expected] = [&next, &reader].map(|it| it.follower.tip().map(|block| block.height));
         prop_assert_eq!(tip, expected);
-        // Above what was summed up, or with it and all in between.
+        // The rollback either stays above the summary or reaches below it.
         world.roll_back(gone);
         for reader in [&mut reader, &mut next] {
             world.follow(&[], reader);

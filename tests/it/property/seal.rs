@@ -29,31 +29,32 @@ const SLOTS: u32 = 5;
 /// What happens in a round.
 #[derive(Debug, Clone)]
 struct Events {
-    /// Rounds without a block before it.
+    /// The number of empty rounds before this one.
     pause: u64,
     /// Bit i: the juror of slot i forges.
     forged: u8,
-    /// Messages: who, for the round before, in which slot, what.
-    said: Vec<(Index, bool, u32, Saying)>,
+    /// The round's messages: the sender, whether it is for the previous round, the slot, and the
+    /// content.
+    said: Vec<(Index, bool, u32, Content)>,
     sealed: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Saying {
+enum Content {
     Heartbeat,
     Committed,
-    /// Somebody's two blocks, so many rounds ago.
+    /// Evidence of two blocks: the offender, and how many rounds ago.
     Blocks(u8, u64),
-    /// Somebody's two votes, so many seals ago.
+    /// Evidence of two votes: the offender, and how many seals ago.
     Votes(u8, u64),
 }
 
 fn events() -> impl Strategy<Value = Vec<Events>> {
     let saying = prop_oneof![
-        2 => Just(Saying::Heartbeat),
-        6 => Just(Saying::Committed),
-        1 => (0_u8..8, 0_u64..30).prop_map(|(who, ago)| Saying::Blocks(who, ago)),
-        1 => (0_u8..8, 0_u64..4).prop_map(|(who, ago)| Saying::Votes(who, ago)),
+        2 => Just(Content::Heartbeat),
+        6 => Just(Content::Committed),
+        1 => (0_u8..8, 0_u64..30).prop_map(|(who, ago)| Content::Blocks(who, ago)),
+        1 => (0_u8..8, 0_u64..4).prop_map(|(who, ago)| Content::Votes(who, ago)),
     ];
     let said = vec((any::<Index>(), any::<bool>(), 0..SLOTS, saying), 0..14);
     let pause = prop_oneof![8 => Just(0_u64), 2 => 1_u64..3, 1 => 20_u64..30];
@@ -95,14 +96,14 @@ fn play<'a>(sample: &'a Sample, all: &[Events]) -> History<'a> {
                 let for_round = round - u64::from(*late);
                 let newest = history.seals.last().expect("genesis").0.seal;
                 let tx = match saying {
-                    Saying::Heartbeat => sample.heartbeat(who.index(6), for_round),
-                    Saying::Committed => committed(sample, sender, for_round),
-                    Saying::Blocks(who, ago) => {
+                    Content::Heartbeat => sample.heartbeat(who.index(6), for_round),
+                    Content::Committed => committed(sample, sender, for_round),
+                    Content::Blocks(who, ago) => {
                         let key = &sample.keys()[usize::from(*who) % 6];
                         let then = round.saturating_sub(*ago);
                         proof(sample, sender, for_round, equivocation(sample, key, then))
                     }
-                    Saying::Votes(who, ago) => {
+                    Content::Votes(who, ago) => {
                         let index = (newest.index + 1).saturating_sub(*ago);
                         let votes = two_votes(sample, usize::from(*who) % 6, index);
                         proof(sample, sender, for_round, votes)

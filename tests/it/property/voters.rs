@@ -16,7 +16,8 @@ use super::cases;
 use crate::history::{History, committed};
 use crate::sample::{BY_LEDGER, Sample};
 
-/// Plays a round with the members that are there, and seals it when their votes are enough. Whether they were.
+/// Plays a round without the members in `away`. Seals it if the others are a quorum, and returns
+/// whether they were.
 fn round(history: &mut History, number: u64, away: &BTreeSet<usize>, next: &[Registered]) -> bool {
     let sample = history.sample;
     let is_away = |key: PublicKey| away.iter().any(|at| sample.keys()[*at].public() == key);

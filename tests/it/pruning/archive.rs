@@ -86,7 +86,7 @@ fn changed_cut_or_foreign_export_is_refused_before_anything_is_replaced() {
 
 #[test]
 fn records_that_wait_travel_only_on_request_and_only_to_their_own_node() {
-    let mut mesh = Mesh::new(1, (1_200, 2, 5));
+    let mut mesh = Mesh::new(1, 1_200, 2, 5);
     mesh.pass(5);
     mesh.write(0, "waits".to_owned());
     mesh.close(0);
@@ -109,7 +109,7 @@ fn records_that_wait_travel_only_on_request_and_only_to_their_own_node() {
 
 #[test]
 fn archive_grows_by_what_is_new_and_keeps_what_the_node_has_pruned() {
-    let mut mesh = Mesh::new(1, (1_200, 2, ROUNDS));
+    let mut mesh = Mesh::new(1, 1_200, 2, ROUNDS);
     let push = |mesh: &Mesh| {
         json(&mesh.run(0, &["archive", "push", "../archive", "--object-kib", "4", "--json"]))
     };

@@ -51,7 +51,7 @@ fn export_into_a_stalled_pipe_does_not_grow_the_database() {
 
 #[test]
 fn server_that_refuses_to_tell_whether_a_segment_is_there_is_no_damage() {
-    let mut mesh = Mesh::new(1, (1_200, 2, 5));
+    let mut mesh = Mesh::new(1, 1_200, 2, 5);
     mesh.pass(5);
     assert!(mesh.run(0, &["archive", "push", "archive"]).status.success());
     let head = fs::read(mesh.dir(0).join("archive/head.zst")).unwrap();
@@ -73,7 +73,7 @@ fn server_that_refuses_to_tell_whether_a_segment_is_there_is_no_damage() {
 
 #[test]
 fn each_upload_has_the_checksum_that_amazon_wants_for_object_lock() {
-    let mut mesh = Mesh::new(1, (1_200, 2, 5));
+    let mut mesh = Mesh::new(1, 1_200, 2, 5);
     mesh.pass(5);
     let server = serve(|request| match request.starts_with("PUT") {
         true if request.contains("Content-MD5: ") => (200, Vec::new()),

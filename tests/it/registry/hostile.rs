@@ -1,4 +1,4 @@
-//! Ledgers that are broken, foreign, or say absurd things: a clear word, and no wrong weight.
+//! Damaged, foreign or absurd ledgers must give a clear error, and never a wrong weight.
 
 use std::fs;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{ADDRESS, Ledger, OWNER, TABLE, explain};
 
-/// So long that it does not end a look.
+/// A time budget so large that it never ends a read.
 const LOOK: Duration = Duration::from_secs(60);
 
 fn data(ip: &str) -> String {
@@ -90,7 +90,7 @@ fn invalid_amount_damages_the_ledger_from_its_block_on() {
         ledger.pay(800_000, "x", OWNER, 10_000);
         ledger.register(800_001, OWNER, data("203.0.113.1"));
         ledger.pay(800_002, "x", "y", cell.clone());
-        // Would drop it.
+        // This payment would drop the registration if it counted.
         ledger.pay(800_003, OWNER, "x", 10_000);
         let found = ledger.explain(&[]);
         assert_eq!(found["registry"][0]["weight"], 1, "{cell:?}");
@@ -190,7 +190,8 @@ fn rows_without_a_height_belong_to_no_block() {
 #[test]
 fn ledger_that_could_keep_a_node_busy_for_ever_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
-    // Small ones of their kind. A view can have endless rows as well, and a column take hours.
+    // These examples are harmless, but a view can have endless rows, and a computed column can take
+    // hours.
     let columns = TABLE.split_once('(').expect("columns").1.trim_end_matches(')');
     let (others, _) = columns.split_once(", openfield").expect("it is the last");
     let view = "CREATE VIEW transactions AS SELECT 1 AS rowid, 1 AS block_height, 0 AS timestamp, '' AS address, \

@@ -85,7 +85,7 @@ fn plan_is_made_from_seal_named_by_last_block_before_its_round() {
     let by_genesis = sample.juror(3, slot).public();
     let wrong = changed(&sample, &block, |header| header.forger = by_genesis);
     assert_eq!(rules.check_header(&wrong, &history.parent), Err(Refusal::WrongJuror));
-    // Who does not have the state of the seal cannot say who forges.
+    // Without the seal's state, a node cannot know the juror.
     let fresh = Sample::new(&WEIGHTS);
     let verdict = fresh.rules().check_header(&block.header, &history.parent);
     assert_eq!(verdict, Err(Refusal::UnknownSeal));
@@ -179,7 +179,7 @@ fn vote(sample: &Sample, who: &SecretKey, at: (u64, u32, Step), value: Option<Ha
 }
 
 /// The verdict on evidence in a block of round 30 that names seal 30.
-fn judged(sample: &Sample, evidence: Evidence) -> Verdict {
+fn check_evidence(sample: &Sample, evidence: Evidence) -> Verdict {
     let tx = proof(sample, &sample.keys()[0], 30, evidence);
     let seal = SealRef { index: 30, checkpoint: any_hash("seal") };
     let block = BlockContext { round: Round(30), seal };
@@ -198,13 +198,13 @@ fn two_blocks_for_one_slot_are_evidence_until_it_expires() {
         (u64::MAX / 100_000, Err(Refusal::TooEarly)),
     ] {
         assert_eq!(
-            judged(&sample, equivocation(&sample, offender, round)),
+            check_evidence(&sample, equivocation(&sample, offender, round)),
             verdict,
             "round {round}"
         );
     }
     let stranger = equivocation(&sample, &key(77), 29);
-    assert_eq!(judged(&sample, stranger), Err(Refusal::Unregistered));
+    assert_eq!(check_evidence(&sample, stranger), Err(Refusal::Unregistered));
 }
 
 #[test]
@@ -240,14 +240,14 @@ fn two_blocks_are_evidence_only_when_they_contradict() {
     ] {
         for (a, b) in [(&low, &second), (&second, &low)] {
             let evidence = Evidence::Blocks(a.clone(), b.clone());
-            assert_eq!(judged(&sample, evidence), Err(Refusal::Evidence), "{what}");
+            assert_eq!(check_evidence(&sample, evidence), Err(Refusal::Evidence), "{what}");
         }
     }
     let swapped = Evidence::Blocks(high.clone(), low.clone());
-    assert_eq!(judged(&sample, swapped), Err(Refusal::Evidence), "one pair has one form");
+    assert_eq!(check_evidence(&sample, swapped), Err(Refusal::Evidence), "one pair has one form");
     assert_eq!(Evidence::of_blocks(&high, &low), Evidence::of_blocks(&low, &high));
     assert_eq!(Evidence::of_blocks(&low, &low), None);
-    assert_eq!(judged(&sample, Evidence::Blocks(low, high)), Ok(()));
+    assert_eq!(check_evidence(&sample, Evidence::Blocks(low, high)), Ok(()));
 }
 
 #[test]
@@ -267,12 +267,12 @@ fn two_votes_are_evidence_only_when_they_contradict() {
         (32, Err(Refusal::TooEarly)),
     ] {
         let evidence = pair(index).expect("they exclude each other");
-        assert_eq!(judged(&sample, evidence), verdict, "for seal {index}");
+        assert_eq!(check_evidence(&sample, evidence), verdict, "for seal {index}");
     }
     let first = vote(&sample, who, at(30), a);
     let nil = vote(&sample, who, at(30), None);
-    assert_eq!(judged(&sample, Evidence::Votes(nil, first)), Ok(()), "nil is a vote");
-    assert_eq!(judged(&sample, Evidence::Votes(first, nil)), Err(Refusal::Evidence));
+    assert_eq!(check_evidence(&sample, Evidence::Votes(nil, first)), Ok(()), "nil is a vote");
+    assert_eq!(check_evidence(&sample, Evidence::Votes(first, nil)), Err(Refusal::Evidence));
     let mut broken = vote(&sample, who, at(30), b);
     broken.signature = Signature([1; 64]);
     for (what, second) in [
@@ -285,7 +285,7 @@ fn two_votes_are_evidence_only_when_they_contradict() {
     ] {
         for (low, high) in [(first, second), (second, first)] {
             let evidence = Evidence::Votes(low, high);
-            assert_eq!(judged(&sample, evidence), Err(Refusal::Evidence), "{what}");
+            assert_eq!(check_evidence(&sample, evidence), Err(Refusal::Evidence), "{what}");
         }
     }
 }
@@ -318,7 +318,7 @@ fn same_evidence_is_in_a_chain_once_whoever_sends_it() {
         }
         assert!(history.state.holds(&key), "round {round}");
     }
-    // Then it could not be brought again anyway.
+    // The chain forgets the evidence once it has expired.
     history.forge(26, 0, &[]);
     assert!(!history.state.holds(&key));
     let block = sample.block_context(26);

@@ -2,7 +2,7 @@
 
 use super::source::{Source, has_word};
 
-/// Those enums.
+/// The enums whose matches may have no wildcard arm.
 const CLOSED: [&str; 5] = ["Event::", "Effect::", "Message::", "Note::", "Body::"];
 
 /// An open block of a match: whether an arm names a closed enum, and the line of an arm that takes everything.

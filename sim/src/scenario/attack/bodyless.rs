@@ -1,5 +1,5 @@
-//! A header without a body at every slot of a round (`docs/protocol.md` §8): who waits for bodies must not wait for long,
-//! or a third of the jurors could keep all others from forging.
+//! Attackers announce headers and never serve their bodies (`docs/protocol.md` §8). A node must not
+//! wait long for a body, or a third of the jurors could keep all others from forging.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,38 +15,42 @@ use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
 use crate::participants::Participants;
-use crate::scenario::runner::{self, Notes};
-use crate::script::{Scene, Script};
+use crate::scenario::runner::{self, Observations};
+use crate::script::{Script, ScriptContext};
 
-/// The round in which it happens. Its plan is that of genesis, known from the start.
+/// The round of the attack. Its jurors are drawn from genesis, so they are known from the start.
 const ROUND: Round = Round(1);
 /// Rounds of a run.
 const ROUNDS: u64 = 5;
-/// Every so many slots one is a villain's.
-const APART: u32 = 3;
-/// Virtual milliseconds after the start of a slot, before its forger forges.
+/// One in this many slots belongs to an attacker.
+const ATTACKER_SLOT_INTERVAL: u32 = 3;
+/// How soon after the start of a slot a late header is sent. That is before the slot's juror
+/// forges.
 const EARLY_MS: u64 = 300;
 
-/// When a header without a body is shown, and how many of a slot.
+/// When an attacker announces headers without bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bait {
-    /// In its own slot, as a block would be.
+    /// One header in the attacker's own slot, like a normal block.
     InTime,
-    /// At the start of the slot after it.
+    /// One header at the start of the next slot.
     Late,
-    /// Two of a slot, at the start of each of the two slots after it: together they are there in all slots.
+    /// Two headers, one at the start of each of the next two slots, so that every honest slot gets
+    /// one.
     TwoPerSlot,
 }
 
-/// What a round came to.
+/// The result of [`bodyless`].
 #[derive(Debug)]
 pub struct Bodyless {
     pub honest: u64,
-    /// Headers shown, and honest hosts that received one, where they were fewest.
+    /// The number of headers that were announced without a body.
     pub shown: u64,
+    /// The fewest honest hosts that received any one of these headers.
     pub received: u64,
-    /// Slots of the round that are honest, and those filled in the final chain.
+    /// The number of slots of honest jurors in the attacked round.
     pub slots: u64,
+    /// The honest slots of the attacked round that have a block in the final chain.
     pub filled: u64,
     /// Honest slots that were missed because bodies were missing.
     pub behind: u64,
@@ -57,21 +61,21 @@ pub struct Bodyless {
     pub violations: Vec<Violation>,
 }
 
-/// Headers shown.
-type Shown = Rc<RefCell<Vec<BlockHash>>>;
+/// The hashes of the headers that the attackers have announced.
+type Announced = Rc<RefCell<Vec<BlockHash>>>;
 
-struct Baiter {
+struct HeaderSender {
     key: SecretKey,
     bait: Bait,
-    /// What is to be shown, and when.
-    due: BTreeMap<u64, Rc<Message>>,
-    shown: Shown,
-    made: bool,
+    /// The announcements to send, by time.
+    scheduled: BTreeMap<u64, Rc<Message>>,
+    shown: Announced,
+    has_scheduled: bool,
 }
 
-impl Baiter {
-    /// Another header for the slot, of a message that nobody has.
-    fn empty(
+impl HeaderSender {
+    /// Announces a variant of `header` whose body includes a message that does not exist.
+    fn announce_without_body(
         &self,
         header: &SignedHeader,
         ids: &[TxId],
@@ -89,36 +93,42 @@ impl Baiter {
         }
     }
 
-    /// Plans what is shown instead of a block of the round.
-    fn prepare(&mut self, header: &SignedHeader, ids: &[TxId], scene: &Scene) {
-        let participants = scene.view.participants;
+    /// Schedules the headers that are announced in place of the attacker's block.
+    fn schedule_headers(&mut self, header: &SignedHeader, ids: &[TxId], context: &ScriptContext) {
+        let participants = context.view.participants;
         let clock = participants.network.clock;
         let into =
-            scene.view.now.wall.since(clock.start_of(header.header.round, header.header.slot));
-        let next = scene.view.time - into + clock.slot_ms + EARLY_MS;
+            context.view.now.wall.since(clock.start_of(header.header.round, header.header.slot));
+        let next = context.view.time - into + clock.slot_ms + EARLY_MS;
         let times = match self.bait {
-            Bait::InTime => vec![scene.view.time],
+            Bait::InTime => vec![context.view.time],
             Bait::Late => vec![next],
             Bait::TwoPerSlot => vec![next, next + clock.slot_ms],
         };
         for (number, at) in (0..).zip(times) {
-            self.due.insert(at, Rc::new(self.empty(header, ids, number, participants)));
+            self.scheduled
+                .insert(at, Rc::new(self.announce_without_body(header, ids, number, participants)));
         }
     }
 }
 
-impl Script for Baiter {
-    fn hides(&mut self, event: &Event, _scene: &Scene) -> bool {
+impl Script for HeaderSender {
+    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
         let Message::NewBlock { header, .. } = &**message else { return false };
         header.header.forger == self.key.public()
     }
 
-    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let mut bent = Vec::with_capacity(effects.len());
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let mut tampered = Vec::with_capacity(effects.len());
         for effect in effects {
             let Effect::Send { message, .. } = &effect else {
-                bent.push(effect);
+                tampered.push(effect);
                 continue;
             };
             let own = |header: &SignedHeader| {
@@ -126,13 +136,13 @@ impl Script for Baiter {
             };
             if let Message::NewBlock { header, ids } = &**message {
                 if own(header) {
-                    if !std::mem::replace(&mut self.made, true) {
-                        self.prepare(header, ids, scene);
+                    if !std::mem::replace(&mut self.has_scheduled, true) {
+                        self.schedule_headers(header, ids, context);
                     }
                     continue;
                 }
             } else if let Message::Tip(tip) = &**message {
-                let hidden = scene.view.oracle.get(&tip.point.hash);
+                let hidden = context.view.oracle.get(&tip.point.hash);
                 if hidden.is_some_and(|it| it.forger == self.key.public() && it.round == ROUND) {
                     continue;
                 }
@@ -141,46 +151,51 @@ impl Script for Baiter {
                     continue;
                 }
             }
-            bent.push(effect);
+            tampered.push(effect);
         }
-        while let Some(entry) = self.due.first_entry().filter(|it| *it.key() <= scene.view.time) {
+        while let Some(entry) =
+            self.scheduled.first_entry().filter(|it| *it.key() <= context.view.time)
+        {
             let message = entry.remove();
             if let Message::NewBlock { header, .. } = &*message {
                 self.shown.borrow_mut().push(header.hash());
             }
-            bent.push(Effect::Send { peers: scene.ready.clone(), message });
+            tampered.push(Effect::Send { peers: context.ready.clone(), message });
         }
-        bent
+        tampered
     }
 }
 
-/// Ten HNs, nine of them with one slot each in round 1; every third slot is a villain's, who shows headers instead of its
-/// block. The villains are fewer than a third of the voters.
+/// Runs ten members, nine of which have one slot each in round 1. Every third slot belongs to an
+/// attacker, who announces only headers. The attackers are fewer than a third of the voters.
 pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
-    let shape = runner::shape(10, 9);
-    let participants = runner::participants(seed, &shape, |_| true);
+    let spec = runner::spec(10, 9);
+    let participants = runner::participants(seed, &spec, |_| true);
     let (mut world, notes) = runner::world(seed, participants.clone(), 0);
-    let shown = Shown::default();
+    let shown = Announced::default();
     for (host, key) in participants.keys.iter().enumerate() {
         let address = participants.network.address_of(&key.public());
         let slot = participants.plan(ROUND).jurors.iter().position(|juror| *juror == address);
-        if slot.is_some_and(|slot| slot % APART as usize == 0) {
-            let (due, shown, key) = (BTreeMap::new(), shown.clone(), key.clone());
-            world.corrupt(host, Box::new(Baiter { key, bait, due, shown, made: false }));
+        if slot.is_some_and(|slot| slot % ATTACKER_SLOT_INTERVAL as usize == 0) {
+            let (scheduled, shown, key) = (BTreeMap::new(), shown.clone(), key.clone());
+            world.corrupt(
+                host,
+                Box::new(HeaderSender { key, bait, scheduled, shown, has_scheduled: false }),
+            );
         }
     }
     runner::finish(&mut world, ROUNDS);
 
     let (notes, shown) = (notes.borrow(), shown.borrow());
-    let honest: Vec<usize> =
-        (0..world.hosts.len()).filter(|host| world.hosts[*host].honest).collect();
-    let chain = world.best_honest().map(|tip| world.checks.oracle.chain(&tip.hash));
+    let honest: Vec<usize> = world.honest_hosts().collect();
+    let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let is_filled = |slot: &u32| {
         let mut chain = chain.iter().flatten();
         chain.any(|block| (block.round, block.slot) == (ROUND, Slot(*slot)))
     };
-    let slots: Vec<u32> =
-        (0..participants.network.clock.slots).filter(|it| it % APART != 0).collect();
+    let slots: Vec<u32> = (0..participants.network.clock.slots)
+        .filter(|it| it % ATTACKER_SLOT_INTERVAL != 0)
+        .collect();
     let missed = world.checks.duties.iter().filter(|((host, round, _), why)| {
         let behind = why.is_some_and(|why| why.name() == "behind");
         behind && *round == ROUND && world.hosts[*host].honest
@@ -194,7 +209,7 @@ pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
         shown: shown.len() as u64,
         received: shown
             .iter()
-            .map(|hash| Notes::honest(notes.announced.get(hash), &world))
+            .map(|hash| Observations::count_honest(notes.announced.get(hash), &world))
             .min()
             .unwrap_or(0),
         slots: slots.len() as u64,

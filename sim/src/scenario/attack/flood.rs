@@ -16,24 +16,27 @@ use hypernode_core::types::message::{IDS_MAX, Message};
 use hypernode_core::types::tx::{Body, Subject, Tx, TxKey};
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{honest_network, small};
-use crate::script::{Scene, Script};
+use crate::honest_network::{honest_network, small};
+use crate::script::{Script, ScriptContext};
 
-/// Rounds after an offence in which blocks take evidence of it.
-const ROUNDS: u64 = 24;
-/// The round before which they show it.
-const BEGINS: u64 = 26;
-/// A pool and blocks that are as small for this network as those of the smallest board are for one of six hundred members.
-const POOL: usize = 40;
-const BLOCK: u32 = 5;
+/// For how many rounds after an offence blocks may include evidence of it.
+const EVIDENCE_ROUNDS: u64 = 24;
+/// The attackers send their evidence just before this round.
+const FLOOD_ROUND: u64 = 26;
+/// The capacity of a mempool. Relative to this network, it is as small as that of the smallest
+/// board among six hundred members.
+const MEMPOOL_MESSAGES: usize = 40;
+const BLOCK_MESSAGES: u32 = 5;
 
-/// What came of it.
+/// The result of [`flood`].
 #[derive(Debug)]
 pub struct Flood {
-    /// Pieces of evidence.
+    /// The number of pieces of evidence in the chain.
     pub evidence: usize,
-    /// Heartbeats of honest members in blocks of their own round: of the round before, and of the one that is flooded.
+    /// The honest heartbeats that got into a block of their own round, in the round before the
+    /// flood.
     pub before: usize,
+    /// The honest heartbeats of the flooded round that got into a block of that round.
     pub flooded: usize,
     pub violations: Vec<Violation>,
 }
@@ -45,12 +48,12 @@ struct Flooder {
 }
 
 impl Flooder {
-    /// Two headers for a slot in each of the last rounds.
-    fn make(&mut self, scene: &Scene) {
+    /// Makes evidence against the attacker itself: two headers for one slot in each recent round.
+    fn make_evidence(&mut self, context: &ScriptContext) {
         let (network, verifier) =
-            (&scene.view.participants.network, &scene.view.participants.verifier);
-        let round = Round(BEGINS - 1);
-        for offence in round.0 - ROUNDS..=round.0 {
+            (&context.view.participants.network, &context.view.participants.verifier);
+        let round = Round(FLOOD_ROUND - 1);
+        for offence in round.0 - EVIDENCE_ROUNDS..=round.0 {
             let signed = |height| {
                 let header = Header {
                     height: Height(height),
@@ -59,7 +62,7 @@ impl Flooder {
                     timestamp: network.clock.start_of(Round(offence), Slot(0)),
                     previous: BlockHash(Hash([0; 32])),
                     messages_root: messages_root(&[]),
-                    seal: scene.view.participants.anchor.seal,
+                    seal: context.view.participants.anchor.seal,
                     reveal: None,
                     forger: self.key.public(),
                 };
@@ -74,17 +77,22 @@ impl Flooder {
 }
 
 impl Script for Flooder {
-    fn hides(&mut self, event: &Event, _scene: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
         matches!(&**message, Message::Want(ids) if ids.iter().any(|id| self.made.contains_key(id)))
     }
 
-    fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        if scene.view.time >= self.from && self.made.is_empty() {
-            self.make(scene);
+    fn tamper(
+        &mut self,
+        event: &Event,
+        mut effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        if context.view.time >= self.from && self.made.is_empty() {
+            self.make_evidence(context);
             let ids: Vec<TxId> = self.made.keys().copied().collect();
             effects.extend(ids.chunks(IDS_MAX).map(|ids| Effect::Send {
-                peers: scene.ready.clone(),
+                peers: context.ready.clone(),
                 message: Rc::new(Message::Have(ids.to_vec())),
             }));
         }
@@ -100,20 +108,21 @@ impl Script for Flooder {
     }
 }
 
-/// Of so many members the first `ring` do it, in the seal slot before a round.
-pub fn flood(seed: &str, nodes: usize, ring: usize) -> Flood {
-    let mut shape = small(nodes);
-    (shape.slots, shape.slot_seconds, shape.messages_max) = (5, 20, BLOCK);
-    let mut world = honest_network(seed, &shape);
-    world.limits = Limits { messages: POOL, ..Limits::default() };
-    let from = world.start_of(BEGINS) - 10_000;
-    for host in 0..ring {
+/// Runs a network in which the first `attackers` members send all their evidence in the seal slot
+/// before a round.
+pub fn flood(seed: &str, nodes: usize, attackers: usize) -> Flood {
+    let mut spec = small(nodes);
+    (spec.slots, spec.slot_seconds, spec.messages_max) = (5, 20, BLOCK_MESSAGES);
+    let mut world = honest_network(seed, &spec);
+    world.limits = Limits { messages: MEMPOOL_MESSAGES, ..Limits::default() };
+    let from = world.start_of(FLOOD_ROUND) - 10_000;
+    for host in 0..attackers {
         let (key, made) = (world.hosts[host].key.clone(), BTreeMap::new());
         world.corrupt(host, Box::new(Flooder { key, from, made }));
     }
-    world.run_until(world.start_of(BEGINS + 1));
+    world.run_until(world.start_of(FLOOD_ROUND + 1));
     let honest: BTreeSet<PublicKey> =
-        world.hosts[ring..].iter().map(|host| host.public()).collect();
+        world.hosts[attackers..].iter().map(|host| host.public()).collect();
     let chain = world.checks.oracle.chain(&world.checks.tips[nodes - 1].hash);
     let heard = |round: Round| {
         let blocks = chain.iter().filter(|block| block.round == round);
@@ -121,7 +130,7 @@ pub fn flood(seed: &str, nodes: usize, ring: usize) -> Flood {
         let said = said.filter(|it| it.round == round && it.subject == Subject::Heartbeat);
         said.filter(|it| honest.contains(&it.sender)).count()
     };
-    let (before, flooded) = (heard(Round(BEGINS - 1)), heard(Round(BEGINS)));
+    let (before, flooded) = (heard(Round(FLOOD_ROUND - 1)), heard(Round(FLOOD_ROUND)));
     let keys = chain.iter().flat_map(|block| &block.keys);
     let evidence = keys.filter(|key| key.statement().is_none()).count();
     Flood { evidence, before, flooded, violations: world.checks.violations }

@@ -15,8 +15,8 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::tx::Tx;
 
 use crate::checks::Violation;
-use crate::scenario::runner::{self, Notes};
-use crate::script::{Scene, Script};
+use crate::scenario::runner::{self, Observations};
+use crate::script::{Script, ScriptContext};
 
 /// Rounds of a run.
 const ROUNDS: u64 = 5;
@@ -26,8 +26,8 @@ const ROUNDS: u64 = 5;
 pub enum Moment {
     /// When its forger has the certificate of the round without it.
     Sealed,
-    /// When its forger hears the first commit for the round without it: some follow it when they learn of the seal, and
-    /// those who have the seal hear of it from them.
+    /// When its forger hears the first commit for the round without it. Some hosts then follow the
+    /// block until they learn of the seal, and relay it to hosts that have the seal.
     Committed,
 }
 
@@ -35,52 +35,54 @@ pub enum Moment {
 #[derive(Debug)]
 pub struct LateBlocks {
     pub honest: u64,
-    /// Blocks shown after the moment, and honest hosts that refused one as of a sealed round, that held one, and that
-    /// followed one until they learned of the seal.
+    /// The number of withheld blocks that were published.
     pub shown: u64,
+    /// How often an honest host refused a late block because its round was sealed.
     pub refused: u64,
     pub held: u64,
+    /// How often an honest host followed a late block until it learned of the seal.
     pub followed: u64,
-    /// Peers charged with something, by honest hosts.
+    /// How often honest hosts disconnected or banned a peer for misbehaviour.
     pub charges: u64,
-    /// Late blocks in the final chain, and rounds after theirs that begin on the sealed block.
+    /// The number of late blocks in the final chain.
     pub in_chain: u64,
+    /// The late blocks after which the next round began on the sealed block instead.
     pub went_on: u64,
     pub rounds: u64,
     pub sealed: u64,
     pub violations: Vec<Violation>,
 }
 
-/// Blocks shown, with their rounds and bodies.
-type Shown = Rc<RefCell<Vec<(Point, Round, Vec<Tx>)>>>;
+/// The withheld blocks that were published, with their rounds and bodies.
+type Published = Rc<RefCell<Vec<(Point, Round, Vec<Tx>)>>>;
 
-struct Late {
+struct Withholder {
     own: PublicKey,
     moment: Moment,
-    held: Option<Held>,
-    shown: Shown,
+    held: Option<WithheldBlock>,
+    shown: Published,
 }
 
-struct Held {
+struct WithheldBlock {
     point: Point,
     round: Round,
     announcement: Rc<Message>,
     body: Option<Vec<Tx>>,
 }
 
-impl Late {
-    /// Whether the host may send this; keeps its block of a last slot.
-    fn passes(&mut self, message: &Rc<Message>, scene: &Scene) -> bool {
+impl Withholder {
+    /// Whether the attacker sends this message. It withholds its block of a round's last slot.
+    fn should_send(&mut self, message: &Rc<Message>, context: &ScriptContext) -> bool {
         if let Message::NewBlock { header, .. } = &**message {
             let (fields, point) = (&header.header, header.point());
-            let last = fields.slot.0 + 1 == scene.view.participants.network.clock.slots;
-            // Of the last round nothing would show how it goes on.
+            let last = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
+            // Skip the last round, since the run would end before the consequences show.
             if fields.forger != self.own || !last || fields.round.0 + 1 == ROUNDS {
                 return true;
             }
             if self.held.as_ref().is_none_or(|held| held.point != point) {
                 let (round, announcement) = (fields.round, message.clone());
-                self.held = Some(Held { point, round, announcement, body: None });
+                self.held = Some(WithheldBlock { point, round, announcement, body: None });
             }
             return false;
         }
@@ -91,12 +93,12 @@ impl Late {
         if let Message::Headers { headers, .. } = &**message {
             return held.is_none() || headers.iter().all(|header| Some(header.point()) != held);
         }
-        // It would say what it keeps: its own chain is the only one that ends there.
+        // The attacker's own votes would reveal the withheld block.
         !message.votes().iter().any(|vote| vote.voter == self.own)
     }
 
-    /// Whether the moment has come.
-    fn comes(&self, event: &Event, effects: &[Effect], round: Round) -> bool {
+    /// Whether this event is the moment to publish the withheld block of `round`.
+    fn is_time_to_publish(&self, event: &Event, effects: &[Effect], round: Round) -> bool {
         match self.moment {
             Moment::Sealed => effects.iter().any(|effect| {
                 matches!(effect, Effect::Note(Note::Sealed { round: of, .. }) if *of == round)
@@ -110,75 +112,72 @@ impl Late {
     }
 }
 
-impl Script for Late {
-    fn hides(&mut self, event: &Event, _scene: &Scene) -> bool {
+impl Script for Withholder {
+    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
         let Message::WantBodies { points, .. } = &**message else { return false };
         self.shown.borrow().iter().any(|(point, ..)| points.contains(point))
     }
 
-    fn bend(&mut self, event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let due = self.held.as_ref().is_some_and(|held| self.comes(event, &effects, held.round));
-        let passes = |effect: &Effect| match effect {
-            Effect::Send { message, .. } => self.passes(message, scene),
-            Effect::Guard(_)
-            | Effect::Persist(_)
-            | Effect::Dial { .. }
-            | Effect::Resolve { .. }
-            | Effect::Close { .. }
-            | Effect::Reply { .. }
-            | Effect::Stop(_)
-            | Effect::Note(_) => true,
+    fn tamper(
+        &mut self,
+        event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let due = self
+            .held
+            .as_ref()
+            .is_some_and(|held| self.is_time_to_publish(event, &effects, held.round));
+        let passes = |effect: &Effect| {
+            let Effect::Send { message, .. } = effect else { return true };
+            self.should_send(message, context)
         };
-        let mut bent: Vec<Effect> = effects.into_iter().filter(passes).collect();
+        let mut tampered: Vec<Effect> = effects.into_iter().filter(passes).collect();
         if let Some(held) = &mut self.held {
             if held.body.is_none() {
-                held.body = tables::body(scene.view.disk, &held.point);
+                held.body = tables::body(context.view.disk, &held.point);
             }
         }
         if let Some(held) = self.held.take_if(|_| due) {
             let body = held.body.unwrap_or_default();
             self.shown.borrow_mut().push((held.point, held.round, body));
-            bent.push(Effect::Send { peers: scene.ready.clone(), message: held.announcement });
+            tampered
+                .push(Effect::Send { peers: context.ready.clone(), message: held.announcement });
         }
         if let Event::Received { peer, message, .. } = event {
             if let Message::WantBodies { request, points } = &**message {
                 let shown = self.shown.borrow();
                 let body = shown.iter().find(|(point, ..)| points.first() == Some(point));
-                let bodies = body.map(|(.., body)| vec![body.clone()]);
-                let answer = bodies.map(|bodies| Message::Bodies { request: *request, bodies });
-                bent.extend(
-                    answer.map(|answer| Effect::Send {
-                        peers: vec![*peer],
-                        message: Rc::new(answer),
-                    }),
-                );
+                if let Some((.., body)) = body {
+                    let answer = Message::Bodies { request: *request, bodies: vec![body.clone()] };
+                    tampered.push(Effect::Send { peers: vec![*peer], message: Rc::new(answer) });
+                }
             }
         }
-        bent
+        tampered
     }
 }
 
-/// Seven HNs. The forger of the last slot of round 0 keeps each block of a last slot until its round is sealed without.
+/// Runs seven members. The last forger of round 0 withholds each block that it forges in a last
+/// slot, until the round is sealed without it.
 pub fn late_block(seed: &str, moment: Moment) -> LateBlocks {
-    let shape = runner::shape(7, 7);
-    let participants = runner::participants(seed, &shape, |_| true);
+    let spec = runner::spec(7, 7);
+    let participants = runner::participants(seed, &spec, |_| true);
     let last = Slot(participants.network.clock.slots - 1);
     let plan = participants.plan(Round(0));
-    let is_last = |key: &hypernode_core::types::key::SecretKey| {
-        plan.juror(last) == Some(&participants.network.address_of(&key.public()))
-    };
-    let villain = participants.keys.iter().position(is_last).expect("every slot has a juror");
+    let is_last = |host: &usize| plan.juror(last) == Some(&participants.address(*host));
+    let attacker = (0..spec.nodes).find(is_last).expect("every slot has a juror");
     let (mut world, notes) = runner::world(seed, participants.clone(), 0);
-    let shown = Shown::default();
-    let own = participants.keys[villain].public();
-    world.corrupt(villain, Box::new(Late { own, moment, held: None, shown: shown.clone() }));
+    let shown = Published::default();
+    let own = participants.keys[attacker].public();
+    world.corrupt(attacker, Box::new(Withholder { own, moment, held: None, shown: shown.clone() }));
     runner::finish(&mut world, ROUNDS);
 
     let (notes, shown) = (notes.borrow(), shown.borrow());
     let count = |of: &dyn Fn(&Point) -> u64| shown.iter().map(|(point, ..)| of(point)).sum();
     let seals = runner::seals(&world);
-    let chain = world.best_honest().map(|tip| world.checks.oracle.chain(&tip.hash));
+    let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let chain = chain.unwrap_or_default();
     let went_on = |(point, round, _): &&(Point, Round, Vec<Tx>)| {
         let sealed = seals.iter().find(|seal| seal.closes(*round));
@@ -188,13 +187,15 @@ pub fn late_block(seed: &str, moment: Moment) -> LateBlocks {
         })
     };
     LateBlocks {
-        honest: world.hosts.iter().filter(|host| host.honest).count() as u64,
+        honest: world.honest_hosts().count() as u64,
         shown: shown.len() as u64,
         refused: count(&|point| {
-            Notes::honest(notes.refused.get(&(point.hash, "round_sealed")), &world)
+            Observations::count_honest(notes.refused.get(&(point.hash, "round_sealed")), &world)
         }),
-        held: count(&|point| Notes::honest(notes.stored.get(&point.hash), &world)),
-        followed: count(&|point| Notes::honest(notes.followed.get(&point.hash), &world)),
+        held: count(&|point| Observations::count_honest(notes.stored.get(&point.hash), &world)),
+        followed: count(&|point| {
+            Observations::count_honest(notes.followed.get(&point.hash), &world)
+        }),
         charges: notes.charges(&world),
         in_chain: count(&|point| chain.iter().filter(|block| block.point == *point).count() as u64),
         went_on: shown.iter().filter(went_on).count() as u64,

@@ -16,68 +16,77 @@ use hypernode_core::types::seal::{Proposal, Step, Vote};
 
 use crate::checks::Violation;
 use crate::participants::Participants;
-use crate::scenario::runner::{self, Notes};
-use crate::script::{Scene, Script};
+use crate::scenario::runner::{self, Observations};
+use crate::script::{Script, ScriptContext};
 
 /// Rounds of a run.
 const ROUNDS: u64 = 5;
-/// So many honest blocks stand beside a private one at least: its chain is worse by weight.
-const BESIDE: u32 = 2;
+/// At least this many honest blocks compete with a private one, so that its chain has less weight.
+const COMPETING_BLOCKS: u32 = 2;
 
 /// What became of private blocks.
 #[derive(Debug)]
 pub struct PrivateBlocks {
     pub honest: u64,
-    /// Proposals of a private block, and in the first view of an instance.
+    /// How often a private block was proposed.
     pub proposed: u64,
+    /// How often a private block was proposed in the first view.
     pub proposed_at_once: u64,
-    /// Honest hosts that heard the proposal, held its block whole, prepared it and prepared nothing: each in the attempt
-    /// in which they were fewest, but for those that prepared it, which are all.
+    /// The fewest honest hosts that received the proposal in any attempt.
     pub heard: u64,
+    /// The fewest honest hosts that stored the private block in any attempt.
     pub held: u64,
+    /// The honest prepares for private blocks, in all attempts together.
     pub prepared: u64,
+    /// The fewest honest hosts that prepared nil in any attempt.
     pub prepared_nil: u64,
-    /// Honest hosts that ever followed a private block, and private blocks in the final chain.
+    /// How often an honest host followed a private block.
     pub followed: u64,
     pub in_chain: u64,
-    /// Rounds run, and sealed by all.
+    /// The number of rounds in the run.
     pub rounds: u64,
     pub sealed: u64,
     pub violations: Vec<Violation>,
 }
 
-/// An attempt: in which instance and view, for what.
+/// A proposal of a private block: the seal index, the view and the checkpoint.
 type Attempt = (u64, u32, Checkpoint);
 
 /// Keeps its early blocks to itself and proposes them.
-struct Keeper {
+struct PrivateProposer {
     key: SecretKey,
-    blocks: BTreeMap<BlockHash, Private>,
+    blocks: BTreeMap<BlockHash, PrivateBlock>,
     attempts: Rc<RefCell<Vec<Attempt>>>,
 }
 
-struct Private {
+struct PrivateBlock {
     point: Point,
     round: Round,
     announcement: Rc<Message>,
     shown: bool,
 }
 
-impl Keeper {
-    /// Whether a block of this hash is nobody else's business yet.
+impl PrivateProposer {
+    /// Whether this is a private block that has not been published yet.
     fn is_hidden(&self, hash: &BlockHash) -> bool {
         self.blocks.get(hash).is_some_and(|block| !block.shown)
     }
 
-    fn send(&mut self, peers: Vec<PeerId>, message: Rc<Message>, scene: &Scene) -> Vec<Effect> {
+    fn send(
+        &mut self,
+        peers: Vec<PeerId>,
+        message: Rc<Message>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
         let own = self.key.public();
         if let Message::NewBlock { header, .. } = &*message {
             let (hash, fields) = (header.hash(), &header.header);
-            let early = fields.slot.0 + BESIDE < scene.view.participants.network.clock.slots;
+            let early =
+                fields.slot.0 + COMPETING_BLOCKS < context.view.participants.network.clock.slots;
             if fields.forger == own && early && !self.blocks.contains_key(&hash) {
                 let (point, round) = (header.point(), fields.round);
                 let announcement = message.clone();
-                self.blocks.insert(hash, Private { point, round, announcement, shown: false });
+                self.blocks.insert(hash, PrivateBlock { point, round, announcement, shown: false });
             }
             if self.is_hidden(&hash) {
                 return Vec::new();
@@ -93,7 +102,7 @@ impl Keeper {
             }
         } else if let Message::Proposal(proposal) = &*message {
             if proposal.vote.voter == own && proposal.prepared.is_none() {
-                if let Some(effects) = self.propose(&peers, proposal, scene) {
+                if let Some(effects) = self.propose(&peers, proposal, context) {
                     return effects;
                 }
             }
@@ -103,34 +112,35 @@ impl Keeper {
                 (ours && (*index, *view) == (vote.index, vote.view)).then(|| checkpoint.id())
             });
             if let Some(value) = forged {
-                let vote = self.sign((vote.index, vote.view, Step::Prepare), value, scene);
+                let vote = self.sign((vote.index, vote.view, Step::Prepare), value, context);
                 return vec![Effect::Send { peers, message: Rc::new(Message::Vote(vote)) }];
             }
         }
         vec![Effect::Send { peers, message }]
     }
 
-    fn sign(&self, step: (u64, u32, Step), value: Hash, scene: &Scene) -> Vote {
-        let Participants { network, verifier, .. } = scene.view.participants;
+    fn sign(&self, step: (u64, u32, Step), value: Hash, context: &ScriptContext) -> Vote {
+        let Participants { network, verifier, .. } = context.view.participants;
         Vote::sign(step, Some(value), &self.key, network, verifier)
     }
 
-    /// The same view's proposal, of a private block of the same round: its digests are right.
+    /// Replaces `proposal` with a valid proposal of the private block of the same round, and
+    /// publishes that block.
     fn propose(
         &mut self,
         peers: &[PeerId],
         proposal: &Proposal,
-        scene: &Scene,
+        context: &ScriptContext,
     ) -> Option<Vec<Effect>> {
         let round = proposal.checkpoint.round;
         let block = self.blocks.values_mut().find(|block| block.round == round)?;
         let (index, view) = (proposal.vote.index, proposal.vote.view);
-        let oracle = scene.view.oracle;
+        let oracle = context.view.oracle;
         let before = oracle.seals_at(index.checked_sub(1)?).next()?.checkpoint.id();
-        let checkpoint = oracle.compute(&block.point.hash, &before)?;
+        let checkpoint = oracle.compute_checkpoint(&block.point.hash, &before)?;
         block.shown = true;
         let announcement = block.announcement.clone();
-        let vote = self.sign((index, view, Step::Propose), checkpoint.id(), scene);
+        let vote = self.sign((index, view, Step::Propose), checkpoint.id(), context);
         let forged = Proposal { vote, checkpoint, prepared: None };
         let attempt = (index, view, checkpoint);
         if !self.attempts.borrow().contains(&attempt) {
@@ -142,70 +152,71 @@ impl Keeper {
     }
 }
 
-impl Script for Keeper {
-    fn hides(&mut self, event: &Event, _scene: &Scene) -> bool {
+impl Script for PrivateProposer {
+    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
         message.votes().iter().any(|vote| vote.voter == self.key.public())
     }
 
-    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let mut bent = Vec::with_capacity(effects.len());
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let mut tampered = Vec::with_capacity(effects.len());
         for effect in effects {
-            match effect {
-                Effect::Send { peers, message } => bent.extend(self.send(peers, message, scene)),
-                Effect::Guard(_)
-                | Effect::Persist(_)
-                | Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. }
-                | Effect::Stop(_)
-                | Effect::Note(_) => bent.push(effect),
+            if let Effect::Send { peers, message } = effect {
+                tampered.extend(self.send(peers, message, context));
+            } else {
+                tampered.push(effect);
             }
         }
-        bent
+        tampered
     }
 }
 
-/// Seven HNs, each forging one block of a round. The first proposer keeps its blocks to itself, while at least two
+/// Seven members, each forging one block of a round. The first proposer keeps its blocks to itself, while at least two
 /// others forge beside each, and proposes them when it is its turn.
 pub fn private_block(seed: &str) -> PrivateBlocks {
-    let shape = runner::shape(7, 7);
-    let participants = runner::participants(seed, &shape, |participants| {
-        let villain = participants
-            .network
-            .address_of(&participants.keys[runner::first_proposer(participants)].public());
+    let spec = runner::spec(7, 7);
+    let participants = runner::participants(seed, &spec, |participants| {
+        let attacker = participants.address(runner::first_proposer(participants));
         let plan = participants.plan(Round(0));
-        let slot = plan.jurors.iter().position(|juror| *juror == villain);
-        slot.is_some_and(|slot| slot + (BESIDE as usize) < plan.jurors.len())
+        let slot = plan.jurors.iter().position(|juror| *juror == attacker);
+        slot.is_some_and(|slot| slot + (COMPETING_BLOCKS as usize) < plan.jurors.len())
     });
-    let villain = runner::first_proposer(&participants);
+    let attacker = runner::first_proposer(&participants);
     let (mut world, notes) = runner::world(seed, participants.clone(), 0);
     let attempts: Rc<RefCell<Vec<Attempt>>> = Rc::default();
-    let key = participants.keys[villain].clone();
-    let keeper = Keeper { key, blocks: BTreeMap::new(), attempts: attempts.clone() };
-    world.corrupt(villain, Box::new(keeper));
+    let key = participants.keys[attacker].clone();
+    let keeper = PrivateProposer { key, blocks: BTreeMap::new(), attempts: attempts.clone() };
+    world.corrupt(attacker, Box::new(keeper));
     runner::finish(&mut world, ROUNDS);
 
     let (notes, attempts) = (notes.borrow(), attempts.borrow());
     let fewest = |of: &dyn Fn(&Attempt) -> u64| attempts.iter().map(of).min().unwrap_or(0);
     let prepared = |index: &u64, view: &u32, value: Option<Hash>| {
-        Notes::honest(notes.prepares.get(&(*index, *view, value)), &world)
+        Observations::count_honest(notes.prepares.get(&(*index, *view, value)), &world)
     };
     let block = |(.., checkpoint): &Attempt| checkpoint.block;
-    let chain = world.best_honest().map(|tip| world.checks.oracle.chain(&tip.hash));
+    let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let is_private = |hash: &BlockHash| attempts.iter().any(|attempt| block(attempt) == *hash);
     PrivateBlocks {
-        honest: world.hosts.iter().filter(|host| host.honest).count() as u64,
+        honest: world.honest_hosts().count() as u64,
         proposed: attempts.len() as u64,
         proposed_at_once: attempts.iter().filter(|(_, view, _)| *view == 0).count() as u64,
-        heard: fewest(&|(.., value)| Notes::honest(notes.proposals.get(&value.id()), &world)),
-        held: fewest(&|attempt| Notes::honest(notes.stored.get(&block(attempt)), &world)),
+        heard: fewest(&|(.., value)| {
+            Observations::count_honest(notes.proposals.get(&value.id()), &world)
+        }),
+        held: fewest(&|attempt| {
+            Observations::count_honest(notes.stored.get(&block(attempt)), &world)
+        }),
         prepared: attempts.iter().map(|(i, v, it)| prepared(i, v, Some(it.id()))).sum(),
         prepared_nil: fewest(&|(index, view, _)| prepared(index, view, None)),
         followed: attempts
             .iter()
-            .map(|attempt| Notes::honest(notes.followed.get(&block(attempt)), &world))
+            .map(|attempt| Observations::count_honest(notes.followed.get(&block(attempt)), &world))
             .sum(),
         in_chain: chain.into_iter().flatten().filter(|it| is_private(&it.point.hash)).count()
             as u64,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::Event;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
@@ -11,14 +11,15 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{all_sealed_round, honest_network, small};
-use crate::script::{Scene, Script};
+use crate::honest_network::{all_sealed_round, honest_network, small};
+use crate::script::{Script, ScriptContext};
 
-/// A network in which one member writes.
+/// The result of [`crowded`].
 #[derive(Debug)]
 pub struct Crowded {
-    /// Records in the chain, and orders that the writer's node has refused because its share was used up.
+    /// The number of records in the chain.
     pub records: usize,
+    /// The writes that the node refused because its quota was used up.
     pub refused: usize,
     /// The slot in which each heartbeat, list of reports and ballot came into the chain.
     pub statements: BTreeMap<Statement, (Round, Slot)>,
@@ -27,13 +28,14 @@ pub struct Crowded {
     pub violations: Vec<Violation>,
 }
 
-/// One of five members orders so many records before each round. Its share is larger than all blocks of a round, and than a mempool.
+/// Runs five members, one of which writes `orders` records before each round. Its quota is larger
+/// than all blocks of a round, and than a mempool.
 pub fn crowded(seed: &str, orders: usize) -> Crowded {
     const NODES: usize = 5;
-    let mut shape = small(NODES);
-    (shape.slots, shape.messages_max, shape.record_bytes) = (3, 16, 8_000);
-    let mut world = honest_network(seed, &shape);
-    world.net.level(30);
+    let mut spec = small(NODES);
+    (spec.slots, spec.messages_max, spec.record_bytes) = (3, 16, 8_000);
+    let mut world = honest_network(seed, &spec);
+    world.net.set_latency(30);
     world.limits = Limits { messages: 40, ..Limits::default() };
     let (rounds, mut are_seals_prompt) = (1..5, true);
     for round in rounds.clone() {
@@ -50,7 +52,7 @@ pub fn crowded(seed: &str, orders: usize) -> Crowded {
     });
     Crowded {
         records: chain.iter().map(|block| block.records.len()).sum(),
-        refused: orders * rounds.count() - world.checks.promised.len(),
+        refused: orders * rounds.count() - world.checks.acked_writes.len(),
         statements: statements.collect(),
         are_seals_prompt,
         violations: world.checks.violations,
@@ -60,7 +62,8 @@ pub fn crowded(seed: &str, orders: usize) -> Crowded {
 /// What became of the records of a member whom others want to silence.
 #[derive(Debug)]
 pub struct Censored {
-    /// For each record: the round in which it was ordered, and that of the block which holds it in the end.
+    /// For each record, the round in which it was submitted, and the round of the block that
+    /// finally includes it.
     pub records: Vec<(Round, Option<Round>)>,
     /// The rounds in which more of the jurors were honest than hostile. A juror with several slots counts once.
     pub honest_rounds: BTreeSet<Round>,
@@ -74,30 +77,27 @@ struct Censor {
 }
 
 impl Script for Censor {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { peer, message, .. } = event else { return false };
-        if scene.view.net.host_of(*peer) < self.attackers {
+        if context.view.net.host_of(*peer) < self.attackers {
             return false;
         }
         if let Message::Tip(tip) = &**message {
-            let (network, disk) = (&scene.view.participants.network, scene.view.disk);
+            let (network, disk) = (&context.view.participants.network, context.view.disk);
             let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
-            return is_known && !network.clock.is_finished(tip.round, scene.view.now.wall);
+            return is_known && !network.clock.is_finished(tip.round, context.view.now.wall);
         }
         matches!(**message, Message::Have(_) | Message::NewBlock { .. })
     }
-
-    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, _scene: &Scene) -> Vec<Effect> {
-        effects
-    }
 }
 
-/// Just under a third of so many members are hostile. The last member orders a record in the middle of each round.
+/// Runs a network in which just under a third of the members censor. The last member writes a
+/// record in the middle of each round.
 pub fn censored(seed: &str, nodes: usize, slots: u32, rounds: u64) -> Censored {
     let (attackers, victim) = ((nodes - 1) / 3, nodes - 1);
-    let mut shape = small(nodes);
-    (shape.slots, shape.slot_seconds, shape.record_bytes) = (slots, 10, 65_536);
-    let mut world = honest_network(seed, &shape);
+    let mut spec = small(nodes);
+    (spec.slots, spec.slot_seconds, spec.record_bytes) = (slots, 10, 65_536);
+    let mut world = honest_network(seed, &spec);
     (0..attackers).for_each(|host| world.corrupt(host, Box::new(Censor { attackers })));
     for round in 1..rounds {
         world.run_until((world.start_of(round) + world.end_of_forging(round)) / 2);
@@ -116,7 +116,7 @@ pub fn censored(seed: &str, nodes: usize, slots: u32, rounds: u64) -> Censored {
     });
     let honest_rounds = honest_rounds.collect();
     let chain = world.checks.oracle.chain(&tip);
-    let records = world.checks.promised.iter().map(|(_, ordered, text)| {
+    let records = world.checks.acked_writes.iter().map(|(_, ordered, text)| {
         let block = chain.iter().find(|block| block.records.iter().any(|it| it.text == *text));
         (*ordered, block.map(|block| block.round))
     });

@@ -6,25 +6,26 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{all_sealed_round, honest_network, run_while, small};
-use crate::script::{Scene, Script};
+use crate::honest_network::{all_sealed_round, honest_network, run_while, small};
+use crate::script::{Script, ScriptContext};
 
-/// What they do with what they sign for these seals.
+/// How the attackers sabotage every second seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trick {
-    /// They neither propose nor vote.
+    /// The attackers neither propose nor vote.
     Silent,
-    /// Half of the others get their proposals, and the other half their votes.
+    /// Half of the hosts get only the attackers' proposals, and the other half only their votes.
     Halves,
 }
 
-/// What came of it.
+/// The result of [`sabotage`].
 #[derive(Debug)]
 pub struct Sabotage {
     pub rounds: u64,
     /// Rounds that all honest members had sealed before the forging slots of the next one were half over.
     pub sealed: u64,
-    /// The longest time from the last forging slot of a round until then, and the length of a slot.
+    /// The longest time from the end of a round's forging slots until all honest members had sealed
+    /// it.
     pub slowest_ms: u64,
     pub slot_ms: u64,
     pub views: u64,
@@ -37,26 +38,36 @@ struct Saboteur {
 }
 
 impl Script for Saboteur {
-    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let bend = |effect: Effect| {
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let tamper = |effect: Effect| {
             let Effect::Send { mut peers, message } = effect else { return effect };
             let mut votes = message.votes().iter();
             if votes.any(|vote| vote.voter == self.own && vote.index % 2 == 0) {
                 let half = usize::from(matches!(*message, Message::Proposal(_)));
                 peers.retain(|peer| {
-                    self.trick == Trick::Halves && scene.view.net.host_of(*peer) % 2 == half
+                    self.trick == Trick::Halves && context.view.net.host_of(*peer) % 2 == half
                 });
             }
             Effect::Send { peers, message }
         };
-        effects.into_iter().map(bend).collect()
+        effects.into_iter().map(tamper).collect()
     }
 }
 
-/// Of so many members the first `ring` do it, for so many rounds.
-pub fn sabotage(seed: &str, trick: Trick, (nodes, ring): (usize, usize), rounds: u64) -> Sabotage {
+/// Runs a network in which the first `attackers` members sabotage every second seal.
+pub fn sabotage(
+    seed: &str,
+    trick: Trick,
+    (nodes, attackers): (usize, usize),
+    rounds: u64,
+) -> Sabotage {
     let mut world = honest_network(seed, &small(nodes));
-    for host in 0..ring {
+    for host in 0..attackers {
         let own = world.hosts[host].public();
         world.corrupt(host, Box::new(Saboteur { trick, own }));
     }
@@ -66,7 +77,7 @@ pub fn sabotage(seed: &str, trick: Trick, (nodes, ring): (usize, usize), rounds:
         let end = world.end_of_forging(round);
         world.run_until(end);
         let late = world.start_of(round + 1) + (end - world.start_of(round)) / 2;
-        let goes_on = |world: &_| !all_sealed_round(world, ring..nodes, round);
+        let goes_on = |world: &_| !all_sealed_round(world, attackers..nodes, round);
         sealed += u64::from(run_while(&mut world, late, 500, goes_on));
         slowest_ms = slowest_ms.max(world.now - end);
     }

@@ -14,59 +14,60 @@ use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::{IDS_MAX, Message};
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{self, shares};
-use crate::script::{ObservedEvent, Scene, Script};
+use crate::honest_network::{self, shares};
+use crate::script::{ObservedEvent, Script, ScriptContext};
 use crate::world::World;
 
 /// The attack begins before this round.
 const FIRST_ROUND: u64 = 2;
 /// Frames with made-up ids that each honest peer gets at first: as many ids as a registry has members.
 const FRAMES_AT_FIRST: usize = 64;
-/// Frames that follow each time, and how often.
+/// The frames of made-up ids that each honest peer gets after every pause.
 const FRAMES_MORE: usize = 10;
 const PAUSE_MS: u64 = 5_000;
 
-/// How they do it.
+/// How the attackers keep honest nodes waiting for messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trick {
     /// They announce ids that do not exist, and never answer.
     MadeUp,
     /// They announce each real id before those who hold the message can, and never answer.
     Ahead,
-    /// The same, and they answer at once, with nothing in it.
+    /// They announce each real id first, and answer requests at once with an empty list.
     Empty,
 }
 
-/// What honest nodes heard of honest heartbeats while it went on.
+/// How well the heartbeats of honest nodes spread during the attack.
 #[derive(Debug)]
 pub struct Silence {
-    /// Heartbeats of honest nodes, and how many honest nodes each should have reached.
+    /// The number of heartbeats that honest nodes sent.
     pub heartbeats: u64,
+    /// The number of honest nodes that each heartbeat should reach.
     pub hosts: u64,
-    /// How many times one did not reach a node before the next round.
+    /// How often a heartbeat did not reach an honest node within a round.
     pub missed: u64,
-    /// The longest time that one took to a node.
+    /// The longest time that a heartbeat took to reach a node.
     pub slowest_ms: u64,
-    /// How many percent of the voters are attackers, before and after.
+    /// The attackers' share of the voters in percent, before and after the attack.
     pub votes: [Option<u64>; 2],
     pub violations: Vec<Violation>,
 }
 
-/// When each honest host had a message: the first one is its sender.
-type Heard = Rc<RefCell<BTreeMap<TxId, BTreeMap<usize, u64>>>>;
+/// For each message, when each host accepted it. The earliest host is its sender.
+type AcceptTimes = Rc<RefCell<BTreeMap<TxId, BTreeMap<usize, u64>>>>;
 
 struct Silencer {
     trick: Trick,
-    ring: usize,
+    attackers: usize,
     from: u64,
     /// When each peer gets the next made-up ids.
     next: BTreeMap<PeerId, u64>,
     number: u64,
-    told: BTreeSet<TxId>,
+    announced: BTreeSet<TxId>,
 }
 
 impl Silencer {
-    fn made_up(&mut self) -> Rc<Message> {
+    fn announce_fake_ids(&mut self) -> Rc<Message> {
         let ids = (0..IDS_MAX).map(|_| {
             self.number += 1;
             TxId(hash("nothing", &[&self.number.to_be_bytes()]))
@@ -82,7 +83,8 @@ impl Silencer {
             }
             let frames = if next.is_none() { FRAMES_AT_FIRST } else { FRAMES_MORE };
             for _ in 0..frames {
-                effects.push(Effect::Send { peers: vec![*peer], message: self.made_up() });
+                effects
+                    .push(Effect::Send { peers: vec![*peer], message: self.announce_fake_ids() });
             }
             self.next.insert(*peer, now + PAUSE_MS);
         }
@@ -90,25 +92,30 @@ impl Silencer {
 }
 
 impl Script for Silencer {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
-        scene.view.time >= self.from && matches!(**message, Message::Have(_) | Message::Want(_))
+        context.view.time >= self.from && matches!(**message, Message::Have(_) | Message::Want(_))
     }
 
-    fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let now = scene.view.time;
+    fn tamper(
+        &mut self,
+        event: &Event,
+        mut effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let now = context.view.time;
         if now < self.from {
             return effects;
         }
-        let is_victim = |peer: &PeerId| scene.view.net.host_of(*peer) >= self.ring;
-        let victims: Vec<PeerId> = scene.ready.iter().copied().filter(is_victim).collect();
+        let is_victim = |peer: &PeerId| context.view.net.host_of(*peer) >= self.attackers;
+        let victims: Vec<PeerId> = context.ready.iter().copied().filter(is_victim).collect();
         if self.trick == Trick::MadeUp {
             self.flood(&victims, now, &mut effects);
             return effects;
         }
         let Event::Received { peer, message, .. } = event else { return effects };
         if let Message::Have(ids) = &**message {
-            let new = ids.iter().copied().filter(|id| self.told.insert(*id));
+            let new = ids.iter().copied().filter(|id| self.announced.insert(*id));
             let message = Rc::new(Message::Have(new.collect()));
             if !matches!(&*message, Message::Have(ids) if ids.is_empty()) && !victims.is_empty() {
                 effects.push(Effect::Send { peers: victims, message });
@@ -121,24 +128,25 @@ impl Script for Silencer {
     }
 }
 
-/// Of `nodes` masternodes the first `ring` silence the others for some rounds; each dials `dials` others.
+/// Runs a network in which the first `attackers` members try to silence the others. Each node dials
+/// `dials` peers.
 pub fn silence(
     seed: &str,
     trick: Trick,
-    (nodes, ring, dials): (usize, usize, u32),
+    (nodes, attackers, dials): (usize, usize, u32),
     rounds: u64,
 ) -> Silence {
-    let mut shape = honest_network::small(nodes);
-    (shape.slots, shape.slot_seconds, shape.dial_count) = (3, 20, dials);
+    let mut spec = honest_network::small(nodes);
+    (spec.slots, spec.slot_seconds, spec.dial_count) = (3, 20, dials);
     // Whoever is not heard for two rounds has no vote any more.
-    (shape.activity_rounds, shape.voting_rounds) = (1, 2);
-    let mut world = honest_network::honest_network(seed, &shape);
+    (spec.activity_rounds, spec.voting_rounds) = (1, 2);
+    let mut world = honest_network::honest_network(seed, &spec);
     let from = world.start_of(FIRST_ROUND) - 5_000;
-    for host in 0..ring {
-        let (next, told, number) = (BTreeMap::new(), BTreeSet::new(), (host as u64) << 40);
-        world.corrupt(host, Box::new(Silencer { trick, ring, from, next, number, told }));
+    for host in 0..attackers {
+        let (next, announced, number) = (BTreeMap::new(), BTreeSet::new(), (host as u64) << 40);
+        world.corrupt(host, Box::new(Silencer { trick, attackers, from, next, number, announced }));
     }
-    let heard = Heard::default();
+    let heard = AcceptTimes::default();
     let notes = heard.clone();
     world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
         for effect in seen.effects {
@@ -147,11 +155,11 @@ pub fn silence(
         }
     }));
     world.run_until(from);
-    let votes = |world: &World| shares(world, nodes - 1, ring).map(|[votes, _]| votes);
+    let votes = |world: &World| shares(world, nodes - 1, attackers).map(|[votes, _]| votes);
     let before = votes(&world);
     world.run_until(world.start_of(FIRST_ROUND + rounds));
 
-    let (honest, round_ms) = (nodes - ring, honest_network::round_ms(&world));
+    let (honest, round_ms) = (nodes - attackers, honest_network::round_ms(&world));
     let last = world.start_of(FIRST_ROUND + rounds - 1);
     let mut it = Silence {
         heartbeats: 0,
@@ -163,11 +171,11 @@ pub fn silence(
     };
     for times in heard.borrow().values() {
         let Some((sender, sent)) = times.iter().min_by_key(|(_, time)| **time) else { continue };
-        if *sender < ring || *sent < from || *sent >= last {
+        if *sender < attackers || *sent < from || *sent >= last {
             continue;
         }
         let in_time =
-            times.iter().filter(|(host, time)| **host >= ring && **time < sent + round_ms);
+            times.iter().filter(|(host, time)| **host >= attackers && **time < sent + round_ms);
         let took: Vec<u64> = in_time.map(|(_, time)| time - sent).collect();
         it.heartbeats += 1;
         it.missed += honest as u64 - took.len() as u64;

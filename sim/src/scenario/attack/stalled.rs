@@ -1,4 +1,4 @@
-//! A private chain of a fifth of the HNs while seals stall for 200 rounds (`docs/protocol.md` §6, §9): plans come from the
+//! A private chain of a fifth of the members while seals stall for 200 rounds (`docs/protocol.md` §6, §9): plans come from the
 //! last seal, so it draws no more slots than were its own, and the chain of the others stays the better one.
 
 use std::cell::RefCell;
@@ -17,94 +17,98 @@ use hypernode_core::types::point::{Point, SealRef};
 
 use crate::checks::Violation;
 use crate::participants::Participants;
-use crate::scenario::runner::{self, Notes};
-use crate::script::{Scene, Script};
+use crate::scenario::runner::{self, Observations};
+use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 #[cfg(test)]
 mod outage;
 
-/// The first round that is not sealed in time, and the rounds that wait.
-const STALL: u64 = 3;
-const STALLED: u64 = 200;
-/// The private chain leaves the other one so many rounds later: until then its forgers owe secrets.
-const OWED: u64 = 2;
-/// Rounds in which everybody may look at the private chain, before votes flow again; and rounds after that.
-const SHOWN: u64 = 2;
-const RESUMED: u64 = 3;
+/// The first round that is not sealed in time.
+const STALL_ROUND: u64 = 3;
+const STALLED_ROUNDS: u64 = 200;
+/// The private chain forks off this many rounds into the stall. Earlier blocks would have to reveal
+/// secrets.
+const REVEAL_ROUNDS: u64 = 2;
+/// For how many rounds the private chain is published before voting resumes.
+const PUBLISHED_ROUNDS: u64 = 2;
+const RESUMED_ROUNDS: u64 = 3;
 
 /// What became of a private chain.
 #[derive(Debug)]
 pub struct PrivateChain {
     pub honest: u64,
-    /// Rounds without a seal when the chain was shown, its blocks, and those of the public chain in the same rounds.
+    /// The number of unsealed rounds when the private chain was published.
     pub stalled: u64,
+    /// The number of blocks in the private chain.
     pub private: u64,
+    /// The number of public blocks in the rounds of the private chain.
     pub public: u64,
-    /// Slots of those rounds that were its forgers', and what the checks find wrong with the chain.
+    /// The number of slots that belonged to the attackers while they forged in private.
     pub slots: u64,
+    /// Why the private chain is invalid, if it is.
     pub fault: Option<&'static str>,
-    /// Honest hosts that received its last header, and that followed a block of it.
+    /// The number of honest hosts that received the last header of the private chain.
     pub received: u64,
     pub followed: u64,
-    /// Whether the anchor of the rounds to come stayed the same for every honest host when it was shown, how often one
-    /// was asked whose slot it was, and how often it said something else than that anchor draws.
+    /// Whether every honest host kept the same anchor after the private chain was published.
     pub same_anchor: bool,
+    /// How often an honest host was asked for the current juror.
     pub asked: u64,
+    /// How often an honest host named another juror than the public chain draws.
     pub drawn_otherwise: u64,
-    /// Rounds after the votes flowed until all had sealed, and the seals in the end.
+    /// The rounds from the return of the votes until all honest hosts had sealed.
     pub resumed_within: u64,
     pub seals: u64,
     pub violations: Vec<Violation>,
 }
 
-/// Withholds its votes for a while, and hears none: with those of the others its node would have a certificate to show.
+/// Neither sends nor receives votes for a while. If the node received them, it could complete a
+/// certificate and publish that.
 #[derive(Clone, Copy)]
-struct Mute {
+struct VoteWithholder {
     from: u64,
     until: u64,
 }
 
-impl Mute {
-    fn withholds(&self, message: &Message, scene: &Scene) -> bool {
+impl VoteWithholder {
+    fn withholds(&self, message: &Message, context: &ScriptContext) -> bool {
         let is_vote = !message.votes().is_empty() || matches!(message, Message::Prepared(_));
-        is_vote && (self.from..self.until).contains(&scene.view.time)
+        is_vote && (self.from..self.until).contains(&context.view.time)
     }
 }
 
-impl Script for Mute {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+impl Script for VoteWithholder {
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
-        self.withholds(message, scene)
+        self.withholds(message, context)
     }
 
-    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let passes = |effect: &Effect| match effect {
-            Effect::Send { message, .. } => !self.withholds(message, scene),
-            Effect::Guard(_)
-            | Effect::Persist(_)
-            | Effect::Dial { .. }
-            | Effect::Resolve { .. }
-            | Effect::Close { .. }
-            | Effect::Reply { .. }
-            | Effect::Stop(_)
-            | Effect::Note(_) => true,
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let passes = |effect: &Effect| {
+            let Effect::Send { message, .. } = effect else { return true };
+            !self.withholds(message, context)
         };
         effects.into_iter().filter(passes).collect()
     }
 }
 
-/// The chain of those who forge in private, from the first block up, once it is to be shown.
-type Shown = Rc<RefCell<Vec<SignedHeader>>>;
+/// The attackers' chain from height 1 on. It is empty until they publish it.
+type Published = Rc<RefCell<Vec<SignedHeader>>>;
 
 /// Claims the private chain as its own best one, and serves it to whoever asks.
-struct Shower {
-    mute: Mute,
-    chain: Shown,
+struct ChainServer {
+    mute: VoteWithholder,
+    chain: Published,
     claimed: BTreeSet<PeerId>,
 }
 
-impl Shower {
+impl ChainServer {
     fn answer(&self, message: &Message) -> Option<Message> {
         let chain = self.chain.borrow();
         let mine = |point: &&Point| chain.iter().any(|header| header.point() == **point);
@@ -123,42 +127,47 @@ impl Shower {
     }
 }
 
-impl Script for Shower {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+impl Script for ChainServer {
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
-        self.mute.withholds(message, scene) || self.answer(message).is_some()
+        self.mute.withholds(message, context) || self.answer(message).is_some()
     }
 
-    fn bend(&mut self, event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let mut bent = self.mute.bend(event, effects, scene);
+    fn tamper(
+        &mut self,
+        event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let mut tampered = self.mute.tamper(event, effects, context);
         if let Event::Received { peer, message, .. } = event {
             let answer = self.answer(message).map(Rc::new);
-            bent.extend(answer.map(|message| Effect::Send { peers: vec![*peer], message }));
+            tampered.extend(answer.map(|message| Effect::Send { peers: vec![*peer], message }));
         }
-        let Some(last) = self.chain.borrow().last().cloned() else { return bent };
-        // From now on it says nothing of the chain of the others.
-        bent.retain(|effect| !says_tip(effect));
+        let Some(last) = self.chain.borrow().last().cloned() else { return tampered };
+        // From now on the attacker announces nothing of the public chain.
+        tampered.retain(|effect| !announces_tip(effect));
         let fields = &last.header;
-        let new = scene.ready.iter().filter(|peer| !self.claimed.contains(peer));
+        let new = context.ready.iter().filter(|peer| !self.claimed.contains(peer));
         let peers: Vec<_> = new.copied().collect();
         if !peers.is_empty() {
             self.claimed.extend(&peers);
             let (point, round, slot) = (last.point(), fields.round, fields.slot);
-            // More than its real weight: otherwise nobody would ask for it.
+            // Claim more than the real weight, or nobody would ask for the chain.
             let weight = u64::from(u32::MAX);
             let tip = Tip { point, round, slot, weight, seal: fields.seal, forger: None };
-            bent.push(Effect::Send { peers, message: Rc::new(Message::Tip(tip)) });
+            tampered.push(Effect::Send { peers, message: Rc::new(Message::Tip(tip)) });
         }
-        bent
+        tampered
     }
 }
 
-fn says_tip(effect: &Effect) -> bool {
+fn announces_tip(effect: &Effect) -> bool {
     let Effect::Send { message, .. } = effect else { return false };
     matches!(**message, Message::Tip(_) | Message::NewBlock { .. })
 }
 
-/// All blocks that these keys can forge in rounds after one of the public chain, as drawn by the seal that it names.
+/// Forges a chain on `root` with a block in each slot of `rounds` that belongs to one of `keys`.
 fn forge(
     world: &mut World,
     keys: &[SecretKey],
@@ -185,13 +194,13 @@ fn forge(
         };
         let signed = header.sign(key, network, verifier);
         parent = signed.point();
-        world.checks.oracle.judge(&signed, &[]);
+        world.checks.oracle.add_block(&signed, &[]);
         chain.push(signed);
     }
     chain
 }
 
-/// Whose each slot of these rounds is on a chain.
+/// The juror of each slot of `rounds` on the chain of `tip`.
 fn slots(
     world: &mut World,
     tip: Point,
@@ -202,21 +211,20 @@ fn slots(
     for round in rounds.map(Round) {
         let draw = world.checks.oracle.draw(&tip.hash, round).expect("its seal is known");
         for (slot, juror) in (0..).map(Slot).zip(&draw.jurors) {
-            let owner = |key: &&SecretKey| participants.network.address_of(&key.public()) == *juror;
-            let key = participants.keys.iter().find(owner).expect("jurors are participants");
-            slots.push((round, slot, key.public()));
+            slots.push((round, slot, participants.key_of(juror).public()));
         }
     }
     slots
 }
 
-/// Asks every honest host in the middle of each slot whose it is: how often, and how often it was not as drawn.
-fn ask(world: &mut World, tip: Point, rounds: std::ops::Range<u64>) -> (u64, u64) {
+/// Asks every honest host in the middle of each slot who the juror is. Returns the numbers of
+/// questions and of wrong answers.
+fn poll_jurors(world: &mut World, tip: Point, rounds: std::ops::Range<u64>) -> (u64, u64) {
     let clock = world.participants.network.clock;
     let (mut asked, mut otherwise) = (0, 0);
     for (round, slot, juror) in slots(world, tip, rounds) {
         world.run_until(world.start_of(round.0) + clock.slot_ms * (2 * u64::from(slot.0) + 1) / 2);
-        for host in honest(world) {
+        for host in world.honest_hosts() {
             let said = world.status(host).and_then(|status| status.juror);
             asked += 1;
             otherwise += u64::from(said != Some(juror));
@@ -225,45 +233,42 @@ fn ask(world: &mut World, tip: Point, rounds: std::ops::Range<u64>) -> (u64, u64
     (asked, otherwise)
 }
 
-fn honest(world: &World) -> Vec<usize> {
-    (0..world.hosts.len()).filter(|host| world.hosts[*host].honest).collect()
-}
-
 /// The seals that honest hosts would draw a round from.
 fn anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
-    let tips = honest(world).into_iter().map(|host| world.checks.tips[host].hash);
+    let tips = world.honest_hosts().map(|host| world.checks.tips[host].hash);
     tips.map(|tip| world.checks.oracle.anchor(&tip, round)).collect()
 }
 
-/// One in five HNs forges in private, as many withhold their votes for 200 rounds; then the private chain is shown.
+/// One in five members forges in private, as many withhold their votes for 200 rounds; then the private chain is shown.
 pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
-    let mut shape = runner::shape(nodes, 4);
-    // Short slots, for 200 rounds; those who forge in private stay active, as founders.
-    (shape.slot_seconds, shape.activity_rounds) = (4, 1_000);
-    let participants = runner::participants(seed, &shape, |_| true);
+    let mut spec = runner::spec(nodes, 4);
+    // Short slots keep 200 rounds fast. The long activity window keeps the private forgers in the
+    // draw.
+    (spec.slot_seconds, spec.activity_rounds) = (4, 1_000);
+    let participants = runner::participants(seed, &spec, |_| true);
     let fifth = nodes / 5;
     let (mut world, notes) = runner::world(seed, participants.clone(), fifth);
-    let back = STALL + STALLED;
+    let back = STALL_ROUND + STALLED_ROUNDS;
     let slot_ms = participants.network.clock.slot_ms;
-    let until = world.start_of(back + SHOWN);
-    let shown = Shown::default();
+    let until = world.start_of(back + PUBLISHED_ROUNDS);
+    let shown = Published::default();
     for host in 0..fifth {
-        let mute = Mute { from: world.start_of(STALL), until };
+        let mute = VoteWithholder { from: world.start_of(STALL_ROUND), until };
         let (chain, claimed) = (shown.clone(), BTreeSet::new());
-        world.corrupt(host, Box::new(Shower { mute, chain, claimed }));
-        // Before that only its key was at work, where nobody saw it.
+        world.corrupt(host, Box::new(ChainServer { mute, chain, claimed }));
+        // Until then the attacker is offline, and only its key is used.
         world.start_at(host, world.start_of(back - 1));
         world.corrupt(fifth + host, Box::new(mute));
     }
     world.run_until(world.start_of(back) - slot_ms / 2);
-    let tip = world.best_honest().expect("somebody is honest");
+    let tip = world.honest_tip().expect("somebody is honest");
     let before = anchors(&world, Round(back));
     let sealed = world.checks.seals.adopted(nodes - 1).map_or(0, |seal| seal.round.0);
-    let rounds = STALL + OWED..back;
+    let rounds = STALL_ROUND + REVEAL_ROUNDS..back;
     let oracle = &world.checks.oracle;
     let root = oracle.last_before(&tip.hash, Round(rounds.start)).map(|block| block.point);
     let root = root.expect("rounds went by");
-    let public = oracle.down(&tip.hash).filter(|block| block.round.0 >= rounds.start).count();
+    let public = oracle.ancestors(&tip.hash).filter(|block| block.round.0 >= rounds.start).count();
     let keys = &participants.keys[..fifth];
     let chain = forge(&mut world, keys, root, rounds.clone());
     let own = |owner: &PublicKey| keys.iter().any(|key| key.public() == *owner);
@@ -272,14 +277,15 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let below = below.iter().filter_map(|block| tables::header(disk, &block.point));
     let whole = below.map(|stored| stored.header).chain(chain.iter().cloned()).collect();
     *shown.borrow_mut() = whole;
-    let (asked, drawn_otherwise) = ask(&mut world, tip, back..back + SHOWN);
-    let same_anchor = before.len() == 1 && anchors(&world, Round(back + SHOWN)) == before;
+    let (asked, drawn_otherwise) = poll_jurors(&mut world, tip, back..back + PUBLISHED_ROUNDS);
+    let same_anchor =
+        before.len() == 1 && anchors(&world, Round(back + PUBLISHED_ROUNDS)) == before;
     world.run_until(until);
     while world.now < until + 10 * 5 * slot_ms && !world.all_have_sealed(Round(back)) {
         world.run_until(world.now + slot_ms);
     }
     let resumed_within = (world.now - until).div_ceil(5 * slot_ms);
-    runner::finish(&mut world, back + SHOWN + RESUMED);
+    runner::finish(&mut world, back + PUBLISHED_ROUNDS + RESUMED_ROUNDS);
 
     let notes = notes.borrow();
     let last = chain.last().map(SignedHeader::hash);
@@ -287,14 +293,17 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let followed = hashes.iter().filter_map(|hash| notes.followed.get(hash)).flatten();
     let followed: BTreeSet<usize> = followed.copied().collect();
     PrivateChain {
-        honest: honest(&world).len() as u64,
+        honest: world.honest_hosts().count() as u64,
         stalled: back - 1 - sealed,
         private: chain.len() as u64,
         public: public as u64,
         slots: owned as u64,
         fault: last.and_then(|last| world.checks.oracle.get(&last)).and_then(|it| it.fault),
-        received: Notes::honest(last.and_then(|last| notes.headers.get(&last)), &world),
-        followed: Notes::honest(Some(&followed), &world),
+        received: Observations::count_honest(
+            last.and_then(|last| notes.headers.get(&last)),
+            &world,
+        ),
+        followed: Observations::count_honest(Some(&followed), &world),
         same_anchor,
         asked,
         drawn_otherwise,

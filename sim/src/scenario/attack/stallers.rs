@@ -1,6 +1,7 @@
-//! HNs that want a late node to stay late (`docs/protocol.md` §12). Towards everybody else they are as they should be; to the
-//! late one they claim far more seals and blocks than there are, so that it asks them, and then hold it up. Strangers, whose keys
-//! cost nothing, help them: they connect to it again and again.
+//! Attackers try to keep a late node from catching up (`docs/protocol.md` §12). They behave towards
+//! everybody else. To the late node they claim far more seals and blocks than exist, so that it
+//! asks them, and then they stall. Strangers, whose keys cost nothing, help by connecting to it
+//! again and again.
 
 use std::rc::Rc;
 
@@ -10,21 +11,22 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::{ByeReason, Message};
 
 use crate::checks::Violation;
-use crate::scenario::{honest_network, runner};
-use crate::script::{Scene, Script};
+use crate::honest_network;
+use crate::scenario::runner;
+use crate::script::{Script, ScriptContext};
 
 const NODES: usize = 10;
-/// The late node, and when it starts.
+/// The host that starts late.
 const LATE: usize = 0;
-const START: u64 = 12;
-/// When it starts after a day away, and when it had gone.
-const RETURN: u64 = 26;
-const LEFT: u64 = 2;
-/// A stranger that the late node has let go of dials it again after this.
+const START_ROUND: u64 = 12;
+/// The round in which the late node starts if it returns from a long absence.
+const RETURN_ROUND: u64 = 26;
+const LEAVE_ROUND: u64 = 2;
+/// How soon a stranger dials again after the late node has disconnected it.
 const REDIAL_MS: u64 = 100;
-/// Rounds that it has to catch up.
+/// The rounds within which the late node must catch up.
 const ROUNDS_MAX: u64 = 8;
-/// An answer counts as late after 15 s: a little before that.
+/// A delay just below the request timeout of 15 s.
 const JUST_BEFORE_MS: u64 = 14_000;
 
 /// How a staller deals with the questions of the late node.
@@ -40,23 +42,23 @@ pub enum Stalling {
     Crumbs,
 }
 
-/// Who stalls, and whom.
+/// How many attackers stall the late node.
 #[derive(Debug, Clone, Copy)]
 pub struct Attackers {
-    /// Of the nine masternodes besides the late one.
+    /// How many of the nine other members stall.
     pub members: usize,
     pub strangers: usize,
     /// Whether the late node is a member that was away for a day, and not a new one.
     pub returns: bool,
 }
 
-/// How the late node did.
+/// The result of [`stallers`].
 #[derive(Debug)]
 pub struct Stalled {
-    /// From its start until it had adopted all seals of the others.
+    /// The time from the late node's start until it had adopted all seals. `None` if it never did.
     pub took_ms: Option<u64>,
     pub round_ms: u64,
-    /// Questions for seals, headers and bodies that stallers received from it, and that the others did.
+    /// The number of requests for seals, headers and bodies that the stallers received.
     pub asked_stallers: u64,
     pub asked_others: u64,
     pub violations: Vec<Violation>,
@@ -64,18 +66,18 @@ pub struct Stalled {
 
 struct Staller {
     way: Stalling,
-    /// The late node.
+    /// The endpoint of the late node.
     endpoint: Endpoint,
     is_stranger: bool,
     from: u64,
     asked: u64,
-    /// Since when a question is open.
+    /// When the late node sent its last request, and over which connection.
     open: Option<(u64, PeerId)>,
     dial_at: Option<u64>,
     held: Vec<(u64, PeerId, Message)>,
 }
 
-fn is_question(message: &Message) -> bool {
+fn is_sync_request(message: &Message) -> bool {
     matches!(
         message,
         Message::WantSeals { .. }
@@ -86,8 +88,8 @@ fn is_question(message: &Message) -> bool {
     )
 }
 
-/// The first item of an answer, or all of what has no items.
-fn crumb(message: &Message) -> Message {
+/// Cuts an answer down to the fewest items that count as progress.
+fn truncate_answer(message: &Message) -> Message {
     let mut message = message.clone();
     if let Message::Seals { seals, .. } = &mut message {
         seals.truncate(2);
@@ -101,30 +103,35 @@ fn crumb(message: &Message) -> Message {
 
 impl Staller {
     /// What the late node gets instead of a message.
-    fn instead(&mut self, message: &Rc<Message>, peer: PeerId, now: u64) -> Option<Rc<Message>> {
+    fn stall_message(
+        &mut self,
+        message: &Rc<Message>,
+        peer: PeerId,
+        now: u64,
+    ) -> Option<Rc<Message>> {
         if let Message::Tip(tip) = &**message {
             let mut tip = *tip;
             (tip.seal.index, tip.weight) = (tip.seal.index + 1_000, tip.weight + 100_000);
             tip.point.height = Height(tip.point.height.0 + 100_000);
             return Some(Rc::new(Message::Tip(tip)));
         }
-        let polite =
+        let is_keepalive =
             matches!(&**message, Message::Hello(_) | Message::Ping { .. } | Message::Pong { .. });
-        if polite {
+        if is_keepalive {
             return Some(message.clone());
         }
         match self.way {
             Stalling::Silent | Stalling::HangsUp => None,
             Stalling::OneInTwenty => (self.asked % 20 == 0).then(|| message.clone()),
             Stalling::Crumbs => {
-                self.held.push((now + JUST_BEFORE_MS, peer, crumb(message)));
+                self.held.push((now + JUST_BEFORE_MS, peer, truncate_answer(message)));
                 None
             }
         }
     }
 
-    /// What is due by time.
-    fn later(&mut self, now: u64) -> Vec<Effect> {
+    /// Returns the disconnects, dials and delayed answers whose time has come.
+    fn take_timed_effects(&mut self, now: u64) -> Vec<Effect> {
         let mut effects = Vec::new();
         let hangs_up = self.way == Stalling::HangsUp;
         let late = self.open.filter(|(at, _)| hangs_up && now >= at + JUST_BEFORE_MS);
@@ -135,9 +142,8 @@ impl Staller {
         if self.dial_at.take_if(|at| now >= *at).is_some() {
             effects.push(Effect::Dial { endpoint: self.endpoint });
         }
-        let (due, held) = self.held.drain(..).partition(|(at, ..)| now >= *at);
+        let (due, held): (Vec<_>, _) = self.held.drain(..).partition(|(at, ..)| now >= *at);
         self.held = held;
-        let due: Vec<(u64, PeerId, Message)> = due;
         effects.extend(due.into_iter().map(|(_, peer, message)| Effect::Send {
             peers: vec![peer],
             message: Rc::new(message),
@@ -147,47 +153,52 @@ impl Staller {
 }
 
 impl Script for Staller {
-    fn bend(&mut self, event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let now = scene.view.time;
-        let is_late_one = |peer: &PeerId| scene.view.net.host_of(*peer) == LATE;
+    fn tamper(
+        &mut self,
+        event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let now = context.view.time;
+        let is_late_one = |peer: &PeerId| context.view.net.host_of(*peer) == LATE;
         if let Event::Received { peer, message, .. } = event {
-            if is_late_one(peer) && is_question(message) {
+            if is_late_one(peer) && is_sync_request(message) {
                 self.asked += 1;
                 self.open = Some((now, *peer));
             }
         }
-        let is_apart = self.is_stranger && !scene.ready.iter().any(is_late_one);
+        let is_apart = self.is_stranger && !context.ready.iter().any(is_late_one);
         if is_apart && self.dial_at.is_none() && now >= self.from {
             self.dial_at = Some(now + REDIAL_MS);
         }
-        let mut bent = self.later(now);
+        let mut tampered = self.take_timed_effects(now);
         for effect in effects {
             let Effect::Send { peers, message } = effect else {
-                bent.push(effect);
+                tampered.push(effect);
                 continue;
             };
             let (late, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_late_one);
             for peer in late {
-                let message = self.instead(&message, peer, now);
-                bent.extend(message.map(|message| Effect::Send { peers: vec![peer], message }));
+                let message = self.stall_message(&message, peer, now);
+                tampered.extend(message.map(|message| Effect::Send { peers: vec![peer], message }));
             }
             if !others.is_empty() {
-                bent.push(Effect::Send { peers: others, message });
+                tampered.push(Effect::Send { peers: others, message });
             }
         }
-        bent
+        tampered
     }
 }
 
-/// A late node, and who stalls it.
+/// Runs a network in which one node starts late and attackers stall its requests.
 pub fn stallers(seed: &str, way: Stalling, attackers: Attackers) -> Stalled {
     let Attackers { members, strangers, returns } = attackers;
-    let mut shape = runner::shape(NODES, 4);
-    shape.strangers = strangers;
-    let participants = runner::participants(seed, &shape, |_| true);
+    let mut spec = runner::spec(NODES, 4);
+    spec.strangers = strangers;
+    let participants = runner::participants(seed, &spec, |_| true);
     let (mut world, _) = runner::world(seed, participants, LATE + 1);
     let endpoint = world.hosts[LATE].endpoint;
-    let start = world.start_of(if returns { RETURN } else { START });
+    let start = world.start_of(if returns { RETURN_ROUND } else { START_ROUND });
     for host in (LATE + 1..=members).chain(NODES..NODES + strangers) {
         let (asked, open, dial_at, held) = (0, None, None, Vec::new());
         let (is_stranger, from) = (host >= NODES, start);
@@ -199,7 +210,7 @@ pub fn stallers(seed: &str, way: Stalling, attackers: Attackers) -> Stalled {
     }
     if returns {
         world.start_at(LATE, 0);
-        world.run_until(world.start_of(LEFT));
+        world.run_until(world.start_of(LEAVE_ROUND));
         world.switch_off(LATE);
     }
     world.run_until(start);

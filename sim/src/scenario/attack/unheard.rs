@@ -11,18 +11,19 @@ use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{adopted, honest_network, shares, small, state_of};
-use crate::script::{Scene, Script};
+use crate::honest_network::{adopted, honest_network, shares, small, state_of};
+use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 /// Rounds after the attack, in which all are heard again.
 const ROUNDS_AFTER: u64 = 3;
 
-/// What came of it.
+/// The result of [`unheard`].
 #[derive(Debug)]
 pub struct Unheard {
-    /// Share of the attackers in percent, before the attack and at its highest: of all votes, and of all tickets.
+    /// The attackers' share of the votes in percent, before the attack and at its highest.
     pub votes: [u64; 2],
+    /// The attackers' share of the tickets in percent, before the attack and at its highest.
     pub tickets: [u64; 2],
     /// Victims that vote at the end of the attack, and once they have been heard again.
     pub victims: [usize; 2],
@@ -35,7 +36,12 @@ pub struct Unheard {
 struct Victim;
 
 impl Script for Victim {
-    fn bend(&mut self, _event: &Event, mut effects: Vec<Effect>, _scene: &Scene) -> Vec<Effect> {
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        mut effects: Vec<Effect>,
+        _scene: &ScriptContext,
+    ) -> Vec<Effect> {
         effects.retain(|effect| {
             !matches!(effect, Effect::Send { message, .. } if matches!(**message, Message::Have(_)))
         });
@@ -43,33 +49,31 @@ impl Script for Victim {
     }
 }
 
-/// Hears of messages from its own kind only.
+/// Ignores the message announcements of everybody but other attackers.
 struct Attacker {
-    ring: Rc<BTreeSet<usize>>,
+    coalition: Rc<BTreeSet<usize>>,
 }
 
 impl Script for Attacker {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { peer, message, .. } = event else { return false };
-        matches!(**message, Message::Have(_)) && !self.ring.contains(&scene.view.net.host_of(*peer))
-    }
-
-    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, _scene: &Scene) -> Vec<Effect> {
-        effects
+        matches!(**message, Message::Have(_))
+            && !self.coalition.contains(&context.view.net.host_of(*peer))
     }
 }
 
-/// The first `attackers` of so many members silence the last `victims` of them from round 2 on, for so many rounds.
+/// Runs a network in which the first `attackers` members silence the last `victims` members for
+/// `rounds` rounds, from round 2 on.
 pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, rounds: u64) -> Unheard {
-    let mut shape = small(nodes);
-    (shape.slots, shape.slot_seconds, shape.voting_rounds) = (3, 20, 20);
-    let mut world = honest_network(seed, &shape);
-    let ring: Rc<BTreeSet<usize>> = Rc::new((0..attackers).collect());
+    let mut spec = small(nodes);
+    (spec.slots, spec.slot_seconds, spec.voting_rounds) = (3, 20, 20);
+    let mut world = honest_network(seed, &spec);
+    let coalition: Rc<BTreeSet<usize>> = Rc::new((0..attackers).collect());
     world.run_until(world.start_of(2) - 1_000);
     for host in 0..attackers {
-        world.corrupt(host, Box::new(Attacker { ring: ring.clone() }));
+        world.corrupt(host, Box::new(Attacker { coalition: coalition.clone() }));
     }
-    // They stay honest: somebody else keeps them silent.
+    // The victims still count as honest. Their script stands for the attack on them.
     for host in &mut world.hosts[nodes - victims..] {
         host.script = Some(Box::new(Victim));
     }

@@ -5,14 +5,14 @@ use hypernode_core::contract::tables::{DutyRecord, Table, parse, parse_duty_key}
 use hypernode_core::types::clock::Round;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{honest_network, round_ms, small};
+use crate::honest_network::{honest_network, round_ms, small};
 use crate::world::World;
 
 /// The host whose clock is wrong.
 const HOST: usize = 0;
-/// The round in which that begins.
-const BEGINS: u64 = 3;
-/// Rounds that are looked at after the clock is right again, the first of which does not count.
+/// The round in which the clock is set ahead.
+const AHEAD_ROUND: u64 = 3;
+/// The rounds that run after the clock is corrected. The first of them is not measured.
 const ROUNDS: u64 = 5;
 /// How far ahead the clock is.
 const AHEAD_MS: i64 = 8 * 3_600_000;
@@ -20,18 +20,18 @@ const AHEAD_MS: i64 = 8 * 3_600_000;
 /// Whom the host can ask about its clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Company {
-    /// Its peers.
+    /// The host stays connected to its peers.
     Peers,
-    /// Nobody, until its clock is right again.
+    /// The host is isolated until its clock is right again.
     Nobody,
 }
 
-/// What came of it.
+/// The result of [`ahead`].
 #[derive(Debug)]
 pub struct Ahead {
-    /// Whether the host signed a block of a slot to come.
+    /// Whether the host signed a block for a future slot.
     pub signed_ahead: bool,
-    /// Blocks that it forged in the rounds after the clock was set right, and its slots in these rounds.
+    /// The number of blocks that the host forged after its clock was corrected.
     pub forged: u64,
     pub slots: u64,
     pub violations: Vec<Violation>,
@@ -40,9 +40,9 @@ pub struct Ahead {
 /// The host starts with a clock that is ahead, which is set right within a round.
 pub fn ahead(seed: &str, nodes: usize, company: Company) -> Ahead {
     let mut world = honest_network(seed, &small(nodes));
-    let from = world.start_of(BEGINS);
+    let from = world.start_of(AHEAD_ROUND);
     world.run_until(from);
-    let sides = (0..nodes).map(|host| usize::from(host == HOST)).collect();
+    let sides: Vec<_> = (0..nodes).map(|host| usize::from(host == HOST)).collect();
     if company == Company::Nobody {
         world.split(&sides, false);
     }
@@ -53,21 +53,20 @@ pub fn ahead(seed: &str, nodes: usize, company: Company) -> Ahead {
     let until = from + round_ms(&world) / if nodes == 1 { 2 } else { 1 };
     world.run_until(until);
     let signed = world.hosts[HOST].disk.signed.block;
-    let signed_ahead = signed.is_some_and(|block| block.round > Round(BEGINS + 1));
-    world.hosts[HOST].clock.step(-AHEAD_MS);
-    world.hosts[HOST].clock_set(until, -AHEAD_MS);
+    let signed_ahead = signed.is_some_and(|block| block.round > Round(AHEAD_ROUND + 1));
+    world.step_clock(HOST, -AHEAD_MS);
     if company == Company::Nobody {
         world.rejoin(&sides);
     }
-    world.run_until(world.start_of(BEGINS + 1 + ROUNDS));
+    world.run_until(world.start_of(AHEAD_ROUND + 1 + ROUNDS));
     world.check_disks();
-    let (forged, slots) = turnout(&world);
+    let (forged, slots) = count_duties(&world);
     Ahead { signed_ahead, forged, slots, violations: world.checks.violations }
 }
 
-/// Blocks that the host forged in the rounds that count, and its slots in them.
-fn turnout(world: &World) -> (u64, u64) {
-    let rounds = BEGINS + 2..BEGINS + 1 + ROUNDS;
+/// The numbers of the host's blocks and of its slots in the measured rounds.
+fn count_duties(world: &World) -> (u64, u64) {
+    let rounds = AHEAD_ROUND + 2..AHEAD_ROUND + 1 + ROUNDS;
     let rows = world.hosts[HOST].disk.rows(Table::Duties);
     let duties = rows.filter_map(|(key, value)| Some((parse_duty_key(key)?, parse(value)?)));
     let duties = duties.filter(|((round, _), _)| rounds.contains(&round.0));
@@ -81,25 +80,24 @@ mod tests {
     use hypernode_core::monitor::health::{Health, judge};
 
     use super::*;
-    use crate::host::{Crash, Moment};
+    use crate::host::{Crash, CrashTrigger};
 
-    /// The codes of what is not well, and the health.
+    /// The host's health, and the codes of its reasons.
     fn health(world: &World) -> (Health, Vec<String>) {
         let verdict = judge(&world.status(HOST).expect("it runs"));
         (verdict.health, verdict.reasons.into_iter().map(|reason| reason.code).collect())
     }
 
-    /// What is sealed stays, so the founder can forge nothing until that time. It looked healthy all the while.
+    /// Seals are final, so the founder can forge nothing until the sealed time. It must not look
+    /// healthy meanwhile.
     #[test]
     fn lone_founder_that_sealed_hours_ahead_recovers_from_an_older_copy() {
         let mut world = honest_network("alone ahead", &small(1));
-        world.run_until(world.start_of(BEGINS));
+        world.run_until(world.start_of(AHEAD_ROUND));
         world.hosts[HOST].disk.back_up();
-        world.hosts[HOST].clock.step(AHEAD_MS);
-        world.hosts[HOST].clock_set(world.now, AHEAD_MS);
+        world.step_clock(HOST, AHEAD_MS);
         world.run_until(world.now + round_ms(&world));
-        world.hosts[HOST].clock.step(-AHEAD_MS);
-        world.hosts[HOST].clock_set(world.now, -AHEAD_MS);
+        world.step_clock(HOST, -AHEAD_MS);
         world.run_until(world.now + 2 * round_ms(&world));
         assert_eq!(health(&world), (Health::Degraded, vec!["sealed_ahead".to_owned()]));
 
@@ -108,41 +106,41 @@ mod tests {
         world.hosts[HOST].disk.restore();
         world.start_at(HOST, world.now);
         world.run_until(world.now + 2 * round_ms(&world));
-        world.operate();
+        world.recover_by_operators();
         world.run_until(world.now + 2 * round_ms(&world));
         assert_eq!(health(&world), (Health::Healthy, vec![]));
         assert_eq!(world.checks.violations, []);
     }
 
     /// The round that `prepared_ahead` leaves prepared.
-    const PREPARED: Round = Round(BEGINS + 10);
+    const PREPARED: Round = Round(AHEAD_ROUND + 10);
 
     /// A lone founder with its clock ahead loses its power between the prepare and the commit, and comes back with the right time.
-    /// Three rounds pass. The campaign found this with seed 20869.
+    /// Three rounds pass. Seed 20869 leads to this situation.
     fn prepared_ahead() -> World {
         let mut world = honest_network("prepared ahead", &small(1));
-        let ahead_ms = i64::try_from((PREPARED.0 - BEGINS) * round_ms(&world)).expect("some hours");
-        world.run_until(world.start_of(BEGINS));
-        world.hosts[HOST].clock.step(ahead_ms);
-        world.hosts[HOST].clock_set(world.now, ahead_ms);
-        let until = world.start_of(BEGINS + 1);
-        let (moment, down_ms) = (Moment::Locking, round_ms(&world));
-        let crash = Crash { moment, effects_left: 1, until, down_ms, power: true, restore: false };
-        world.expect_crash(HOST, crash);
+        let ahead_ms =
+            i64::try_from((PREPARED.0 - AHEAD_ROUND) * round_ms(&world)).expect("some hours");
+        world.run_until(world.start_of(AHEAD_ROUND));
+        world.step_clock(HOST, ahead_ms);
+        let until = world.start_of(AHEAD_ROUND + 1);
+        let (trigger, down_ms) = (CrashTrigger::Locking, round_ms(&world));
+        let crash = Crash { trigger, effects_left: 1, until, down_ms, power: true, restore: false };
+        world.schedule_crash(HOST, crash);
         world.run_until(until);
-        world.hosts[HOST].clock.step(-ahead_ms);
-        world.hosts[HOST].clock_set(world.now, -ahead_ms);
-        world.run_until(world.start_of(BEGINS + 5) - 1);
+        world.step_clock(HOST, -ahead_ms);
+        world.run_until(world.start_of(AHEAD_ROUND + 5) - 1);
         assert_eq!(world.checks.prepared_round(HOST, &world.hosts[HOST]), Some(PREPARED));
         world
     }
 
-    /// It only said that no round was sealed, and that all voters were there.
+    /// The health must name the cause. That no round is sealed although all voters are present
+    /// would not help the operator.
     #[test]
     fn lone_founder_that_prepared_a_round_ahead_says_so_and_seals_it_in_its_time() {
         let mut world = prepared_ahead();
         assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
-        world.check_progress(Round(BEGINS + 4));
+        world.check_progress(Round(AHEAD_ROUND + 4));
         let meanwhile = world.checks.tips[HOST];
 
         // The wait lasts until the prepared round is over, not until it begins.
@@ -161,12 +159,13 @@ mod tests {
     #[test]
     fn listed_checkpoint_ends_the_wait_for_a_round_prepared_ahead() {
         let mut world = prepared_ahead();
-        let (host, last) = (&world.hosts[HOST], Round(BEGINS + 4));
-        let listed = host.node().expect("it runs").listing(last, Round(BEGINS), &[], &host.disk);
+        let (host, last) = (&world.hosts[HOST], Round(AHEAD_ROUND + 4));
+        let listed =
+            host.node().expect("it runs").listing(last, Round(AHEAD_ROUND), &[], &host.disk);
         let listed = listed.expect("the round has blocks");
         let meanwhile = world.checks.tips[HOST];
         world.checks.oracle.list(&listed);
-        world.list_at(HOST, &listed);
+        world.restart_with_checkpoint(HOST, &listed);
 
         world.run_until(world.start_of(last.0 + 3));
         world.check_seals(Round(last.0 + 2));

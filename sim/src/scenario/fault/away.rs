@@ -1,33 +1,35 @@
-//! Four members, each of which is away for some rounds at a time of its own (`docs/protocol.md` §6). As long as three run,
-//! every round is sealed: nobody loses the vote whose absence another one could not make up for.
+//! Each of four members is away for some rounds, at a random time (`docs/protocol.md` §6). As long
+//! as three run, every round must be sealed: an absent member must not lose its vote if the rest
+//! could then not survive another absence.
 
 use std::collections::BTreeSet;
 
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{all_sealed_round, honest_network, round_ms, small};
+use crate::honest_network::{all_sealed_round, honest_network, round_ms, small};
 
 const NODES: usize = 4;
 
-/// What came of it.
+/// The result of [`away`].
 #[derive(Debug)]
 pub struct Away {
-    /// Rounds in which three or four ran, and how many of them were sealed when the next one was half over.
+    /// The number of rounds in which at least three members ran.
     pub rounds: u64,
+    /// How many of `rounds` were sealed when the next round was half over.
     pub sealed: u64,
-    /// Rounds in which fewer ran.
+    /// The number of rounds in which fewer than three members ran.
     pub stalled: u64,
     pub violations: Vec<Violation>,
 }
 
-/// So many rounds, and each member is away for some of them.
+/// Runs four members for `rounds` rounds. Each is away once, for `absence` rounds.
 pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
-    let mut shape = small(NODES);
-    (shape.slots, shape.slot_seconds) = (3, 20);
+    let mut spec = small(NODES);
+    (spec.slots, spec.slot_seconds) = (3, 20);
     // An absence is long enough to lose the vote.
-    (shape.activity_rounds, shape.voting_rounds) = (1, u32::try_from(absence / 2).unwrap_or(1));
-    let mut world = honest_network(seed, &shape);
+    (spec.activity_rounds, spec.voting_rounds) = (1, u32::try_from(absence / 2).unwrap_or(1));
+    let mut world = honest_network(seed, &spec);
     let mut rng = Rng::from_text(seed).fork("away");
     let starts: Vec<u64> = (0..NODES).map(|_| 2 + rng.below(rounds - absence)).collect();
     let (mut all, mut sealed, mut stalled) = (0, 0, 0);

@@ -1,15 +1,15 @@
-//! Votes lost just as they are sent: nothing but sending them again brings the seal.
+//! Votes are lost just as they are sent, so the seal is decided only if they are sent again.
 
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{all_sealed, honest_network, run_while, seal_of, small};
-use crate::world::{Loss, Sides};
+use crate::honest_network::{all_sealed, honest_network, run_while, seal_of, small};
+use crate::world::Loss;
 
-/// Hosts.
+/// The number of hosts.
 pub const NODES: usize = 12;
-/// The seal of round 1.
+/// The index of the seal of round 1.
 const INDEX: u64 = 2;
 const ROUND: u64 = 1;
 /// How long a cut lasts.
@@ -18,38 +18,40 @@ const CUT_MS: u64 = 4_000;
 /// How votes are lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum How {
-    /// Two halves: connections between them end, with what is on its way, and cannot be made for a while.
+    /// The network splits in half for a while. Connections between the halves are reset.
     Halves,
-    /// Likewise, with each host on its own.
+    /// Every host is isolated for a while, and its connections are reset.
     Everyone,
-    /// Connections stand, and all votes of the step are lost for everybody in its first seconds.
+    /// Connections stay open, but all votes of the step are dropped in its first seconds.
     Silently,
 }
 
-/// What came of it.
+/// The result of [`cut`].
 #[derive(Debug)]
 pub struct Cut {
-    /// Voters whose vote was out when it came, and how many votes were lost.
+    /// The number of voters that had sent their vote when the cut began.
     pub voted: usize,
     pub votes_lost: u64,
-    /// Whether anybody had the seal by then.
+    /// Whether any host had the seal before the cut.
     pub sealed_before: bool,
-    /// View of the decision, and whether the seal is of the round that the votes were about.
+    /// The view in which the seal was decided.
     pub view: Option<u32>,
+    /// Whether the seal is for the round whose votes were lost.
     pub same_round: bool,
-    /// From the end of the loss to the seal at everybody, and the period after which votes are sent again.
+    /// The time from the end of the cut until every host had the seal.
     pub took_ms: Option<u64>,
+    /// The period after which votes are sent again.
     pub base_ms: u64,
     pub violations: Vec<Violation>,
 }
 
-/// The votes of a step are lost when so many voters have sent theirs.
+/// Runs a network that loses the votes of `step` once `voted` voters have sent theirs.
 pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
     let mut world = honest_network(seed, &small(NODES));
     let end = world.end_of_forging(ROUND);
     world.run_until(end - 1_000);
     let base_ms = world.participants.network.clock.slot_ms / 12;
-    let (sides, lasts_ms): (Sides, u64) = match how {
+    let (sides, lasts_ms) = match how {
         How::Halves => (halves(&mut Rng::from_text(seed)), CUT_MS),
         How::Everyone => ((0..NODES).collect(), CUT_MS),
         How::Silently => (vec![0; NODES], base_ms / 2),
@@ -64,10 +66,10 @@ pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
     world.split(&sides, true);
     world.run_until(world.now + lasts_ms);
     world.rejoin(&sides);
-    let (mended, votes_lost) = (world.now, world.votes_lost);
-    let late = mended + 20 * base_ms;
+    let (healed_at, votes_lost) = (world.now, world.votes_lost);
+    let late = healed_at + 20 * base_ms;
     let sealed = run_while(&mut world, late, 50, |world| !all_sealed(world, 0..NODES, INDEX));
-    let took_ms = sealed.then_some(world.now - mended);
+    let took_ms = sealed.then_some(world.now - healed_at);
     let seal = seal_of(&world, 0, INDEX);
     let decided = seal.and_then(|seal| world.checks.seals.decided.get(&seal.id()));
     Cut {
@@ -82,8 +84,8 @@ pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
     }
 }
 
-/// Two halves, drawn.
-fn halves(rng: &mut Rng) -> Sides {
+/// Splits the hosts into two random halves.
+fn halves(rng: &mut Rng) -> Vec<usize> {
     let mut sides = vec![0; NODES];
     while sides.iter().sum::<usize>() < NODES / 2 {
         sides[rng.index(NODES)] = 1;

@@ -7,34 +7,37 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{
+use crate::honest_network::{
     adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small,
 };
 use crate::world::{Loss, World};
 
-/// Hosts: the first half learns the seal at once.
+/// The number of hosts. The first half learns the seal at once.
 pub const NODES: usize = 14;
-/// The seal of round 2.
+/// The index of the seal of round 2.
 const INDEX: u64 = 3;
 const ROUND: u64 = 2;
 
-/// What came of it.
+/// The result of [`halves`].
 #[derive(Debug)]
 pub struct Halves {
     /// Commits that the second half did not get.
     pub votes_lost: u64,
-    /// Hosts of each half that had adopted the seal when they parted, and when they met again.
+    /// How many hosts of each half had adopted the seal when the partition began.
     pub parted: [usize; 2],
+    /// How many hosts of each half had adopted the seal when the partition ended.
     pub met: [usize; 2],
-    /// Blocks that each half had made meanwhile, and the seals that these name.
+    /// How many blocks each half forged during the partition.
     pub blocks: [usize; 2],
+    /// The seal indices that the blocks of each half name.
     pub named: [BTreeSet<u64>; 2],
-    /// Rounds whose anchors differed when they met.
+    /// The number of rounds for which the halves had different anchors when the partition ended.
     pub anchors_differ: usize,
-    /// From meeting to the seal at everybody, and to one tip of all.
+    /// The time from the end of the partition until every host had the seal.
     pub learnt_ms: Option<u64>,
+    /// The time from the end of the partition until all hosts had one tip.
     pub agreed_ms: Option<u64>,
-    /// The newest seal, its round, and the round that was over last.
+    /// The index of the newest seal that all hosts have at the end.
     pub seals: u64,
     pub sealed_round: u64,
     pub last_round: u64,
@@ -43,7 +46,7 @@ pub struct Halves {
     pub violations: Vec<Violation>,
 }
 
-/// The second half is cut off for so many slots from the seal on.
+/// Runs a network whose second half misses a seal and is then cut off for `slots` slots.
 pub fn halves(seed: &str, slots: u64) -> Halves {
     let mut world = honest_network(seed, &small(NODES));
     let slot_ms = world.participants.network.clock.slot_ms;
@@ -55,25 +58,25 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
     let has_seal = |world: &World, host: usize| seal_of(world, host, INDEX).is_some();
     let nobody = |world: &World| !(0..NODES).any(|host| has_seal(world, host));
     run_while(&mut world, end + slot_ms / 2, 1, nobody);
-    let sides = (0..NODES).map(|host| usize::from(is_second(host))).collect();
+    let sides: Vec<_> = (0..NODES).map(|host| usize::from(is_second(host))).collect();
     world.split(&sides, true);
     let votes_lost = world.votes_lost;
-    // What is on its way within the first half still comes.
+    // Let the messages in flight within the first half arrive.
     world.run_until(world.now + 2_000);
-    let parted = count(&world);
+    let parted = count_adopters(&world);
     world.run_until(world.now + slots * slot_ms);
-    let met = count(&world);
-    let made = [0, NODES - 1].map(|host| names(&world, host));
+    let met = count_adopters(&world);
+    let made = [0, NODES - 1].map(|host| named_seals(&world, host));
     let anchors_differ = anchors_differ(&world, 0, NODES - 1);
     world.rejoin(&sides);
-    let mended = world.now;
-    let late = mended + 2 * round_ms(&world);
+    let healed_at = world.now;
+    let late = healed_at + 2 * round_ms(&world);
     let learnt = run_while(&mut world, late, 200, |world| !all_sealed(world, 0..NODES, INDEX));
-    let learnt_ms = learnt.then_some(world.now - mended);
+    let learnt_ms = learnt.then_some(world.now - healed_at);
     let differ = |world: &World| (1..NODES).any(|it| world.checks.tips[it] != world.checks.tips[0]);
     let agreed = run_while(&mut world, late, 200, differ);
-    let agreed_ms = agreed.then_some(world.now - mended);
-    let last_round = mended / round_ms(&world) + 2;
+    let agreed_ms = agreed.then_some(world.now - healed_at);
+    let last_round = healed_at / round_ms(&world) + 2;
     // The end of a seal slot, two rounds later.
     world.run_until(world.end_of_forging(last_round) + slot_ms * 9 / 10);
     world.check_agreement(Round(last_round));
@@ -99,19 +102,19 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
 }
 
 /// Hosts of each half that have adopted the seal.
-fn count(world: &World) -> [usize; 2] {
+fn count_adopters(world: &World) -> [usize; 2] {
     [0..NODES / 2, NODES / 2..NODES]
         .map(|half| half.filter(|host| adopted(world, *host) >= INDEX).count())
 }
 
-/// The seals that the blocks since the sealed round on a host's chain name, one for each.
-fn names(world: &World, host: usize) -> Vec<u64> {
-    let chain = world.checks.oracle.down(&world.checks.tips[host].hash);
+/// The seal index that each block after `ROUND` names, on a host's chain.
+fn named_seals(world: &World, host: usize) -> Vec<u64> {
+    let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
     let since = chain.take_while(|block| block.round.0 > ROUND);
     since.map(|block| block.seal.index).collect()
 }
 
-/// Rounds whose anchor is another on the one host's chain than on the other's.
+/// Counts the rounds for which the chains of two hosts have different anchors.
 fn anchors_differ(world: &World, one: usize, other: usize) -> usize {
     let anchor = |host: usize, round: u64| {
         world.checks.oracle.anchor(&world.checks.tips[host].hash, Round(round))

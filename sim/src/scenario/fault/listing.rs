@@ -9,37 +9,39 @@ use hypernode_core::types::network::Listed;
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::host::{Crash, Moment};
-use crate::scenario::honest_network::{honest_network, round_ms, small};
+use crate::honest_network::{honest_network, round_ms, small};
+use crate::host::{Crash, CrashTrigger};
 use crate::world::World;
 
-/// So many hosts stay, at most. The network begins with twice as many, and the other half is switched off for good.
+/// The most hosts that stay. The network begins with twice as many, and the other half is switched
+/// off for good.
 const STAY_MAX: usize = 4;
-/// The round in which that half is switched off.
-const GOES: u64 = 2;
-/// So many mishaps come after that, at most.
-const MISHAPS_MAX: u64 = 6;
-/// So many rounds after the last restart, all must agree and seal again.
+/// The round in which half of the hosts are switched off.
+const LEAVE_ROUND: u64 = 2;
+/// The most outages and partitions that the remaining hosts go through.
+const DISRUPTIONS_MAX: u64 = 6;
+/// All hosts must agree and seal again within this many rounds after the last restart.
 const RECOVERY_ROUNDS: u64 = 4;
 
-/// Half of the voters go, the others have mishaps, and then list a checkpoint. Returns all that happened and must not.
+/// Half of the voters leave. The others go through outages and partitions, and then list a
+/// checkpoint. Returns the violations.
 pub fn after_mishaps(seed: &str) -> Vec<Violation> {
     let mut rng = Rng::from_text(seed).fork("listing");
     let stay = 1 + rng.index(STAY_MAX);
     let mut world = honest_network(seed, &small(2 * stay));
-    world.run_until(world.start_of(GOES) + rng.below(round_ms(&world)));
+    world.run_until(world.start_of(LEAVE_ROUND) + rng.below(round_ms(&world)));
     (stay..2 * stay).for_each(|host| world.switch_off(host));
-    world.run_until(world.start_of(GOES + 2));
-    for _ in 0..rng.below(MISHAPS_MAX + 1) {
-        mishap(&mut world, stay, &mut rng);
+    world.run_until(world.start_of(LEAVE_ROUND + 2));
+    for _ in 0..rng.below(DISRUPTIONS_MAX + 1) {
+        disrupt(&mut world, stay, &mut rng);
     }
 
-    let listed = choose(&world, &mut rng);
+    let listed = choose_checkpoint(&world, &mut rng);
     world.checks.oracle.list(&listed);
     for host in 0..stay {
         restart(&mut world, host, &listed, &mut rng);
     }
-    let last = present(&world) + RECOVERY_ROUNDS;
+    let last = current_round(&world) + RECOVERY_ROUNDS;
     world.run_until(world.end_of_forging(last) + round_ms(&world) / 16);
     // The checks ask nothing of hosts that are not honest.
     (stay..2 * stay).for_each(|host| world.hosts[host].honest = false);
@@ -50,7 +52,7 @@ pub fn after_mishaps(seed: &str) -> Vec<Violation> {
 }
 
 /// For up to three rounds, some hosts are off, or cut off from the others. Then all is well for up to two rounds.
-fn mishap(world: &mut World, stay: usize, rng: &mut Rng) {
+fn disrupt(world: &mut World, stay: usize, rng: &mut Rng) {
     let all = rng.one_in(3);
     let hit: Vec<usize> = (0..stay).filter(|_| all || rng.one_in(2)).collect();
     let until = world.now + rng.below(3 * round_ms(world));
@@ -59,7 +61,8 @@ fn mishap(world: &mut World, stay: usize, rng: &mut Rng) {
         world.run_until(until);
         hit.iter().for_each(|host| world.start_at(*host, until));
     } else {
-        let sides = (0..world.hosts.len()).map(|host| usize::from(hit.contains(&host))).collect();
+        let sides: Vec<_> =
+            (0..world.hosts.len()).map(|host| usize::from(hit.contains(&host))).collect();
         world.split(&sides, rng.one_in(2));
         world.run_until(until);
         world.rejoin(&sides);
@@ -67,10 +70,11 @@ fn mishap(world: &mut World, stay: usize, rng: &mut Rng) {
     world.run_until(until + 1 + rng.below(2 * round_ms(world)));
 }
 
-/// The checkpoint of any round that is over since the others went, by the chain of host 0.
-fn choose(world: &World, rng: &mut Rng) -> Listed {
-    let first = GOES + 1;
-    let round = first + rng.below(present(world) - first);
+/// Makes a checkpoint from the chain of host 0, for a random finished round since the other voters
+/// left.
+fn choose_checkpoint(world: &World, rng: &mut Rng) -> Listed {
+    let first = LEAVE_ROUND + 1;
+    let round = first + rng.below(current_round(world) - first);
     let host = &world.hosts[0];
     let listed = host.node().expect("it runs").listing(Round(round), Round(first), &[], &host.disk);
     listed.expect("those who stay have forged since")
@@ -83,17 +87,18 @@ fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
         world.switch_off(host);
         world.hosts[host].disk.wipe();
     }
-    world.list_at(host, listed);
+    world.restart_with_checkpoint(host, listed);
     let slot_ms = world.participants.network.clock.slot_ms;
     if rng.one_in(2) {
-        let (moment, effects_left, until) = (Moment::Any, rng.below(20), world.now + slot_ms);
+        let (trigger, effects_left, until) =
+            (CrashTrigger::Any, rng.below(20), world.now + slot_ms);
         let crash =
-            Crash { moment, effects_left, until, down_ms: 5_000, power: true, restore: false };
-        world.expect_crash(host, crash);
+            Crash { trigger, effects_left, until, down_ms: 5_000, power: true, restore: false };
+        world.schedule_crash(host, crash);
     }
     world.run_until(world.now + rng.below(2 * slot_ms));
 }
 
-fn present(world: &World) -> u64 {
+fn current_round(world: &World) -> u64 {
     world.round().expect("the network has begun").0
 }

@@ -1,21 +1,22 @@
-//! An outage in which three of many go on forging. Their rounds have a block in less than half of their slots, so who is
-//! seen in them must not become the committee: when the others return, these vote, and seal what was missed.
+//! An outage in which only three members keep forging. They must not become the only voters just
+//! because nobody else appears in their blocks. When the others return, all vote, and seal the
+//! missed rounds.
 
 use crate::checks::Violation;
-use crate::participants::Shape;
-use crate::scenario::honest_network::{
+use crate::honest_network::{
     adopted, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
 };
+use crate::participants::NetworkSpec;
 use crate::world::World;
 
-/// Who goes on.
-const LEFT: usize = 3;
-/// Rounds before the outage: more than activity looks back.
-const BEFORE: u64 = 4;
-/// Rounds of the outage, likewise.
+/// The number of hosts that keep running.
+const SURVIVORS: usize = 3;
+/// The rounds before the outage. They are more than `activity_rounds`.
+const ROUNDS_BEFORE: u64 = 4;
+/// The length of the outage in rounds. It is more than `activity_rounds`.
 const ROUNDS: u64 = 4;
 
-/// How the others are away.
+/// What happens to the hosts that the outage hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Away {
     /// Their machines are off.
@@ -24,51 +25,53 @@ pub enum Away {
     Alone,
 }
 
-/// What came of it.
+/// The result of [`outage`].
 #[derive(Debug)]
 pub struct Outage {
     pub nodes: usize,
     pub slots: u64,
-    /// Blocks of each round of the outage on the chain of the three.
+    /// The number of blocks that the three running hosts forged in each round of the outage.
     pub blocks: Vec<u64>,
-    /// Newest seal when it began, and at the three when it ended.
+    /// The index of the running hosts' newest seal at the start and at the end of the outage.
     pub sealed: [u64; 2],
-    /// How long after the end all had adopted the next seal, and the length of a round.
+    /// The time from the end of the outage until all hosts had adopted the next seal.
     pub resumed_ms: Option<u64>,
     pub round_ms: u64,
-    /// Rounds of the seals made after it, and the last round of the outage that has a block.
+    /// The rounds of the seals that were decided after the outage.
     pub rounds: Vec<u64>,
+    /// The last round of the outage that has a block.
     pub last_round: u64,
-    /// Voters before the outage, after its first seal, and rounds later.
+    /// The number of voters before the outage, at the first seal after it, and three rounds after
+    /// it.
     pub voters: [usize; 3],
     /// Whether the first seal kept the voters as they were.
     pub voters_kept: bool,
     pub violations: Vec<Violation>,
 }
 
-/// An outage of four rounds in a network of so many.
+/// Runs a network in which all but three hosts are away for four rounds.
 pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
-    let mut shape = Shape::new(nodes);
-    // The outage is longer than that.
-    shape.voting_rounds = shape.activity_rounds;
-    let mut world = honest_network(seed, &shape);
-    let from = world.start_of(BEFORE);
+    let mut spec = NetworkSpec::new(nodes);
+    // Make the outage long enough for absent members to lose their vote.
+    spec.voting_rounds = spec.activity_rounds;
+    let mut world = honest_network(seed, &spec);
+    let from = world.start_of(ROUNDS_BEFORE);
     world.run_until(from);
     let before = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
     let first = adopted(&world, 0);
     // The three stay together, everybody else is alone.
-    let sides = (0..nodes).map(|host| (host + 1).saturating_sub(LEFT)).collect();
+    let sides: Vec<_> = (0..nodes).map(|host| (host + 1).saturating_sub(SURVIVORS)).collect();
     match away {
-        Away::Off => (LEFT..nodes).for_each(|host| world.switch_off(host)),
+        Away::Off => (SURVIVORS..nodes).for_each(|host| world.switch_off(host)),
         Away::Alone => world.split(&sides, false),
     }
-    let end = world.start_of(BEFORE + ROUNDS);
+    let end = world.start_of(ROUNDS_BEFORE + ROUNDS);
     world.run_until(end);
     let last = adopted(&world, 0);
     let blocks = blocks(&world);
-    let last_round = (BEFORE..).zip(&blocks).filter(|(_, blocks)| **blocks > 0).last();
+    let last_round = (ROUNDS_BEFORE..).zip(&blocks).filter(|(_, blocks)| **blocks > 0).last();
     match away {
-        Away::Off => (LEFT..nodes).for_each(|host| world.start_at(host, end)),
+        Away::Off => (SURVIVORS..nodes).for_each(|host| world.start_at(host, end)),
         Away::Alone => world.rejoin(&sides),
     }
     let round_ms = round_ms(&world);
@@ -77,13 +80,13 @@ pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
     });
     let resumed_ms = resumed.then_some(world.now - end);
     let after = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
-    world.run_until(world.start_of(BEFORE + ROUNDS + 3));
+    world.run_until(world.start_of(ROUNDS_BEFORE + ROUNDS + 3));
     world.check_disks();
     let later = state_of(&world, 0).map_or(0, |state| state.voters.len());
     let rounds = (first + 1..).map_while(|index| seal_of(&world, 0, index));
     Outage {
         nodes,
-        slots: u64::from(shape.slots),
+        slots: u64::from(spec.slots),
         sealed: [first, last],
         resumed_ms,
         round_ms,
@@ -100,5 +103,5 @@ pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
 fn blocks(world: &World) -> Vec<u64> {
     let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
     let of = |round: u64| chain.iter().filter(|block| block.round.0 == round).count() as u64;
-    (BEFORE..BEFORE + ROUNDS).map(of).collect()
+    (ROUNDS_BEFORE..ROUNDS_BEFORE + ROUNDS).map(of).collect()
 }

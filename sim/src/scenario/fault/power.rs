@@ -5,15 +5,13 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
 
 use crate::checks::Violation;
-use crate::host::{Crash, Moment};
-use crate::scenario::honest_network::{
-    all_sealed, honest_network, round_ms, run_while, seal_of, small,
-};
+use crate::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small};
+use crate::host::{Crash, CrashTrigger};
 use crate::world::{Loss, World};
 
-/// Hosts.
+/// The number of hosts.
 pub const NODES: usize = 10;
-/// The seal of round 1.
+/// The index of the seal of round 1.
 const INDEX: u64 = 2;
 const ROUND: u64 = 1;
 
@@ -27,28 +25,31 @@ pub enum Cut {
     Third,
 }
 
-/// What came of it.
+/// The result of [`power`].
 #[derive(Debug)]
 pub struct Power {
-    /// Hosts that crashed, those of them with the prepare quorum on disk, and those with a lock.
+    /// The number of hosts that crashed.
     pub crashed: usize,
+    /// The number of crashed hosts that had the prepare quorum on disk.
     pub prepared: usize,
     pub locked: usize,
-    /// Votes that did not reach the others.
+    /// The number of votes that were lost in transit.
     pub votes_lost: u64,
-    /// Whether what was sealed is what the locks are on, of those that there are.
+    /// Whether every lock of a crashed host was on the checkpoint that was sealed.
     pub locks_kept: bool,
-    /// Round of the seal, and the last round that was finished on the best chain when power came back.
+    /// The round of the seal whose voting the power cut interrupted.
     pub sealed_round: Option<u64>,
+    /// The last finished round on the best chain when power came back.
     pub finished_round: u64,
-    /// From power coming back to the seal at everybody.
+    /// The time from the return of power until every host had the seal.
     pub took_ms: Option<u64>,
-    /// Whether the seal after it came within two rounds.
+    /// Whether the following seal was decided within two rounds.
     pub went_on: bool,
     pub violations: Vec<Violation>,
 }
 
-/// Power goes after so many effects from the event on in which a voter notes its prepare quorum.
+/// Cuts the power of voters after `effects_left` effects, counted from the event in which each
+/// stores its prepare quorum.
 pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
     let mut world = honest_network(seed, &small(NODES));
     let slot_ms = world.participants.network.clock.slot_ms;
@@ -59,9 +60,9 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
         Cut::Third => (0..NODES / 3 + 1, round_ms + slot_ms),
     };
     for host in struck.clone() {
-        let (moment, until) = (Moment::Locking, end + slot_ms);
-        let crash = Crash { moment, effects_left, until, down_ms, power: true, restore: false };
-        world.expect_crash(host, crash);
+        let (trigger, until) = (CrashTrigger::Locking, end + slot_ms);
+        let crash = Crash { trigger, effects_left, until, down_ms, power: true, restore: false };
+        world.schedule_crash(host, crash);
     }
     if cut == Cut::Third {
         let to: Vec<bool> = (0..NODES).map(|host| !struck.contains(&host)).collect();
@@ -100,7 +101,7 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
 
 /// The last round with a block on a host's chain whose forging slots are over.
 fn finished_round(world: &World, host: usize) -> u64 {
-    let mut chain = world.checks.oracle.down(&world.checks.tips[host].hash);
+    let mut chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
     let finished = chain.find(|block| world.end_of_forging(block.round.0) < world.now);
     finished.map_or(0, |block| block.round.0)
 }

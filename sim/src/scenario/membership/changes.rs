@@ -17,36 +17,36 @@ use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, P
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
+use crate::honest_network::{LEAD_MS, all_sealed_round, small, start_hosts, state_of};
 use crate::participants::{Participants, endpoint};
-use crate::scenario::honest_network::{small, state_of};
-use crate::world::{Task, World};
+use crate::world::World;
 
-/// Virtual time before round 0, in which hosts find each other.
-const LEAD_MS: u64 = 60_000;
-/// Between two blocks of the ledger.
+/// The time between two blocks of the ledger.
 const BLOCK_MS: u64 = 30_000;
 /// Most rounds for which a member is away: long enough to lose its vote.
 const AWAY_MAX: u64 = 8;
 /// Most rounds by which a node learns the ledger late.
 const LATE_MAX: u64 = 3;
 
-/// What came of it.
+/// The result of [`changes`].
 #[derive(Debug)]
 pub struct Changes {
     pub nodes: usize,
     pub rounds: u64,
-    /// Rounds with a block, and rounds that all had sealed when the next one was half over.
+    /// The number of rounds that have a block.
     pub with_blocks: u64,
+    /// The rounds that all running hosts had sealed when the next one was half over.
     pub sealed: u64,
-    /// How often a seal brought another registry, and how often other voters.
+    /// How often a seal changed the registry.
     pub registries: usize,
+    /// How often a seal changed the voters.
     pub electorates: usize,
     /// How often a seal changed who is voided.
     pub voids: usize,
     pub violations: Vec<Violation>,
 }
 
-/// The ledger as it grows.
+/// A simulated PoW ledger.
 struct Ledger {
     participants: Rc<Participants>,
     registry: Registry,
@@ -65,52 +65,55 @@ impl Ledger {
         let height = self.blocks.len() as u64 + 1;
         let nodes = self.participants.nodes;
         let rows = match height {
-            1 => (0..nodes).map(collateral).collect(),
+            1 => (0..nodes).map(|host| collateral_row(host, 1 + host as i128 % 3)).collect(),
             _ if self.rng.one_in(2) => vec![self.order(height)],
             _ => Vec::new(),
         };
         let mined_at =
             Timestamp(self.participants.network.clock.origin.0 - LEAD_MS + height * BLOCK_MS);
-        let block = PowBlock {
-            height,
-            id: hash("sim-pow", &[&height.to_be_bytes()]),
-            mined_at: Some(mined_at),
-            last_row: i64::try_from(height).expect("few blocks"),
-            damage: None,
-            rows,
-        };
+        let block = pow_block(height, mined_at, rows);
         self.registry.apply(&block);
         self.blocks.push(block);
     }
 
-    /// Somebody registers, or leaves.
+    /// Makes a ledger row that registers a random member, or unregisters it if it is registered.
     fn order(&mut self, height: u64) -> PowRow {
         let host = self.rng.index(self.participants.nodes);
-        let (owner, founder) = (owner(host), &self.participants.network.founders[host]);
-        let address = self.participants.network.address_of(&founder.public_key);
-        let is_registered = self.registry.by_owner().any(|hn| hn.owner == owner);
+        let is_registered = self.registry.by_owner().any(|hn| hn.owner == owner(host));
         let kind = if is_registered { OrderKind::Unregister } else { OrderKind::Register };
-        let data = format!("{}:{address}", endpoint(host));
-        let height = i64::try_from(height).expect("few blocks");
-        let order = Order { height, sender: owner.to_string(), kind, data };
-        PowRow {
-            sender: Some(owner),
-            recipient: None,
-            sent: 0,
-            received: 0,
-            order: Some(Box::new(order)),
-        }
+        order_row(&self.participants, host, kind, height)
     }
 }
 
-fn owner(host: usize) -> PowAddress {
+/// The ledger address that owns a host's collateral.
+pub(super) fn owner(host: usize) -> PowAddress {
     let digest = hash("sim-owner", &[&(host as u64).to_be_bytes()]);
     PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
 }
 
-fn collateral(host: usize) -> PowRow {
-    let received = (1 + host as i128 % 3) * 10_000 * COIN;
+/// A ledger row that pays a host's owner the collateral for `weight`.
+pub(super) fn collateral_row(host: usize, weight: i128) -> PowRow {
+    let received = weight * 10_000 * COIN;
     PowRow { sender: None, recipient: Some(owner(host)), sent: 0, received, order: None }
+}
+
+/// A ledger row that registers or unregisters a host.
+pub(super) fn order_row(
+    participants: &Participants,
+    host: usize,
+    kind: OrderKind,
+    height: u64,
+) -> PowRow {
+    let data = format!("{}:{}", endpoint(host), participants.address(host));
+    let height = i64::try_from(height).expect("few blocks");
+    let order = Some(Box::new(Order { height, sender: owner(host).to_string(), kind, data }));
+    PowRow { sender: Some(owner(host)), recipient: None, sent: 0, received: 0, order }
+}
+
+pub(super) fn pow_block(height: u64, mined_at: Timestamp, rows: Vec<PowRow>) -> PowBlock {
+    let id = hash("sim-pow", &[&height.to_be_bytes()]);
+    let last_row = i64::try_from(height).expect("few blocks");
+    PowBlock { height, id, mined_at: Some(mined_at), last_row, damage: None, rows }
 }
 
 /// Whether one member after the other is away for a while, as long as the voters that run can seal.
@@ -120,8 +123,8 @@ pub enum Absences {
     OneAtATime,
 }
 
-/// Who may go now: nobody whom the voters need.
-fn who_may_go(world: &World, rng: &mut Rng) -> Option<usize> {
+/// Picks a random host to switch off. Returns `None` if the quorum needs it.
+fn pick_spare_host(world: &World, rng: &mut Rng) -> Option<usize> {
     let host = rng.index(world.participants.nodes);
     let voters = state_of(world, host)?.voters;
     let weight = |voters: &mut dyn Iterator<Item = &Voter>| -> u64 {
@@ -132,8 +135,9 @@ fn who_may_go(world: &World, rng: &mut Rng) -> Option<usize> {
     (3 * left > 2 * weight(&mut voters.iter())).then_some(host)
 }
 
-/// Somebody who was away for long enough comes back, or else somebody goes. Says who is back.
-fn come_and_go(
+/// Restarts the absent host when its time is up, and returns it. If none is absent, may switch one
+/// off.
+fn rotate_absence(
     world: &mut World,
     away: &mut Option<(usize, u64)>,
     round: u64,
@@ -144,19 +148,18 @@ fn come_and_go(
         return Some(host);
     }
     if away.is_none() && round > 0 {
-        *away = who_may_go(world, rng).map(|host| (host, round + 1 + rng.below(AWAY_MAX)));
+        *away = pick_spare_host(world, rng).map(|host| (host, round + 1 + rng.below(AWAY_MAX)));
         away.iter().for_each(|(host, _)| world.switch_off(*host));
     }
     None
 }
 
-/// Now and then all who run vote to void a masternode, and more often to take that back: most are to take part.
+/// In one round of three, all running hosts vote to void a member or, more often, to reinstate one.
 fn vote(world: &mut World, round: u64, rng: &mut Rng) {
     if !rng.one_in(3) {
         return;
     }
-    let founder = &world.participants.network.founders[rng.index(world.participants.nodes)];
-    let member = world.participants.network.address_of(&founder.public_key);
+    let member = world.participants.address(rng.index(world.participants.nodes));
     let decision =
         if rng.one_in(3) { Decision::Void { member } } else { Decision::Unvoid { member } };
     for host in 0..world.participants.nodes {
@@ -166,26 +169,24 @@ fn vote(world: &mut World, round: u64, rng: &mut Rng) {
     }
 }
 
-/// A network of one to eight members for so many rounds.
+/// Runs one to eight members whose registrations on the ledger change at random.
 pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     let mut rng = Rng::from_text(seed);
     let nodes = 1 + rng.index(8);
-    let mut shape = small(nodes);
-    (shape.slots, shape.slot_seconds, shape.ledger) = (3, 20, true);
-    (shape.activity_rounds, shape.voting_rounds, shape.forge_peers_min) = (1, 4, 2);
-    let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
-    let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
-    let mut world = World::new(participants.clone(), Vec::new(), start, rng.fork("world"));
-    (0..nodes).for_each(|host| world.start_at(host, rng.below(LEAD_MS / 3)));
-    world.add(LEAD_MS, Task::Inspect);
-    // Rounds by which each learns the ledger late; some have none. A registry comes into force when two thirds know it.
+    let mut spec = small(nodes);
+    (spec.slots, spec.slot_seconds, spec.ledger) = (3, 20, true);
+    (spec.activity_rounds, spec.voting_rounds, spec.forge_peers_min) = (1, 4, 2);
+    let mut world = start_hosts(&spec, 0..nodes, &mut rng);
+    let participants = world.participants.clone();
+    // Draw by how many rounds each host's ledger lags, or that it has none. A registry comes into
+    // force when two thirds know it.
     let late = (0..nodes).map(|_| match rng.below(12) {
         0 => None,
         1 => Some(1 + rng.below(LATE_MAX)),
         _ => Some(0),
     });
     let late: Vec<Option<u64>> = late.collect();
-    let mut told = vec![0; nodes];
+    let mut delivered = vec![0; nodes];
     let mut ledger = Ledger::new(participants.clone(), rng.fork("ledger"));
     let (mut with_blocks, mut sealed, mut registries, mut electorates, mut voids) = (0, 0, 0, 0, 0);
     let mut opinions = rng.clone().fork("opinions");
@@ -205,11 +206,12 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
                 let behind = late * participants.network.clock.round_ms() / BLOCK_MS;
                 let behind = usize::try_from(behind).expect("a few rounds");
                 let known = ledger.blocks.len().saturating_sub(behind);
-                if known > told[host] && world.hosts[host].node().is_some() {
-                    let after = told[host].checked_sub(1).map(|last| ledger.blocks[last].id);
-                    let blocks = ledger.blocks[told[host]..known].to_vec();
-                    world.tell_ledger(host, LedgerNews::Blocks { after, blocks, end: true });
-                    told[host] = known;
+                if known > delivered[host] && world.hosts[host].node().is_some() {
+                    let after = delivered[host].checked_sub(1).map(|last| ledger.blocks[last].id);
+                    let blocks = ledger.blocks[delivered[host]..known].to_vec();
+                    world
+                        .deliver_ledger_news(host, LedgerNews::Blocks { after, blocks, end: true });
+                    delivered[host] = known;
                 }
             }
         }
@@ -218,11 +220,8 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
         let remaining = (0..nodes).find(|host| Some(*host) != gone).unwrap_or(0);
         let chain = world.checks.oracle.chain(&world.checks.tips[remaining].hash);
         with_blocks += u64::from(chain.iter().any(|block| block.round.0 == round));
-        let is_sealed = |host| {
-            let newest = world.checks.seals.adopted(host);
-            newest.is_some_and(|seal| seal.index > 0 && seal.round.0 >= round)
-        };
-        sealed += u64::from((0..nodes).filter(|host| Some(*host) != gone).all(is_sealed));
+        let running = (0..nodes).filter(|host| Some(*host) != gone);
+        sealed += u64::from(all_sealed_round(&world, running, round));
         if let Some(state) = state_of(&world, remaining) {
             registries += usize::from(state.registry != before.registry);
             electorates += usize::from(state.voters != before.voters);
@@ -231,9 +230,9 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
         }
         vote(&mut world, round, &mut opinions);
         if absences == Absences::OneAtATime {
-            let back = come_and_go(&mut world, &mut away, round, &mut rng);
-            // Its node reads the ledger from the beginning.
-            back.into_iter().for_each(|host| told[host] = 0);
+            let back = rotate_absence(&mut world, &mut away, round, &mut rng);
+            // A restarted node reads the ledger from the beginning.
+            back.into_iter().for_each(|host| delivered[host] = 0);
         }
     }
     world.check_disks();

@@ -4,23 +4,17 @@
 //! All hosts are founders, so that their nodes run from the start. Up to a third of the weight votes for what it likes; the others
 //! agree on something in most rounds.
 
-use std::rc::Rc;
-
-use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Parameter, Setting};
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
+use crate::honest_network::{all_sealed_round, small, start_hosts, state_of};
 use crate::participants::Participants;
-use crate::scenario::honest_network::{small, state_of};
-use crate::world::{Task, World};
 
-/// Virtual time before round 0, in which hosts find each other.
-const LEAD_MS: u64 = 60_000;
-
-/// What came of it.
+/// The result of [`decisions`].
 #[derive(Debug)]
 pub struct Decisions {
     pub nodes: usize,
@@ -29,27 +23,26 @@ pub struct Decisions {
     pub sealed: u64,
     /// Forging slots without a block in the final chain.
     pub empty_slots: u64,
-    /// How often a seal brought another registry, how often other voters, and how often other parameters.
+    /// How often a seal changed the registry.
     pub registries: usize,
+    /// How often a seal changed the voters.
     pub electorates: usize,
+    /// How often a seal changed the parameters.
     pub parameters: usize,
     /// Whether all hosts had the same registry, voters and parameters at the end.
     pub agreed: bool,
     pub violations: Vec<Violation>,
 }
 
-/// A network of one to eight members that decide something in most of so many rounds.
+/// Runs one to eight members that vote on a random decision in each round.
 pub fn decisions(seed: &str, rounds: u64) -> Decisions {
     let mut rng = Rng::from_text(seed);
     let nodes = 1 + rng.index(8);
-    let mut shape = small(nodes);
-    (shape.slots, shape.slot_seconds) = (3, 2);
-    (shape.activity_rounds, shape.voting_rounds) = (1, 4);
-    let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
-    let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
-    let mut world = World::new(participants.clone(), Vec::new(), start, rng.fork("world"));
-    (0..nodes).for_each(|host| world.start_at(host, rng.below(LEAD_MS / 3)));
-    world.add(LEAD_MS, Task::Inspect);
+    let mut spec = small(nodes);
+    (spec.slots, spec.slot_seconds) = (3, 2);
+    (spec.activity_rounds, spec.voting_rounds) = (1, 4);
+    let mut world = start_hosts(&spec, 0..nodes, &mut rng);
+    let participants = world.participants.clone();
     let stubborn = nodes.saturating_sub(1) / 3;
     let (mut sealed, mut registries, mut electorates, mut parameters) = (0, 0, 0, 0);
     let mut before = participants.anchor.state.clone();
@@ -64,11 +57,7 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
             world.vote(host, Round(round), own, is_for);
         }
         world.run_until(world.end_of_forging(round) + participants.network.clock.round_ms() / 2);
-        let is_sealed = |host| {
-            let newest = world.checks.seals.adopted(host);
-            newest.is_some_and(|seal| seal.index > 0 && seal.round >= Round(round))
-        };
-        sealed += u64::from((0..nodes).all(is_sealed));
+        sealed += u64::from(all_sealed_round(&world, 0..nodes, round));
         if let Some(state) = state_of(&world, 0) {
             registries += usize::from(state.registry != before.registry);
             electorates += usize::from(state.voters != before.voters);
@@ -86,13 +75,13 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
     };
     let agreed = (0..nodes).all(same);
     world.check_disks();
-    let chain = world.checks.oracle.down(&world.checks.tips[0].hash);
+    let chain = world.checks.oracle.ancestors(&world.checks.tips[0].hash);
     let blocks = chain.filter(|block| block.round.0 < rounds).count() as u64;
     Decisions {
         nodes,
         rounds,
         sealed,
-        empty_slots: rounds * u64::from(shape.slots) - blocks,
+        empty_slots: rounds * u64::from(spec.slots) - blocks,
         registries,
         electorates,
         parameters,
@@ -101,7 +90,8 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
     }
 }
 
-/// Somebody is to come or to go, or gets another name or weight; or a parameter gets another value, which may be out of its bounds.
+/// Draws a decision: to admit, drop or rename a member, or to set a parameter, perhaps out of
+/// bounds.
 fn decision(participants: &Participants, rng: &mut Rng) -> Decision {
     if rng.one_in(3) {
         let parameter = Parameter::ALL[rng.index(Parameter::ALL.len())];
@@ -116,8 +106,7 @@ fn decision(participants: &Participants, rng: &mut Rng) -> Decision {
         let (parameter, value) = (parameter.number(), values[rng.index(3)]);
         return Decision::Set(Setting { parameter, value });
     }
-    let key = participants.keys[rng.index(participants.nodes)].public();
-    let member = participants.network.address_of(&key);
+    let member = participants.address(rng.index(participants.nodes));
     if rng.one_in(3) {
         return Decision::Drop { member };
     }

@@ -1,11 +1,11 @@
-//! Friends who watch over each other's boards, some of them with a program that writes to owners; and hostile ones among them
-//! (`docs/protocol.md` §15). A test says what happens, and looks at who was told what, and when.
+//! Members watch each other's boards and alert the owners, and some of them are hostile
+//! (`docs/protocol.md` §15). A test causes events, and checks who was alerted and when.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, Event, PeerId, Request, RequestId};
+use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::clock::Timestamp;
@@ -13,37 +13,37 @@ use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::watch::{Notice, Occasion, Told, WatchCall, WatchMessage};
 
-use crate::scenario::honest_network::{honest_network, small};
+use crate::honest_network::{honest_network, small};
 use crate::script::ObservedEvent;
 use crate::world::World;
 
-/// How often the programs ask their nodes.
-const PAUSE_MS: u64 = 5_000;
-/// Requests whose answers are messages to write, and those that only report.
+/// How often the watch clients poll their nodes.
+const POLL_MS: u64 = 5_000;
+/// The id of the requests that ask a node which alerts to send.
 const ASKED: RequestId = RequestId(1 << 60);
 const REPORTED: RequestId = RequestId(1 << 61);
 
-/// A network and what was seen in it.
+/// A network whose members watch each other, with a log of their alerts.
 pub struct Friends {
     world: World,
-    /// Hosts with a program that writes to owners.
+    /// The hosts that run a watch client, which sends alerts to owners.
     pub writers: BTreeSet<usize>,
-    seen: Rc<RefCell<Seen>>,
+    seen: Rc<RefCell<AlertLog>>,
 }
 
 #[derive(Default)]
-struct Seen {
-    /// When which host called whom away.
+struct AlertLog {
+    /// Each time that a member was reported as away: when, by which host, and the member's key.
     away: Vec<(u64, usize, PublicKey)>,
-    /// Messages that hosts were asked to write.
+    /// The alerts that nodes asked their clients to send, with the times.
     notices: Vec<(u64, Notice)>,
-    /// Batches with something about watching, and frames of it.
+    /// The number of batches that wrote to the table `Watched`.
     writes: usize,
     frames: usize,
 }
 
-impl Seen {
-    fn take(&mut self, event: &ObservedEvent) {
+impl AlertLog {
+    fn record(&mut self, event: &ObservedEvent) {
         for effect in event.effects {
             if let Effect::Note(Note::MemberAway { member, .. }) = effect {
                 self.away.push((event.time, event.host, *member));
@@ -61,12 +61,12 @@ impl Seen {
 }
 
 impl Friends {
-    /// So many hosts, of which these write to owners. An hour has passed.
+    /// Creates a network in which `writers` send alerts, and runs it for an hour.
     pub fn new(seed: &str, nodes: usize, writers: &[usize]) -> Friends {
         let mut world = honest_network(seed, &small(nodes));
-        let seen: Rc<RefCell<Seen>> = Rc::default();
+        let seen: Rc<RefCell<AlertLog>> = Rc::default();
         let taken = seen.clone();
-        world.event_observer = Some(Box::new(move |event| taken.borrow_mut().take(event)));
+        world.event_observer = Some(Box::new(move |event| taken.borrow_mut().record(event)));
         let mut friends = Friends { world, writers: writers.iter().copied().collect(), seen };
         friends.pass(60 * 60);
         friends
@@ -77,11 +77,11 @@ impl Friends {
         self.world.now / 1000
     }
 
-    /// So many seconds pass. The programs do their work.
+    /// Runs the network and its watch clients for `seconds`.
     pub fn pass(&mut self, seconds: u64) {
         let until = self.world.now + seconds * 1000;
         while self.world.now < until {
-            let next = (self.world.now + PAUSE_MS).min(until);
+            let next = (self.world.now + POLL_MS).min(until);
             self.world.run_until(next);
             for host in self.writers.clone() {
                 if self.world.hosts[host].node().is_none() {
@@ -111,12 +111,12 @@ impl Friends {
         self.world.switch_off(host);
     }
 
-    /// It has power again.
+    /// Starts a host again.
     pub fn switch_on(&mut self, host: usize) {
         self.world.start_at(host, self.world.now);
     }
 
-    /// The secret key of a host, for what a hostile one signs.
+    /// The secret key of a host, with which a test can sign hostile messages.
     pub fn key(&self, host: usize) -> SecretKey {
         self.world.participants.keys[host].clone()
     }
@@ -126,18 +126,14 @@ impl Friends {
         self.world.hosts[host].clock.now(self.world.now).wall
     }
 
-    /// Sets a host's clock ahead by so many milliseconds, or back if they are below zero.
+    /// Sets a host's clock ahead by `ms`, or back if that is negative.
     pub fn step_clock(&mut self, host: usize, ms: i64) {
-        self.world.hosts[host].clock.step(ms);
-        self.world.hosts[host].clock_set(self.world.now, ms);
+        self.world.step_clock(host, ms);
     }
 
-    /// A hostile host says something to everybody.
+    /// Sends a watch message from a host to all its peers, bypassing its node.
     pub fn say(&mut self, host: usize, message: WatchMessage) {
-        let node = self.world.hosts[host].node();
-        let peers: Vec<PeerId> = node.map(|node| node.ready_peers()).unwrap_or_default();
-        let message = Rc::new(Message::Watch(Box::new(message)));
-        self.world.perform(host, vec![Effect::Send { peers, message }]);
+        self.world.broadcast(host, Message::Watch(Box::new(message)));
     }
 
     /// A hostile host says that it has written to the owner of a member.
@@ -147,7 +143,7 @@ impl Friends {
         self.say(host, WatchMessage::Told(Told::sign(identity, member, occasion, at)));
     }
 
-    /// When, in seconds since then, the others called a host away.
+    /// The times at which other hosts reported host `of` as away, in seconds after `since`.
     pub fn called_away(&self, of: usize, since: u64) -> Vec<u64> {
         let key = self.key(of).public();
         let seen = self.seen.borrow();
@@ -155,7 +151,7 @@ impl Friends {
         found.map(|it| it.0 / 1000 - since).collect()
     }
 
-    /// What was written to the owner of a host, and when, in seconds since then.
+    /// The alerts to the owner of host `to`, with their times in seconds after `since`.
     pub fn mails(&self, to: usize, since: u64) -> Vec<(u64, Occasion)> {
         let key = self.key(to).public();
         let seen = self.seen.borrow();
@@ -163,7 +159,7 @@ impl Friends {
         found.map(|it| (it.0 / 1000 - since, it.1.occasion)).collect()
     }
 
-    /// How often hosts have written about this to their disks, and how many frames they have sent about it.
+    /// The disk writes and the frames that watching has cost all hosts together.
     pub fn effort(&self) -> (usize, usize) {
         let seen = self.seen.borrow();
         (seen.writes, seen.frames)

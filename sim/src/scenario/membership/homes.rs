@@ -13,14 +13,14 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 
-use crate::participants::Shape;
+use crate::honest_network::honest_network;
+use crate::participants::NetworkSpec;
 use crate::router::Router;
-use crate::scenario::honest_network::honest_network;
-use crate::script::{Scene, Script};
+use crate::script::{Script, ScriptContext};
 use crate::traffic::Traffic;
 use crate::world::World;
 
-/// A network in which host 0 has a name that follows its address.
+/// A network of hosts with changing addresses. Host 0 has a dynamic DNS name.
 pub struct Homes {
     world: World,
     name: HostPort,
@@ -29,16 +29,21 @@ pub struct Homes {
     dials: Rc<RefCell<BTreeMap<IpAddr, u64>>>,
 }
 
-/// Gives the same answer to all who want their port tried, and tells all that it sees them at a wrong address.
+/// Answers every port probe with the same state, and reports a wrong address to every peer.
 struct Liar(PortState);
 
 impl Script for Liar {
-    fn hides(&mut self, event: &Event, _: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
         matches!(&**message, Message::Addresses(AddressMessage::Probe(_)))
     }
 
-    fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+    fn tamper(
+        &mut self,
+        event: &Event,
+        mut effects: Vec<Effect>,
+        _: &ScriptContext,
+    ) -> Vec<Effect> {
         for effect in &mut effects {
             let Effect::Send { message, .. } = effect else { continue };
             if let Message::Addresses(AddressMessage::Summary { digests, .. }) = **message {
@@ -56,10 +61,12 @@ impl Script for Liar {
 }
 
 impl Homes {
-    /// So many hosts that are about to start, with rounds of so many forging slots of so many seconds.
+    /// Creates a network whose hosts are about to start. A round has `slots` forging slots.
     pub fn new(nodes: usize, (slots, slot_seconds): (u32, u64)) -> Homes {
-        let mut world =
-            honest_network("homes", &Shape { slots, slot_seconds, ..Shape::new(nodes) });
+        let mut world = honest_network(
+            "homes",
+            &NetworkSpec { slots, slot_seconds, ..NetworkSpec::new(nodes) },
+        );
         let name: HostPort = "anna.example.org:6969".parse().expect("it is a name with a port");
         world.hosts[0].public_host = Some(name.clone());
         let dials = Rc::<RefCell<BTreeMap<IpAddr, u64>>>::default();
@@ -74,7 +81,7 @@ impl Homes {
         Homes { world, name, moves: 0, dials }
     }
 
-    /// So many seconds pass. Panics if a rule of the protocol is broken.
+    /// Runs the network for `seconds`. Panics if a rule of the protocol is broken.
     pub fn pass(&mut self, seconds: u64) {
         self.world.run_until(self.world.now + seconds * 1000);
         assert_eq!(self.world.checks.violations, []);
@@ -106,34 +113,24 @@ impl Homes {
         self.world.start_at(host, self.world.now);
     }
 
-    /// From now on a host lies about the addresses of others, and says this about each port.
+    /// Makes a host report wrong addresses to its peers, and answer every port probe with `claim`.
     pub fn corrupt(&mut self, host: usize, claim: PortState) {
         self.world.corrupt(host, Box::new(Liar(claim)));
     }
 
-    /// A record that a host signs now.
+    /// Signs a peer record with these addresses, with the key and the current time of `host`.
     pub fn record(&self, host: usize, hosts: Vec<HostPort>) -> PeerRecord {
         let (host, all) = (&self.world.hosts[host], &self.world.participants);
-        PeerRecord::sign(
-            &host.key,
-            hosts,
-            host.clock.now(self.world.now).wall,
-            &all.network,
-            &all.verifier,
-        )
+        let now = host.clock.now(self.world.now).wall;
+        PeerRecord::sign(&host.key, hosts, now, &all.network, &all.verifier)
     }
 
-    /// A hostile host says something to all its peers.
+    /// Sends an address message from a host to all its peers, bypassing its node.
     pub fn say(&mut self, host: usize, message: AddressMessage) {
-        let peers =
-            self.world.hosts[host].node().map(|node| node.ready_peers()).unwrap_or_default();
-        self.world.perform(
-            host,
-            vec![Effect::Send { peers, message: Rc::new(Message::Addresses(message)) }],
-        );
+        self.world.broadcast(host, Message::Addresses(message));
     }
 
-    /// Where a host really is.
+    /// The true endpoint of a host.
     pub fn endpoint(&self, host: usize) -> Endpoint {
         self.world.hosts[host].endpoint
     }

@@ -1,11 +1,11 @@
-//! Newcomers ask to join a private network with the values of `network new --for friends`. The tests hold what each is told against
-//! what happens, and count the rounds until it votes.
+//! Newcomers ask to join a private network with the values of `network new --for friends`. The
+//! tests compare what each is told with what happens, and count the rounds until it votes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::step::Output;
-use hypernode_core::contract::event::{Effect, InvitationOrder, Request};
+use hypernode_core::contract::event::{InvitationOrder, Request};
 use hypernode_core::contract::status::Standing;
 use hypernode_core::membership::admission::Admission;
 use hypernode_core::monitor::health::{Health, Verdict, judge};
@@ -21,23 +21,23 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Profile};
 
-use crate::participants::Shape;
+use crate::honest_network::{honest_network, run_while};
+use crate::participants::NetworkSpec;
 use crate::router::Router;
-use crate::scenario::honest_network::{honest_network, run_while};
 use crate::world::World;
 
 const SECOND_MS: u64 = 1_000;
 const ROUND_MS: u64 = 60_000;
 
-/// The first hosts are the founders, and the others have not asked yet.
+/// A network whose first hosts are the founders. The others have not asked to join yet.
 struct Village {
     world: World,
 }
 
 impl Village {
-    /// Shortly before the first round.
+    /// Creates the network, and runs it until shortly before the first round.
     fn new(seed: &str, founders: usize, newcomers: usize) -> Village {
-        let shape = Shape {
+        let spec = NetworkSpec {
             strangers: newcomers,
             slot_seconds: 10,
             slots: 5,
@@ -47,9 +47,9 @@ impl Village {
             voting_rounds: 20,
             tests_per_slot: 2,
             record_bytes: 65_536,
-            ..Shape::new(founders)
+            ..NetworkSpec::new(founders)
         };
-        let mut world = honest_network(seed, &shape);
+        let mut world = honest_network(seed, &spec);
         let mut network = Network::clone(&world.participants.network);
         network.profile = Some(Profile::Friends);
         let network = Rc::new(network);
@@ -64,7 +64,7 @@ impl Village {
         Village { world }
     }
 
-    /// Early in a round in which the network is private and idle.
+    /// Creates the network, and runs it until early in a round in which it is private and idle.
     fn running(seed: &str, founders: usize, newcomers: usize) -> Village {
         let mut village = Village::new(seed, founders, newcomers);
         village.world.run_until(village.world.start_of(6) + SECOND_MS);
@@ -92,8 +92,7 @@ impl Village {
         let voucher = self.node(0).invite(&key.public(), now).expect("a member may invite");
         let (applicant, id) = (self.node(host).public_key(), all.network.id());
         let request = JoinRequest::sign(&key, voucher, applicant, name(host), &id, &all.verifier);
-        let (peers, message) = (self.node(host).ready_peers(), Message::Join(Box::new(request)));
-        self.world.perform(host, vec![Effect::Send { peers, message: Rc::new(message) }]);
+        self.world.broadcast(host, Message::Join(Box::new(request)));
         self.pass(3 * SECOND_MS);
         OpenInvitation { key: key.public(), until_hour: voucher.until_hour }
     }
@@ -111,7 +110,7 @@ impl Village {
         self.pass(3 * SECOND_MS);
     }
 
-    fn told(&self, host: usize) -> Admission {
+    fn admission(&self, host: usize) -> Admission {
         self.node(host).own_admission().expect("it is no member")
     }
 
@@ -126,7 +125,8 @@ impl Village {
         (verdict.health, verdict.reasons[0].code.clone())
     }
 
-    /// Waits until a newcomer is in, and checks that it is then the time that it was told.
+    /// Waits until a newcomer is a member, and asserts that this happens at the time that it was
+    /// told.
     fn assert_in_as_told(&mut self, host: usize, told: &Admission) {
         let is_out = |world: &World| world.status(host).unwrap().standing != Some(Standing::Member);
         let until = self.world.now + 6 * ROUND_MS;
@@ -137,7 +137,7 @@ impl Village {
         assert!(off_ms <= 13 * SECOND_MS, "{off_ms} ms off: {told:?}");
     }
 
-    /// Waits until so many vote, and returns the round whose seal has brought that.
+    /// Waits until there are `voters` voters, and returns the round of the seal that brought them.
     fn round_of_votes(&mut self, voters: usize) -> Round {
         let are_few = |it: &World| it.hosts[0].node().unwrap().sealed_state().voters.len() < voters;
         let until = self.world.now + 10 * ROUND_MS;
@@ -157,11 +157,11 @@ fn three_friends_of_a_new_network_are_in_when_they_were_told_and_vote_after_six_
         let mut village = Village::new(seed, 1, 3);
         for host in 1..4 {
             village.ask(host);
-            assert_eq!(village.told(host).waits_for, [village.title(0)]);
+            assert_eq!(village.admission(host).waits_for, [village.title(0)]);
         }
         (1..4).for_each(|host| village.vote(0, host, true));
         village.pass(3 * SECOND_MS);
-        let mut told: Vec<_> = (1..4).map(|host| (host, village.told(host))).collect();
+        let mut told: Vec<_> = (1..4).map(|host| (host, village.admission(host))).collect();
         told.sort_by_key(|(_, it)| it.expected_at);
         for (host, told) in told {
             village.assert_in_as_told(host, &told);
@@ -181,7 +181,7 @@ fn newcomer_is_told_the_right_time_whenever_in_a_round_the_vote_is_cast() {
         let now = village.world.hosts[0].clock.now(village.world.now);
         let at_member = village.node(0).admissions(&[village.node(1).public_key()], now).remove(0);
         village.pass(2 * SECOND_MS);
-        let told = village.told(1);
+        let told = village.admission(1);
         assert_eq!((told.stage, told.expected_at), (JoinStage::Accepted, at_member.expected_at));
         assert_eq!(village.health(1), (Health::Starting, "join_accepted".to_owned()));
         assert_eq!(village.world.status(1).unwrap().peers.apart_ms, None);
@@ -197,7 +197,7 @@ fn vote_that_is_taken_back_too_late_is_still_told_as_a_yes() {
     village.pass(20 * SECOND_MS);
     village.vote(0, 1, false);
     village.pass(3 * SECOND_MS);
-    village.assert_in_as_told(1, &village.told(1));
+    village.assert_in_as_told(1, &village.admission(1));
 }
 
 #[test]
@@ -206,13 +206,13 @@ fn newcomer_sees_each_vote_and_votes_itself_two_rounds_after_it_is_in() {
         let mut village = Village::running(seed, 4, 1);
         village.ask(4);
         for voter in 0..3 {
-            let told = village.told(4);
+            let told = village.admission(4);
             let counts = (told.yes.len(), usize::from(told.needed), told.waits_for.len());
             assert_eq!((told.stage, counts), (JoinStage::Waiting, (voter, 3 - voter, 4 - voter)));
             village.vote(voter, 4, true);
             village.pass(5 * SECOND_MS);
         }
-        village.assert_in_as_told(4, &village.told(4));
+        village.assert_in_as_told(4, &village.admission(4));
         assert_eq!(village.round_of_votes(5), Round(8), "seed {seed}");
     }
 }
@@ -228,16 +228,19 @@ fn no_of_one_voter_in_four_is_only_its_own_and_a_second_one_declines() {
     assert_eq!(village.node(4).ready_peers().len(), 1);
     let invitation = village.ask(4);
     village.order(1, InvitationOrder::Decline(invitation.key));
-    let told = village.told(4);
+    let told = village.admission(4);
     assert_eq!((told.stage, told.no, told.needed), (JoinStage::Waiting, vec![village.title(1)], 3));
     village.order(2, InvitationOrder::Decline(invitation.key));
     assert_eq!(village.health(4), (Health::Degraded, "join_declined".to_owned()));
     village.world.restart(0, SECOND_MS);
     village.pass(2 * ROUND_MS);
-    assert_eq!((village.told(4).stage, village.told(4).no.len()), (JoinStage::Declined, 2));
+    assert_eq!(
+        (village.admission(4).stage, village.admission(4).no.len()),
+        (JoinStage::Declined, 2)
+    );
     village.vote(2, 4, true);
     village.pass(5 * SECOND_MS);
-    assert_eq!((village.told(4).stage, village.told(4).needed), (JoinStage::Waiting, 2));
+    assert_eq!((village.admission(4).stage, village.admission(4).needed), (JoinStage::Waiting, 2));
 }
 
 #[test]
@@ -247,7 +250,7 @@ fn revocation_is_told_after_restarts_and_only_to_its_newcomer_until_that_asks_ag
     village.order(0, InvitationOrder::Revoke(vec![invitation]));
     (0..2).for_each(|host| village.world.restart(host, SECOND_MS));
     village.pass(2 * ROUND_MS);
-    let told = village.told(1);
+    let told = village.admission(1);
     assert_eq!((told.revoked, told.no), (true, vec![village.title(0)]));
     assert_eq!(village.health(1), (Health::Degraded, "join_declined".to_owned()));
     assert_eq!(village.health(2), (Health::Starting, "join_not_asked".to_owned()));
@@ -276,10 +279,10 @@ fn no_time_is_promised_while_too_few_voters_run() {
     }
     village.world.run_until(village.world.start_of(8) + 20 * SECOND_MS);
     let second = (4..6).find(|host| village.node(*host).own_admission().is_some()).unwrap();
-    assert!(village.told(second).expected_at.is_some());
+    assert!(village.admission(second).expected_at.is_some());
     (2..4).for_each(|host| village.world.switch_off(host));
     village.pass(5 * ROUND_MS);
-    let told = village.told(second);
+    let told = village.admission(second);
     assert_eq!((told.stage, told.expected_at), (JoinStage::Accepted, None));
 }
 
@@ -309,5 +312,5 @@ fn newcomer_does_not_believe_a_stranger_and_knows_nothing_without_members() {
     assert_eq!(peers.len(), 1);
     village.world.carry_out(2, vec![Output::Send { peers, message }]);
     village.pass(3 * SECOND_MS);
-    assert_eq!(village.told(1).stage, JoinStage::Unknown);
+    assert_eq!(village.admission(1).stage, JoinStage::Unknown);
 }

@@ -12,16 +12,16 @@ use hypernode_core::types::member_test::{
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
-use crate::participants::Shape;
-use crate::scenario::honest_network::{honest_network, state_of};
-use crate::script::{ObservedEvent, Scene, Script};
+use crate::honest_network::{honest_network, state_of};
+use crate::participants::NetworkSpec;
+use crate::script::{ObservedEvent, Script, ScriptContext};
 use crate::world::World;
 
-/// With three on each dial list, many of them have to connect for their tests.
+/// The number of hosts. Each dials only three, so many tests need a new connection.
 pub const NODES: usize = 12;
 const ROUNDS: u64 = 6;
 
-/// What host 0 does. All others are honest, unless it says otherwise.
+/// How host 0 behaves. All other hosts are honest, unless a variant says otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Behaviour {
     Honest,
@@ -45,7 +45,7 @@ pub enum Behaviour {
     PraiseEachOther,
 }
 
-/// What came of it.
+/// The result of [`tested`].
 #[derive(Debug)]
 pub struct Tested {
     /// The figures of the last seal, by host.
@@ -54,7 +54,7 @@ pub struct Tested {
     pub violations: Vec<Violation>,
 }
 
-/// An answer that a host has received.
+/// An answer to a test that a host has received.
 #[derive(Debug, Clone, Copy)]
 pub struct Answered {
     pub from: usize,
@@ -64,19 +64,24 @@ pub struct Answered {
 }
 
 impl Script for Behaviour {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { peer, message, .. } = event else { return false };
-        let is_odd = scene.view.net.host_of(*peer) % 2 == 1;
+        let is_odd = context.view.net.host_of(*peer) % 2 == 1;
         matches!(**message, Message::Test(TestMessage::Question(_)))
             && (*self == Behaviour::PraiseEachOther || *self == Behaviour::AnswersSome && is_odd)
     }
 
-    fn bend(&mut self, _event: &Event, mut effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
+    fn tamper(
+        &mut self,
+        _event: &Event,
+        mut effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
         for effect in &mut effects {
             let Effect::Send { peers, message } = effect else { continue };
             let Message::Test(test) = Rc::make_mut(message) else { continue };
             match (*self, test) {
-                (Behaviour::Pesters, TestMessage::Question(_)) => *peers = scene.ready.repeat(50),
+                (Behaviour::Pesters, TestMessage::Question(_)) => *peers = context.ready.repeat(50),
                 (Behaviour::Guesses, TestMessage::Answer { answer, .. }) => {
                     *answer = TestAnswer::Solution(vec![0; 32]);
                 }
@@ -90,12 +95,17 @@ impl Script for Behaviour {
     }
 }
 
-/// Runs the network for less than an hour, with so many slots and tests in each of them. Its links take 30 to 36 ms one way.
+/// Runs six rounds in which members test each other. Links take 30 to 36 ms one way.
 pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u32)) -> Tested {
-    let shape =
-        Shape { slots, slot_seconds: 10, dial_count: 3, tests_per_slot, ..Shape::new(NODES) };
-    let mut world = honest_network(seed, &shape);
-    world.net.level(30);
+    let spec = NetworkSpec {
+        slots,
+        slot_seconds: 10,
+        dial_count: 3,
+        tests_per_slot,
+        ..NetworkSpec::new(NODES)
+    };
+    let mut world = honest_network(seed, &spec);
+    world.net.set_latency(30);
     world.hosts[0].is_metered = behaviour == Behaviour::Metered;
     if behaviour == Behaviour::ClockBehind {
         world.hosts[0].clock.step(-4_000);
@@ -115,9 +125,11 @@ pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u
         if behaviour == Behaviour::Off {
             world.switch_off(0);
         } else if behaviour == Behaviour::Slanders {
-            lie(&mut world, 0, Round(round), Outcome::Failed);
+            submit_false_reports(&mut world, 0, Round(round), Outcome::Failed);
         } else if behaviour == Behaviour::PraiseEachOther {
-            (0..2).for_each(|host| lie(&mut world, host, Round(round), Outcome::Passed));
+            (0..2).for_each(|host| {
+                submit_false_reports(&mut world, host, Round(round), Outcome::Passed)
+            });
         }
     }
     let state = state_of(&world, NODES - 1).expect("rounds were sealed");
@@ -131,7 +143,7 @@ pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u
 }
 
 /// A host reports this outcome for everybody whom it had to test. If that is praise, it also reports that it has passed its own tests.
-fn lie(world: &mut World, host: usize, round: Round, of_others: Outcome) {
+fn submit_false_reports(world: &mut World, host: usize, round: Round, of_others: Outcome) {
     world.submit_reports(host, round, |role| match role {
         TestRole::Tester => Some((of_others, 1)),
         TestRole::Tested => (of_others == Outcome::Passed).then_some((Outcome::Passed, 0)),

@@ -1,9 +1,10 @@
-//! Reads the list of outages from a member of a [`Village`], so that a test can hold it against what it has caused.
+//! Reads the list of outages from a member of a [`Village`], so that a test can compare it with the
+//! outages that it has caused.
 
 use hypernode_core::monitor::outages::Cause;
 use hypernode_core::types::clock::Timestamp;
 
-use super::village::Village;
+use crate::village::Village;
 
 /// An outage as a node lists it, in virtual seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,10 +12,10 @@ use super::village::Village;
 pub struct ListedOutage {
     pub host: usize,
     pub from: u64,
-    /// Nothing while it lasts.
+    /// When the outage ended. `None` while it lasts.
     pub to: Option<u64>,
     pub cause: Cause,
-    /// Whether it is confirmed, and both its times are known.
+    /// Whether the outage is confirmed, and both its start and its end are known.
     pub is_certain: bool,
 }
 

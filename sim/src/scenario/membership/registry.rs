@@ -2,72 +2,65 @@
 //! (`docs/protocol.md` §5): seals come round after round, with the new registry as soon as enough know it, and with the
 //! present one until then.
 
-use std::rc::Rc;
-
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::sealable;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::hash::hash;
-use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use hypernode_core::types::pow::{OrderKind, PowBlock};
 use hypernode_core::types::rng::Rng;
 
+use super::changes::{collateral_row, order_row, owner, pow_block};
 use crate::checks::Violation;
+use crate::honest_network::{LEAD_MS, adopted, all_sealed_round, small, start_hosts, state_of};
 use crate::participants::{Participants, endpoint, ip};
-use crate::scenario::honest_network::{adopted, small, state_of};
-use crate::world::{Task, World};
+use crate::world::World;
 
-/// HNs: a share of them is a whole number.
+/// The number of members, chosen so that each tested percentage is a whole number of hosts.
 const NODES: usize = 20;
-/// A tenth.
+/// The number of members that never start.
 const SILENT: usize = 2;
 /// Rounds that are to be sealed.
 const ROUNDS: u64 = 5;
-/// Virtual time before round 0, in which hosts find each other.
-const LEAD_MS: u64 = 60_000;
-/// Blocks of the ledger before round 0, the second with all registrations; and their time.
+/// The number of ledger blocks before round 0. The second holds all registrations.
 const BLOCKS_BEFORE: u64 = 20;
 const BLOCK_MS: u64 = 30_000;
 
-/// What came of it.
+/// The result of [`late_registry`].
 #[derive(Debug)]
 pub struct LateRegistry {
     pub nodes: usize,
     pub silent: usize,
-    /// HNs that never learn the registry.
+    /// members that never learn the registry.
     pub unknowing: usize,
-    /// Founders that are not in it.
+    /// The number of founders that are not in the ledger's registry.
     pub dropped: usize,
-    /// Rounds whose seal all hosts that run had adopted when the next round was half over; of how many.
+    /// The number of rounds that all running hosts had sealed when the next round was half over.
     pub sealed: u64,
     pub rounds: u64,
-    /// Whether the registry of the ledger was in force in the end, everywhere or nowhere.
+    /// Whether any host had adopted the ledger's registry at the end.
     pub taken: bool,
+    /// Whether all running hosts ended with the same registry and seal index.
     pub agreed: bool,
     /// Tests that running hosts have not passed: those with a ledger, and those without one.
     pub tests_not_passed: [u64; 2],
     pub violations: Vec<Violation>,
 }
 
-/// A network of which this share, in percent, has no ledger, and that many founders are not in it.
+/// Runs a network in which `unknowing_percent` of the hosts have no ledger, and `dropped` founders
+/// are not registered on it.
 pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> LateRegistry {
-    let mut shape = small(NODES);
-    shape.ledger = true;
+    let mut spec = small(NODES);
+    spec.ledger = true;
     let mut rng = Rng::from_text(seed);
-    let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
+    let mut world = start_hosts(&spec, SILENT..NODES, &mut rng);
+    let participants = world.participants.clone();
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
-    let mut world = World::new(participants.clone(), Vec::new(), start, rng.fork("world"));
     world.checks.oracle.ledger.push(registry(&participants, dropped));
-    // Who is silent never came up.
-    for host in SILENT..NODES {
-        world.start_at(host, rng.below(LEAD_MS / 3));
-    }
-    world.add(LEAD_MS, Task::Inspect);
     let unknowing = NODES * unknowing_percent / 100;
     let knowing = SILENT..NODES - unknowing.min(NODES - SILENT);
     let origin = participants.network.clock.origin;
     let mut height = 0;
-    let mut tell = |world: &mut World, until: u64| {
+    let mut mine_until = |world: &mut World, until: u64| {
         while origin.0 - BLOCKS_BEFORE * BLOCK_MS + (height + 1) * BLOCK_MS <= start.0 + until {
             height += 1;
             let mined_at = Timestamp(origin.0 - BLOCKS_BEFORE * BLOCK_MS + height * BLOCK_MS);
@@ -75,19 +68,15 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
             let after = (height > 1).then(|| block(&participants, height - 1, dropped).id);
             let blocks = vec![block(&participants, height, dropped)];
             let news = LedgerNews::Blocks { after, blocks, end: true };
-            knowing.clone().for_each(|host| world.tell_ledger(host, news.clone()));
+            knowing.clone().for_each(|host| world.deliver_ledger_news(host, news.clone()));
         }
         world.run_until(until);
     };
     let (mut sealed, running) = (0, SILENT..NODES);
     for round in 0..ROUNDS {
         let late = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
-        tell(&mut world, late);
-        let is_sealed = |host| {
-            let newest = world.checks.seals.adopted(host);
-            newest.is_some_and(|seal| seal.index > 0 && seal.round.0 >= round)
-        };
-        sealed += u64::from(running.clone().all(is_sealed));
+        mine_until(&mut world, late);
+        sealed += u64::from(all_sealed_round(&world, running.clone(), round));
     }
     let expected = registry(&participants, dropped);
     let taken = |host| state_of(&world, host).is_some_and(|state| state.registry == expected);
@@ -96,12 +85,8 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
     let agreed = (all == 0 || all == running.len()) && indices.iter().all(|it| *it == indices[0]);
     let figures = state_of(&world, SILENT).map(|state| state.figures).unwrap_or_default();
     let tests_not_passed = [knowing.clone(), knowing.end..NODES].map(|hosts| {
-        let addresses =
-            hosts.map(|host| participants.network.address_of(&world.hosts[host].public()));
-        addresses
-            .filter_map(|it| figures.of(&it))
-            .map(|it| it.tests.failed + it.tests.disputed)
-            .sum()
+        let members = hosts.filter_map(|host| figures.of(&participants.address(host)));
+        members.map(|it| it.tests.failed + it.tests.disputed).sum()
     });
     world.check_disks();
     let violations = world.checks.violations;
@@ -120,12 +105,7 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
     }
 }
 
-fn owner(host: usize) -> PowAddress {
-    let digest = hash("sim-owner", &[&(host as u64).to_be_bytes()]);
-    PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
-}
-
-/// All founders but the last ones, with their owners.
+/// The registry that the ledger yields: all founders but the last `dropped`.
 fn registry(participants: &Participants, dropped: usize) -> Vec<Registered> {
     let of = |(host, founder): (usize, &hypernode_core::types::network::Founder)| Registered {
         address: participants.network.address_of(&founder.public_key),
@@ -143,37 +123,12 @@ fn registry(participants: &Participants, dropped: usize) -> Vec<Registered> {
 
 /// A block of the ledger: the first brings the collateral, the second the registrations.
 fn block(participants: &Participants, height: u64, dropped: usize) -> PowBlock {
-    let origin = participants.network.clock.origin;
-    let row = |host: usize| {
-        let founder = &participants.network.founders[host];
-        let address = participants.network.address_of(&founder.public_key);
-        let data = format!("{}:{address}", endpoint(host));
-        let (kind, sender) = (OrderKind::Register, owner(host).to_string());
-        let order = Order { height: 2, sender, kind, data };
-        match height {
-            1 => PowRow {
-                sender: None,
-                recipient: Some(owner(host)),
-                sent: 0,
-                received: 10_000 * COIN,
-                order: None,
-            },
-            _ => PowRow {
-                sender: Some(owner(host)),
-                recipient: None,
-                sent: 0,
-                received: 0,
-                order: Some(Box::new(order)),
-            },
-        }
+    let hosts = 0..NODES - dropped;
+    let rows = match height {
+        1 => hosts.map(|host| collateral_row(host, 1)).collect(),
+        2 => hosts.map(|host| order_row(participants, host, OrderKind::Register, height)).collect(),
+        _ => Vec::new(),
     };
-    let rows = if height <= 2 { (0..NODES - dropped).map(row).collect() } else { Vec::new() };
-    PowBlock {
-        height,
-        id: hash("sim-pow", &[&height.to_be_bytes()]),
-        mined_at: Some(Timestamp(origin.0 - BLOCKS_BEFORE * BLOCK_MS + height * BLOCK_MS)),
-        last_row: i64::try_from(height).expect("few blocks"),
-        damage: None,
-        rows,
-    }
+    let start = participants.network.clock.origin.0 - BLOCKS_BEFORE * BLOCK_MS;
+    pow_block(height, Timestamp(start + height * BLOCK_MS), rows)
 }

@@ -8,44 +8,46 @@ use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 
 use crate::checks::Violation;
-use crate::scenario::honest_network::{honest_network, small};
+use crate::honest_network::{honest_network, small};
 
 const MINUTE_MS: u64 = 60_000;
 /// The host that loses its power.
 const VICTIM: usize = 0;
 
-/// What came of it. Times are virtual milliseconds since the power went or came, or the cut.
+/// The result of [`vanish`].
 #[derive(Debug)]
 pub struct Vanished {
-    /// When the first and the last of the others called it away.
+    /// How long after the power cut the first and the last host reported the member as away.
     pub noticed_ms: (u64, u64),
-    /// When the last of the others knew that it was back.
+    /// How long after the restart the last host knew that the member was back.
     pub back_ms: u64,
-    /// How often somebody was called away who was there.
+    /// How often a running member was reported as away before the partition.
     pub false_alarms: usize,
-    /// In the smaller part of the cut network: how many hosts called somebody away, although their own line was to blame.
+    /// How often a host on the smaller side of the partition reported a member as away, although
+    /// its own connection was at fault.
     pub misled: usize,
     pub violations: Vec<Violation>,
 }
 
-/// A host calls somebody away, or back.
-struct Call {
+/// A host's report that a member is away or back.
+struct PresenceReport {
     time: u64,
     by: usize,
     is_away: bool,
     is_victim: bool,
 }
 
-/// Runs it with so many hosts. All lines lose `loss` of 1,000 packets, for an hour before anything happens.
+/// Runs a network through an hour without outages, a power cut and a partition. Each host loses
+/// `loss` of 1,000 packets.
 pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
     let mut world = honest_network(seed, &small(nodes));
-    let seen: Rc<RefCell<Vec<Call>>> = Rc::default();
+    let seen: Rc<RefCell<Vec<PresenceReport>>> = Rc::default();
     let (noted, victim) = (seen.clone(), world.participants.keys[VICTIM].public());
     world.event_observer = Some(Box::new(move |event| {
         for effect in event.effects {
             let note = |is_away, member| {
                 let (time, by, is_victim) = (event.time, event.host, member == victim);
-                noted.borrow_mut().push(Call { time, by, is_away, is_victim });
+                noted.borrow_mut().push(PresenceReport { time, by, is_away, is_victim });
             };
             if let Effect::Note(Note::MemberAway { member, .. }) = effect {
                 note(true, *member);
@@ -54,7 +56,7 @@ pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
             }
         }
     }));
-    world.net.trouble.iter_mut().for_each(|trouble| trouble.loss += loss);
+    world.net.impairments.iter_mut().for_each(|impairments| impairments.loss += loss);
     let off = world.start_of(0) + 60 * MINUTE_MS;
     world.run_until(off);
     world.switch_off(VICTIM);
@@ -63,20 +65,22 @@ pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
     world.start_at(VICTIM, on);
     let cut = on + 10 * MINUTE_MS;
     world.run_until(cut);
-    // The victim is with the many. In a network cut into halves nobody could say whose line it is.
+    // The victim is on the larger side. With equal halves, nobody could tell whose connection has
+    // failed.
     let few = nodes * 2 / 5;
-    world.split(&(0..nodes).map(|host| usize::from(host >= nodes - few)).collect(), true);
+    world.split(&(0..nodes).map(|host| usize::from(host >= nodes - few)).collect::<Vec<_>>(), true);
     world.run_until(cut + 2 * MINUTE_MS);
     let seen = seen.borrow();
     let of_victim = |is_away: bool, from: u64| {
-        let is_meant = move |it: &&Call| it.is_victim && it.is_away == is_away;
+        let is_meant = move |it: &&PresenceReport| it.is_victim && it.is_away == is_away;
         let found = seen.iter().filter(is_meant).filter(move |it| (from..cut).contains(&it.time));
         found.map(move |it| it.time - from)
     };
     let count = of_victim(true, off).count();
     assert_eq!(count, nodes - 1, "each of the others notices once");
-    let is_wrong = |it: &&Call| it.is_away && it.time < cut && !(it.is_victim && it.time >= off);
-    let is_misled = |it: &&Call| it.is_away && it.time >= cut && it.by >= nodes - few;
+    let is_wrong =
+        |it: &&PresenceReport| it.is_away && it.time < cut && !(it.is_victim && it.time >= off);
+    let is_misled = |it: &&PresenceReport| it.is_away && it.time >= cut && it.by >= nodes - few;
     Vanished {
         noticed_ms: (
             of_victim(true, off).min().unwrap_or(0),

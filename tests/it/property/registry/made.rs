@@ -28,7 +28,7 @@ pub enum Act {
         who: String,
         data: String,
     },
-    /// With data of its own, or that of an earlier row.
+    /// Unregisters with `data`, or with the data of the earlier row that `again` picks.
     Unregister {
         who: String,
         data: String,
@@ -59,7 +59,7 @@ fn person() -> impl Strategy<Value = String> {
     prop_oneof![12 => select(people.to_vec()), 2 => Just(controller()), 1 => select(strange.to_vec())]
 }
 
-/// Who may remove anybody: the one of the main network.
+/// The main network's controller, who may unregister anybody.
 pub fn controller() -> String {
     "cf2562488992997dff3658e455701589678d0e966a79e2a037cbb2ff".to_owned()
 }
@@ -184,7 +184,7 @@ impl Maker {
         let (at, who, reward) = &draw.miner;
         self.nonce += 1;
         let mut row = self.row(self.height, "miner", who);
-        // Something of its own also in a block that nobody was rewarded for.
+        // Make each block unique, even one without a reward.
         row.amount.text = format!("0.{:08}", self.nonce);
         row.reward = reward.clone();
         if self.nonce % 5 == 0 {
@@ -259,7 +259,7 @@ impl Maker {
     }
 }
 
-/// The cell in which it lies.
+/// The SQLite value that stores an amount.
 fn cell(amount: &Amount) -> Cell {
     let text = amount.text.clone();
     let real = || Cell::Real(amount.text.parse().expect("a number"));
@@ -276,7 +276,7 @@ fn cell(amount: &Amount) -> Cell {
     }
 }
 
-/// The ledger of the companion, which we write here.
+/// A ledger file that the test writes in place of the PoW node.
 pub struct Written {
     dir: TempDir,
     connection: Connection,
@@ -325,7 +325,7 @@ impl Written {
         self.connection.execute(sql, [i64::try_from(height).expect("low")]).expect("cut");
     }
 
-    /// Appends so many blocks behind a height that move nothing.
+    /// Appends `number` blocks without transfers after `height`.
     pub fn fill(&self, height: u64, number: u64) {
         let sql = "WITH RECURSIVE n(i) AS (SELECT ?1 + 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?1 + ?2) \
                    INSERT INTO transactions SELECT i, 0, 'x', 'y', 0, '', '', '', 0, 0, '', '' FROM n";

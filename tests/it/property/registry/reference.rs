@@ -45,7 +45,7 @@ pub struct Row {
     pub hash: String,
 }
 
-/// What counts on the network.
+/// The network's rules for registration.
 #[derive(Debug, Clone)]
 pub struct Parameters {
     pub public_only: bool,
@@ -59,7 +59,7 @@ pub struct Parameters {
     pub round_ms: u64,
 }
 
-/// Somebody registered, word for word.
+/// A registered masternode, with its fields as the ledger spells them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Hn {
     pub owner: String,
@@ -78,15 +78,15 @@ pub struct BlockOutcome {
     pub dropped: Vec<Hn>,
 }
 
-/// All that a ledger comes to.
+/// The expected result of reading a ledger.
 #[derive(Debug, Default)]
 pub struct Expected {
     pub outcomes: BTreeMap<u64, BlockOutcome>,
     /// The registry after each block, by owner.
     pub after: BTreeMap<u64, Vec<Hn>>,
-    /// Of the newest block, where they are not zero.
+    /// The non-zero balances after the newest block.
     pub balances: BTreeMap<String, i128>,
-    /// The block from which on nothing counts.
+    /// The height of the first damaged block, from which on nothing counts.
     pub damage: Option<u64>,
     /// Mined blocks with their times.
     mined: Vec<(u64, u64)>,

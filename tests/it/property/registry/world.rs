@@ -17,10 +17,11 @@ use super::made::{Act, BlockDraw, Maker, Written, acts, blocks};
 use super::reference::{BlockOutcome, Expected, Hn, Parameters, Row, replay};
 use super::{compare, hn, note};
 
-/// Looks at a file that nobody writes, until its end is found: enough to take a whole journal back, one block in each.
+/// The most polls that reading an unchanging file may take. That is enough to undo a whole journal,
+/// one block per poll.
 pub const LOOKS_MAX: usize = 10_000;
 
-/// Somebody who follows a file.
+/// Follows a ledger file as a node does.
 pub struct Reader {
     pub parameters: Parameters,
     file: LedgerFile,
@@ -50,7 +51,7 @@ impl Reader {
         assert!(is_read, "it reads on and on, at {:?}", self.follower.tip());
     }
 
-    /// One look; whether there is no more.
+    /// Polls the file once. Returns whether the end was reached.
     fn look(&mut self) -> bool {
         let news = self.file.read(self.follower.tip(), self.budget);
         assert!(!matches!(news, LedgerNews::Fault(_)), "{news:?}");
@@ -94,7 +95,7 @@ impl Reader {
 #[derive(Debug, Clone)]
 pub enum Step {
     Append(Vec<BlockDraw>),
-    /// So many blocks go, and others come.
+    /// This many blocks are replaced by others.
     Rollback(usize, Vec<BlockDraw>),
     /// More rows of the last block, which was taken for whole.
     More(Vec<(Act, bool)>),

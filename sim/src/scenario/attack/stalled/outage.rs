@@ -5,43 +5,45 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 
 use super::*;
-use crate::participants::Shape;
-use crate::scenario::honest_network::{all_sealed_round, honest_network};
+use crate::honest_network::{all_sealed_round, honest_network};
+use crate::participants::NetworkSpec;
 
 const NODES: usize = 7;
 const HOSTILE: usize = 2;
-/// The rounds in which the outage begins and ends, and those that sealing may take to catch up.
+/// The round in which the outage begins.
 const FROM: u64 = 6;
 const UNTIL: u64 = 46;
 const ROUNDS_MAX: u64 = 12;
 
-/// Claims each new chain, and keeps its bodies.
+/// Announces each new private chain, and withholds its bodies.
 struct Flooder {
-    shower: Shower,
+    server: ChainServer,
     shown: Option<BlockHash>,
 }
 
 impl Script for Flooder {
-    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
-        self.shower.hides(event, scene)
+    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
+        self.server.hides(event, context)
     }
 
-    fn bend(&mut self, event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
-        let newest = self.shower.chain.borrow().last().map(SignedHeader::hash);
+    fn tamper(
+        &mut self,
+        event: &Event,
+        effects: Vec<Effect>,
+        context: &ScriptContext,
+    ) -> Vec<Effect> {
+        let newest = self.server.chain.borrow().last().map(SignedHeader::hash);
         if std::mem::replace(&mut self.shown, newest) != newest {
-            self.shower.claimed.clear();
+            self.server.claimed.clear();
         }
-        let mut bent = self.shower.bend(event, effects, scene);
-        bent.retain(|it| !matches!(it, Effect::Send { message, .. } if matches!(**message, Message::Bodies { .. })));
-        bent
+        let mut tampered = self.server.tamper(event, effects, context);
+        tampered.retain(|it| !matches!(it, Effect::Send { message, .. } if matches!(**message, Message::Bodies { .. })));
+        tampered
     }
 }
 
-/// The chain up to the last seal, and above it the same slots with other messages.
-fn variant(
-    world: &World,
-    (below, forged): (&[SignedHeader], &[SignedHeader]),
-) -> Vec<SignedHeader> {
+/// Returns `below`, followed by the headers of `forged` signed again with other message roots.
+fn variant(world: &World, below: &[SignedHeader], forged: &[SignedHeader]) -> Vec<SignedHeader> {
     let Participants { network, verifier, keys, .. } = &*world.participants;
     let mut chain = below.to_vec();
     for header in forged.iter().map(|signed| signed.header.clone()) {
@@ -55,21 +57,22 @@ fn variant(
 
 /// The rounds after the outage until all honest members have sealed its last round.
 fn rounds_to_resume(seed: &str, settings: &[Setting]) -> Option<u64> {
-    let shape = Shape { slots: 5, slot_seconds: 10, forge_peers_min: 0, ..Shape::new(NODES) };
-    let mut world = honest_network(seed, &shape);
+    let spec =
+        NetworkSpec { slots: 5, slot_seconds: 10, forge_peers_min: 0, ..NetworkSpec::new(NODES) };
+    let mut world = honest_network(seed, &spec);
     world.run_until(world.start_of(1));
     for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
         world.vote_on_setting(host, Round(1), setting);
     }
     world.run_until(world.start_of(FROM));
-    let (root, shown) = (world.checks.tips[0], Shown::default());
+    let (root, shown) = (world.checks.tips[0], Published::default());
     let header = |block: &_| tables::header(&world.hosts[0].disk, block).unwrap().header;
     let below: Vec<_> =
         world.checks.oracle.chain(&root.hash).iter().map(|it| header(&it.point)).collect();
     for host in 0..HOSTILE {
-        let mute = Mute { from: world.now, until: u64::MAX };
-        let shower = Shower { mute, chain: shown.clone(), claimed: BTreeSet::new() };
-        world.corrupt(host, Box::new(Flooder { shower, shown: None }));
+        let mute = VoteWithholder { from: world.now, until: u64::MAX };
+        let server = ChainServer { mute, chain: shown.clone(), claimed: BTreeSet::new() };
+        world.corrupt(host, Box::new(Flooder { server, shown: None }));
     }
     let alone: Vec<usize> = (0..NODES).collect();
     world.split(&alone, true);
@@ -80,7 +83,7 @@ fn rounds_to_resume(seed: &str, settings: &[Setting]) -> Option<u64> {
     let keys = world.participants.keys[..HOSTILE].to_vec();
     let forged = forge(&mut world, &keys, root, FROM..UNTIL);
     let resumed = (0..6 * ROUNDS_MAX).find(|_| {
-        *shown.borrow_mut() = variant(&world, (&below, &forged));
+        *shown.borrow_mut() = variant(&world, &below, &forged);
         world.run_until(world.now + 10_000);
         all_sealed_round(&world, HOSTILE..NODES, UNTIL)
     });
@@ -99,7 +102,7 @@ fn seals_resume_beside_hostile_jurors_under_rules_1() {
     assert_resumes(&[]);
 }
 
-/// This one also passes with `tests/mutants/no-special-cases-for-long-forks.patch`.
+/// This test also passes with `tests/mutants/no-special-cases-for-long-forks.patch`.
 #[test]
 fn seals_resume_beside_hostile_jurors_under_rules_2() {
     assert_resumes(&[Setting { parameter: BEAT_ROUNDS, value: 1 }]);

@@ -1,5 +1,5 @@
-//! What must hold when a healed network has had its time: one chain that grows, nothing lost, and disks that agree with
-//! what the nodes say.
+//! The checks after the faults have ended and the network has had time to recover: there is one
+//! growing chain, nothing is lost, and the disks agree with what the nodes report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,21 +18,22 @@ use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::tx::{Statement, Subject, TxKey};
 
-use super::checks::said_by;
+use super::checks::is_recent_statement_by;
+use super::honest_network::adopted;
 use super::host::Host;
-use super::oracle::Judged;
+use super::oracle::{CheckedBlock, Sealed};
 use super::world::World;
 
-/// Views looked at for an honest proposer: where only villains vote there is none.
+/// How many views are searched for an honest proposer. There is none if all voters are Byzantine.
 const LOST_VIEWS_MAX: u32 = 64;
 
 impl World {
-    /// Blocks and seals go on, unless clocks were ahead (`docs/protocol.md` §3). If a round that is still to come is sealed, both
-    /// wait for it. If it is only prepared, seals wait. Then the hosts must say so.
+    /// Checks that blocks and seals continue. Clocks that were ahead are an excuse
+    /// (`docs/protocol.md` §3): if a future round is sealed, both wait for it, and if it is only
+    /// prepared, seals wait. The hosts must then report why they wait.
     pub fn check_progress(&mut self, round: Round) {
         if self.newest_sealed_round() > round {
-            let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-            return self.check_reason(honest.collect(), "sealed_ahead");
+            return self.check_reason(self.honest_hosts().collect(), "sealed_ahead");
         }
         self.check_agreement(round);
         let before = Round(round.0.saturating_sub(1));
@@ -43,7 +44,6 @@ impl World {
 
     /// As `check_seals`, unless a round that is not over is prepared. Then the hosts that know of it must say so.
     pub fn check_seals_or_reason(&mut self, round: Round) {
-        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
         let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
         let is_awaited = |prepared: Round| {
             let is_to_come = Some(prepared) > self.round();
@@ -51,14 +51,15 @@ impl World {
                 || (self.now < self.end_of_forging(prepared.0) && !self.all_have_sealed(round))
         };
         let waiting: Vec<usize> =
-            honest.filter(|it| prepared(*it).is_some_and(is_awaited)).collect();
+            self.honest_hosts().filter(|it| prepared(*it).is_some_and(is_awaited)).collect();
         match waiting.is_empty() {
             true => self.check_seals(round),
             false => self.check_reason(waiting, "prepared_ahead"),
         }
     }
 
-    /// Each of these hosts gives this reason for its health. Or it gives `clock`, because its own key has signed later slots.
+    /// Checks that each of these hosts reports the health reason `code`. It may report `clock`
+    /// instead, if its own key has signed later slots.
     fn check_reason(&mut self, hosts: Vec<usize>, code: &str) {
         for index in hosts {
             let reasons = self.status(index).map(|status| judge(&status).reasons);
@@ -70,23 +71,28 @@ impl World {
         }
     }
 
+    /// The newest seal that any honest host has adopted.
+    pub fn newest_honest_seal(&self) -> Option<&Sealed> {
+        let adopted = self.honest_hosts().filter_map(|host| self.checks.seals.adopted(host));
+        self.checks.oracle.sealed(&adopted.max_by_key(|checkpoint| checkpoint.index)?.id())
+    }
+
     /// The round of the newest seal that an honest host has adopted.
     pub fn newest_sealed_round(&self) -> Round {
-        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        let adopted = honest.filter_map(|index| self.checks.seals.adopted(index));
+        let adopted = self.honest_hosts().filter_map(|index| self.checks.seals.adopted(index));
         adopted.map(|checkpoint| checkpoint.round).max().unwrap_or_default()
     }
 
-    /// The honest hosts share one tip, in the round that is nearly over, and it is the best chain any of them holds.
+    /// Checks that the honest hosts share one tip, that it is in `round`, and that none of them
+    /// holds a better chain.
     pub fn check_agreement(&mut self, round: Round) {
-        let honest: Vec<usize> =
-            (0..self.hosts.len()).filter(|index| self.hosts[*index].honest).collect();
+        let honest: Vec<usize> = self.honest_hosts().collect();
         for index in &honest {
             if self.hosts[*index].node().is_none() {
                 self.checks.violation(self.now, Some(*index), "does not run after healing");
             }
         }
-        // Whoever has signed slots to come stays on his own blocks of them until then.
+        // A host that has signed future slots stays on its own blocks until their time comes.
         let waits = |index: usize| {
             let distrust = self.status(index).and_then(|status| status.clock.distrust);
             distrust == Some(ClockDistrust::BeforeLastSignature)
@@ -103,13 +109,14 @@ impl World {
             self.checks.violation(self.now, None, what);
         }
         for index in &honest {
-            if let Some(better) = self.checks.better_held(*index, &self.hosts[*index], self.now) {
+            if let Some(better) = self.checks.find_better_tip(*index, &self.hosts[*index], self.now)
+            {
                 let better = self.checks.oracle.describe(&better);
                 let what = format!("holds {better}, which is better than its tip");
                 self.checks.violation(self.now, Some(*index), what);
             }
         }
-        // If all of them wait, nobody forges.
+        // If all hosts wait for future slots, nobody forges.
         let Some(tip) = tips.first() else { return };
         let is_old = self.checks.oracle.get(tip).is_none_or(|tip| tip.round < round);
         if is_old && !self.is_silent_round(round) {
@@ -117,9 +124,10 @@ impl World {
         }
     }
 
-    /// Nothing that an honest host held when the network healed, and nothing it said since, is missing in its chain.
+    /// Checks that the chain includes the messages that honest hosts held when the network healed,
+    /// and those that they sent since.
     pub fn check_messages(&mut self, heal: u64, healed: Round, last: Round) {
-        let Some(tip) = self.best_honest() else { return };
+        let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let chained: BTreeSet<TxKey> =
             chain.iter().flat_map(|block| block.keys.iter().copied()).collect();
@@ -132,11 +140,15 @@ impl World {
         let slot_ms = self.participants.network.clock.slot_ms;
         let later = later.filter(|seen| seen.time + slot_ms >= self.start_of(seen.first_round.0));
         let later = later.map(|seen| seen.key);
-        // What one host holds alone may have come too early for all others, from a clock that was ahead.
-        let shared = self.checks.due.iter().filter(|(_, holders)| **holders > 1);
+        // A message that only one host holds may have been too early for all others, if its clock
+        // was ahead.
+        let shared = self.checks.expected_messages.iter().filter(|(_, holders)| **holders > 1);
         let mut due: BTreeSet<TxKey> = later
             .chain(shared.map(|(key, _)| *key))
-            .filter(|key| said_by(key, healed, &honest) && !said_by(key, last.next(), &honest))
+            .filter(|key| {
+                is_recent_statement_by(key, healed, &honest)
+                    && !is_recent_statement_by(key, last.next(), &honest)
+            })
             .filter(|key| !chained.contains(key))
             .collect();
         // A clock that was ahead by a round may have filled all slots in which a message could still come into a block.
@@ -171,9 +183,9 @@ impl World {
             }
             Some(_) | None => true,
         });
-        // A fork that rests on another anchor plans other tests: what was said there of its tests no block here may hold.
-        // The last block before a round is the same for every block of that round and the next on one chain, so that one
-        // look at its end is enough; and whether this is the chain to end on is another check's question.
+        // A fork with another anchor plans other tests, and this chain may not include reports on
+        // them. All blocks of a round on one chain have the same anchor, so it is enough to ask at
+        // the tip.
         for reports in &self.checks.reports {
             if self.checks.oracle.is_unplanned(&tip.hash, reports) {
                 due.remove(&reports.key());
@@ -185,17 +197,18 @@ impl World {
         }
     }
 
-    /// What an honest host has promised to write is in the chain, once, unless the host has lost its disk. What it has promised in the
-    /// last rounds may still be on its way: it takes orders for two rounds ahead.
+    /// Checks that each write acknowledged by an honest host is in the chain exactly once, unless
+    /// the host has lost its disk. Writes of the last rounds may still be pending, because a node
+    /// accepts them two rounds ahead.
     pub fn check_records(&mut self, last: Round) {
-        let Some(tip) = self.best_honest() else { return };
+        let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let mut times: BTreeMap<&str, u64> = BTreeMap::new();
         for record in chain.iter().flat_map(|block| &block.records) {
             *times.entry(record.text.as_str()).or_default() += 1;
         }
         let mut wrong = Vec::new();
-        for (host, round, text) in &self.checks.promised {
+        for (host, round, text) in &self.checks.acked_writes {
             let may_be_lost = self.hosts[*host].disk.restores > 0 || round.0 + 4 > last.0;
             match times.get(text.as_str()) {
                 _ if !self.hosts[*host].honest => {}
@@ -212,10 +225,11 @@ impl World {
         }
     }
 
-    /// The slots of healed rounds are filled, for the most part, and a node that left one empty has said why.
+    /// Checks that honest jurors fill at least half of their slots in `rounds`, and give a reason
+    /// for each one that they miss.
     pub fn check_duties(&mut self, rounds: std::ops::Range<u64>) {
         let (mut filled, mut all) = (0, 0);
-        let Some(tip) = self.best_honest() else { return };
+        let Some(tip) = self.honest_tip() else { return };
         for round in rounds.clone().map(Round) {
             let Some(draw) = self.checks.oracle.draw(&tip.hash, round) else { continue };
             if round.0 % draw.beat_rounds > 0 {
@@ -233,7 +247,8 @@ impl World {
                 match self.checks.duties.get(&(host, round, slot)) {
                     Some(None) => filled += 1,
                     Some(Some(_)) => {}
-                    // It forged there with its clock ahead, and died before it could say so. `status` shows it all the same.
+                    // The host forged with its clock ahead, and crashed before its note. The slot
+                    // is on disk, so `status` shows it.
                     None if self.has_duty(host, round, slot) => {}
                     None => {
                         let what = format!("says nothing of its slot {slot} in round {round}");
@@ -252,7 +267,8 @@ impl World {
         self.hosts[host].disk.get(Table::Duties, &tables::duty_key(round, slot)).is_some()
     }
 
-    /// Each disk is what replaying its chain gives, and a node opened on it is where the running one is.
+    /// Checks that each honest host's disk matches a replay of its chain, and that a node reopened
+    /// on it has the same tip.
     pub fn check_disks(&mut self) {
         for index in 0..self.hosts.len() {
             let host = &self.hosts[index];
@@ -299,19 +315,14 @@ impl World {
 
     /// Whether every honest host has adopted a seal of this round, or of a later one.
     pub fn all_have_sealed(&self, round: Round) -> bool {
-        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        let mut adopted = honest.map(|index| self.checks.seals.adopted(index));
+        let mut adopted = self.honest_hosts().map(|index| self.checks.seals.adopted(index));
         adopted.all(|adopted| adopted.is_some_and(|checkpoint| checkpoint.round >= round))
     }
 
-    /// How long the open instance may take to come to a view whose proposer is honest: those before need not propose, and
-    /// time out before the prepares and after the commits.
-    pub fn lost_to_proposers_ms(&self) -> u64 {
-        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        let adopted = honest.filter_map(|index| self.checks.seals.adopted(index));
-        let newest = adopted.max_by_key(|checkpoint| checkpoint.index);
-        let sealed = newest.and_then(|newest| self.checks.oracle.sealed(&newest.id()));
-        let Some(sealed) = sealed else { return 0 };
+    /// How long the next seal may take to reach a view with an honest proposer. Each earlier view
+    /// may time out twice: before the prepares and after the commits.
+    pub fn time_to_honest_proposer_ms(&self) -> u64 {
+        let Some(sealed) = self.newest_honest_seal() else { return 0 };
         let (network, state) = (&self.participants.network, &sealed.state);
         let (electorate, index) = (Electorate::new(&state.voters), sealed.checkpoint.index + 1);
         let is_honest = |view: u32| {
@@ -324,9 +335,9 @@ impl World {
         lost.map(|view| 2 * timeout_ms(network.clock.slot_ms, view)).sum()
     }
 
-    /// Every honest host has adopted a seal of this round, or of a later one.
+    /// Checks that every honest host has adopted a seal of `round` or a later one.
     pub fn check_seals(&mut self, round: Round) {
-        for index in (0..self.hosts.len()).filter(|index| self.hosts[*index].honest) {
+        for index in self.honest_hosts().collect::<Vec<_>>() {
             let adopted = self.checks.seals.adopted(index);
             if adopted.is_some_and(|checkpoint| checkpoint.round >= round) {
                 continue;
@@ -340,9 +351,9 @@ impl World {
         }
     }
 
-    /// Where agreement is broken, honest hosts have stopped: one at least, and all that have seen both checkpoints for
-    /// their last seal.
-    pub fn check_broken(&mut self) {
+    /// If agreement is broken, checks that at least one honest host has halted, and so has each
+    /// that saw two checkpoints for its last seal.
+    pub fn check_halts_on_conflict(&mut self) {
         let conflicts: Vec<u64> = self.checks.seals.conflicts().collect();
         let Some(first) = conflicts.first() else { return };
         let is_honest = |host: &usize| self.hosts[*host].honest;
@@ -359,23 +370,18 @@ impl World {
         }
     }
 
-    /// The newest seal that every honest host has adopted.
+    /// The index of the newest seal that every honest host has adopted.
     pub fn seals(&self) -> u64 {
-        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        honest
-            .map(|index| self.checks.seals.adopted(index).map_or(0, |it| it.index))
-            .min()
-            .unwrap_or(0)
+        self.honest_hosts().map(|host| adopted(self, host)).min().unwrap_or(0)
     }
 
-    /// The tip of the first honest host.
-    pub fn best_honest(&self) -> Option<Point> {
+    pub fn honest_tip(&self) -> Option<Point> {
         self.hosts.iter().position(|host| host.honest).map(|index| self.checks.tips[index])
     }
 }
 
-/// Goes through the best chain from genesis and compares what is stored with what it must be.
-fn replay(host: &Host, chain: &[&Judged], genesis: &Anchor) -> Option<String> {
+/// Replays a host's best chain from genesis. Returns the first difference from what its disk holds.
+fn replay(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) -> Option<String> {
     let seals = host.disk.rows(Table::Seals);
     let sealed: BTreeSet<BlockHash> = seals
         .filter_map(|(_, row)| tables::parse::<StoredSeal>(row))
@@ -393,10 +399,11 @@ fn replay(host: &Host, chain: &[&Judged], genesis: &Anchor) -> Option<String> {
         let Some((header, body)) = header.zip(body) else {
             return Some(format!("has no block at height {height}"));
         };
-        // Taking back the first block above a seal needs nothing of what the seal has closed.
+        // The undo record of the first block above a seal may leave out what the seal has made
+        // final.
         let mut header = header.header.header;
         if let Some(seal) = host.listed_at(&block.point) {
-            // For those above it, it is as if it named the checkpoint.
+            // For its descendants, a listed block counts as naming the listed checkpoint.
             header.seal = seal;
         }
         let undo = state.apply_in(block.beats(), &header, &body);

@@ -6,9 +6,9 @@ use hypernode_core::types::watch::Occasion;
 
 use crate::alarms::Mail;
 use crate::checks::Violation;
-use crate::participants::Shape;
+use crate::honest_network::honest_network;
+use crate::participants::NetworkSpec;
 use crate::router::Router;
-use crate::scenario::honest_network::honest_network;
 use crate::world::World;
 
 /// A network with rounds of a minute. Host 0 is its founder: the others know only that address at first.
@@ -20,9 +20,9 @@ pub struct Village {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
-    /// Its board and its router have no power.
+    /// The member's board and router have no power.
     PowerCut,
-    /// It runs, and nothing goes over its line.
+    /// The node runs, but its internet connection is down.
     DeadLine,
     /// Its owner has stopped the node, which has said goodbye.
     Stop,
@@ -34,7 +34,7 @@ pub enum Cause {
 pub enum Route {
     None,
     Direct,
-    /// Through this host.
+    /// The connection is relayed by this host.
     Relayed(usize),
 }
 
@@ -50,10 +50,11 @@ impl Cause {
 }
 
 impl Village {
-    /// A member behind each of these routers, about to start. Without a profile the network stays with rules 1.
+    /// Creates a network with one member behind each router, about to start. Without a profile it
+    /// stays with rules 1.
     pub fn new(seed: &str, routers: &[Router], profile: Option<Profile>) -> Village {
         let usual = Parameters::default();
-        let shape = Shape {
+        let spec = NetworkSpec {
             slot_seconds: 10,
             slots: 5,
             forge_peers_min: 1,
@@ -64,9 +65,9 @@ impl Village {
             record_bytes: usual.record_bytes,
             profile,
             lists_all_endpoints: false,
-            ..Shape::new(routers.len())
+            ..NetworkSpec::new(routers.len())
         };
-        let mut world = honest_network(seed, &shape);
+        let mut world = honest_network(seed, &spec);
         for (host, router) in world.hosts.iter_mut().zip(routers) {
             host.router = *router;
         }
@@ -79,7 +80,7 @@ impl Village {
         self.world.now / 1000
     }
 
-    /// So many seconds pass.
+    /// Runs the network for `seconds`.
     pub fn pass(&mut self, seconds: u64) {
         self.world.run_until(self.world.now + seconds * 1000);
     }
@@ -112,7 +113,7 @@ impl Village {
     /// How many records are final at a host that runs.
     pub fn final_records(&self, host: usize) -> usize {
         let height = self.world.hosts[host].node().expect("the host runs").sealed_height();
-        let chain = self.world.checks.oracle.down(&self.world.checks.tips[host].hash);
+        let chain = self.world.checks.oracle.ancestors(&self.world.checks.tips[host].hash);
         chain.filter(|block| block.point.height <= height).map(|block| block.records.len()).sum()
     }
 
@@ -128,13 +129,13 @@ impl Village {
         &self.world.alarms.mails
     }
 
-    /// What the owner of a host was told about that host.
+    /// The alerts that the owner of a host has received about that host.
     pub fn told(&self, host: usize) -> Vec<Occasion> {
         let mails = self.mails().iter().filter(|mail| mail.to == host && mail.about == host);
         mails.map(|mail| mail.occasion).collect()
     }
 
-    /// What has happened that must not.
+    /// The violations that the checks have found so far.
     pub fn violations(&self) -> &[Violation] {
         &self.world.checks.violations
     }

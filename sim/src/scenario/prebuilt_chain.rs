@@ -1,4 +1,6 @@
 //! Prebuilt chains: valid blocks made without running a network, so that hosts can start with a history.
+//!
+//! May import: no other scenario.
 
 use std::collections::BTreeSet;
 
@@ -13,18 +15,18 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::{Body, Tx};
 
-use super::disk::Disk;
-use super::participants::Participants;
+use crate::disk::Disk;
+use crate::participants::Participants;
 
 /// A valid chain from genesis up.
-#[derive(Clone)]
+#[derive(Default)]
 pub struct PrebuiltChain {
     pub blocks: Vec<Block>,
 }
 
 impl PrebuiltChain {
-    /// Blocks of all slots of these rounds that `forges` says, on top of the first `kept` blocks of this chain. The
-    /// first block of a round has the heartbeats of all HNs.
+    /// Returns the first `kept` blocks of this chain, followed by a block for each slot of `rounds`
+    /// that `forges` selects. The first block of a round has the heartbeats of all members.
     pub fn extend(
         &self,
         participants: &Participants,
@@ -40,10 +42,7 @@ impl PrebuiltChain {
             let mut heartbeats = heartbeats(participants, round);
             for slot in (0..clock.slots).map(Slot).filter(|slot| forges(round, *slot)) {
                 let juror = plan.juror(slot).expect("every forging slot has a juror");
-                let own = |key: &&hypernode_core::types::key::SecretKey| {
-                    participants.network.address_of(&key.public()) == *juror
-                };
-                let key = participants.keys.iter().find(own).expect("jurors are participants");
+                let key = participants.key_of(juror);
                 let now = clock.start_of(round, slot).plus(clock.slot_ms / 5);
                 let waiting = std::mem::take(&mut heartbeats).into_iter();
                 let built = participants.rules().build_block(&parent, &state, waiting, now, key);
@@ -56,12 +55,6 @@ impl PrebuiltChain {
         PrebuiltChain { blocks }
     }
 
-    /// Nothing but genesis.
-    pub fn empty() -> PrebuiltChain {
-        PrebuiltChain { blocks: Vec::new() }
-    }
-
-    /// The end of the chain.
     pub fn tip(&self, participants: &Participants) -> Point {
         self.blocks
             .last()
@@ -116,7 +109,8 @@ fn heartbeats(participants: &Participants, round: Round) -> Vec<IdentifiedTx> {
     hns.map(of).collect()
 }
 
-/// Of a chain without seals: its anchor is genesis everywhere.
+/// Describes `block` as the parent of the next block. The chain has no seals, so `anchor` is always
+/// genesis.
 fn parent_of(block: &Block, anchor: SealRef) -> Parent {
     let header = &block.header.header;
     let at = Some((header.round, header.slot));

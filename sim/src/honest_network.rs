@@ -1,7 +1,6 @@
-//! A network of honest nodes, for scenarios about seals: starts it, tells its times, and reads what its hosts have sealed.
-//!
-//! May import: no other scenario.
+//! Makes small networks of honest nodes for scenarios, and reads what their hosts have sealed.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use hypernode_core::contract::tables::{self, Table};
@@ -11,21 +10,25 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::rng::Rng;
 
-use crate::participants::{Participants, Shape};
+use crate::participants::{NetworkSpec, Participants};
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.
-const LEAD_MS: u64 = 60_000;
+pub const LEAD_MS: u64 = 60_000;
 /// Hosts start within this time.
-const START_MS: u64 = 20_000;
+pub const START_MS: u64 = 20_000;
 
-/// A network whose hosts start, all honest, with nothing that goes wrong by itself.
-pub fn honest_network(seed: &str, shape: &Shape) -> World {
-    let mut rng = Rng::from_text(seed);
-    let participants = Rc::new(Participants::new(shape, &mut rng.fork("cast")));
+/// Creates a world without faults, and schedules the start of all members.
+pub fn honest_network(seed: &str, spec: &NetworkSpec) -> World {
+    start_hosts(spec, 0..spec.nodes, &mut Rng::from_text(seed))
+}
+
+/// Creates a world without faults, and schedules the start of `hosts`.
+pub fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng) -> World {
+    let participants = Rc::new(Participants::new(spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
-    for host in 0..shape.nodes {
+    for host in hosts {
         world.start_at(host, rng.below(START_MS));
     }
     world.add(LEAD_MS, Task::Inspect);
@@ -33,18 +36,15 @@ pub fn honest_network(seed: &str, shape: &Shape) -> World {
 }
 
 /// A smaller network than that of the main parameters: rounds of 7 slots of a minute, and one in which seals are made.
-pub fn small(nodes: usize) -> Shape {
-    let mut shape = Shape::new(nodes);
-    (shape.slots, shape.slot_seconds) = (7, 60);
-    shape
+pub fn small(nodes: usize) -> NetworkSpec {
+    NetworkSpec { slots: 7, slot_seconds: 60, ..NetworkSpec::new(nodes) }
 }
 
-/// Length of a round.
 pub fn round_ms(world: &World) -> u64 {
     world.start_of(1) - world.start_of(0)
 }
 
-/// Lets time pass in steps while something goes on; whether it is over before a time.
+/// Advances time in steps while `goes_on` holds. Returns whether it stopped holding by `until`.
 pub fn run_while(
     world: &mut World,
     until: u64,
@@ -52,7 +52,7 @@ pub fn run_while(
     goes_on: impl Fn(&World) -> bool,
 ) -> bool {
     while goes_on(world) {
-        if world.now >= until || world.checks.is_full() {
+        if world.now >= until || world.checks.should_stop() {
             return false;
         }
         world.run_until((world.now + step_ms).min(until));
@@ -60,17 +60,17 @@ pub fn run_while(
     true
 }
 
-/// The newest seal that a host has adopted.
+/// The index of the newest seal that a host has adopted.
 pub fn adopted(world: &World, host: usize) -> u64 {
     world.checks.seals.adopted(host).map_or(0, |checkpoint| checkpoint.index)
 }
 
-/// Whether all of these have adopted a seal of this index, or a later one.
+/// Whether all `hosts` have adopted the seal with this index, or a later one.
 pub fn all_sealed(world: &World, hosts: impl IntoIterator<Item = usize>, index: u64) -> bool {
     hosts.into_iter().all(|host| adopted(world, host) >= index)
 }
 
-/// Whether all of these have adopted a seal of this round, or of a later one.
+/// Whether all `hosts` have adopted a seal of this round, or of a later one.
 pub fn all_sealed_round(world: &World, hosts: impl IntoIterator<Item = usize>, round: u64) -> bool {
     hosts.into_iter().all(|host| {
         let newest = world.checks.seals.adopted(host);
@@ -89,8 +89,8 @@ pub fn state_of(world: &World, host: usize) -> Option<SealedState> {
     rows.last().and_then(|(_, bytes)| SealedState::from_bytes(bytes).ok())
 }
 
-/// How many of the members that vote, and of those that draw for slots, are among the first `count` hosts: both in percent, by
-/// the newest seal on a host's disk.
+/// The share of the first `count` hosts among the voters and among the members that are drawn for
+/// slots, in percent, by the newest state on the disk of `host`.
 pub fn shares(world: &World, host: usize, count: usize) -> Option<[u64; 2]> {
     let state = state_of(world, host)?;
     let is_one = |key: &PublicKey| world.participants.host_of(key).is_some_and(|host| host < count);
