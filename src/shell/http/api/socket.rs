@@ -55,11 +55,11 @@ pub fn bind(path: &Path) -> Result<UnixListener, SocketError> {
         Ok(_) if std::os::unix::net::UnixStream::connect(path).is_ok() => {
             return Err(SocketError::InUse { path: path.to_owned() });
         }
-        Ok(_) => std::fs::remove_file(path)?,
+        Ok(_) => std::fs::remove_file(path).map_err(failed)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(failed(error)),
     }
-    let listener = create_socket(path)?;
+    let listener = create_socket(path).map_err(failed)?;
     Async::new(listener).map(UnixListener::from).map_err(failed)
 }
 
