@@ -1,4 +1,5 @@
-//! What the binary knows of its own making: target, commit and date, for `version` and for the clock.
+//! What the binary knows of its own making: target, commit and date, for `version` and for the
+//! clock.
 
 #![allow(
     clippy::disallowed_methods,
@@ -29,8 +30,9 @@ fn main() {
             }
         }
     }
-    // The date of the commit, not of the build: the same source gives the same binary. A commit from the future is left
-    // out, or the node would not trust the clock of the machine that built it.
+    // The date of the commit, not of the build: the same source gives the same binary. A commit
+    // from the future is left out, or the node would not trust the clock of the machine that built
+    // it.
     let given = std::env::var("SOURCE_DATE_EPOCH").ok();
     let built = given.or_else(|| git(&["log", "-1", "--format=%ct"])).unwrap_or_default();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());

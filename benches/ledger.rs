@@ -1,8 +1,9 @@
 //! What following the PoW ledger costs: `cargo bench --bench ledger`.
 //!
-//! A ledger of 600,000 blocks is made in the order in which Bismuth writes, then read from nothing as a node does it, in a process of its own each time so that
-//! making it does not count; beside it the `sqlite3` command sums up the same file. Both take turns, medians count, and
-//! nothing is asserted: read the ratios, and keep them in `docs/performance.md`.
+//! A ledger of 600,000 blocks is made in the order in which Bismuth writes, then read from nothing
+//! as a node does it, in a process of its own each time so that making it does not count; beside it
+//! the `sqlite3` command sums up the same file. Both take turns, medians count, and nothing is
+//! asserted: read the ratios, and keep them in `docs/performance.md`.
 
 #![allow(clippy::print_stdout, reason = "a table on the terminal is what this is for")]
 #![allow(clippy::disallowed_methods, reason = "it takes times and its arguments")]
@@ -219,7 +220,8 @@ fn sum(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// CPU and wall time of a process, and what it prints. Ticks of 10 ms are fine enough for what takes seconds.
+/// CPU and wall time of a process, and what it prints. Ticks of 10 ms are fine enough for what
+/// takes seconds.
 fn timed(command: &mut Command) -> Result<([Duration; 2], String)> {
     let (cpu, wall) = (children_cpu_time()?, Instant::now());
     let output = command.stderr(Stdio::inherit()).spawn()?.wait_with_output()?;

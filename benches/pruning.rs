@@ -1,6 +1,8 @@
-//! How large a database gets with pruning, and how soon a newcomer follows: `cargo bench --bench pruning -- friends|main|jump [BLOCKS…]`.
+//! How large a database gets with pruning, and how soon a newcomer follows: `cargo bench --bench
+//! pruning -- friends|main|jump [BLOCKS…]`.
 //!
-//! The past is made in virtual time, with real databases. The newcomer and its peer are processes. Nothing is asserted.
+//! The past is made in virtual time, with real databases. The newcomer and its peer are processes.
+//! Nothing is asserted.
 
 #![allow(clippy::print_stdout, reason = "figures on the terminal are what this is for")]
 #![allow(clippy::disallowed_methods, reason = "it takes times and arguments")]
@@ -50,7 +52,8 @@ fn mib(bytes: u64) -> String {
     format!("{:.2} MiB", bytes as f64 / MIB)
 }
 
-/// Five idle members with the rounds of `network new`, for four days. One keeps all, the others six hours.
+/// Five idle members with the rounds of `network new`, for four days. One keeps all, the others six
+/// hours.
 fn friends() {
     let mut mesh = Mesh::new(5, 10, 5, 4 * 1_440);
     mesh.engines.values_mut().skip(1).for_each(|engine| engine.set_keep(Keep::For(DAY_MS / 4)));
@@ -130,7 +133,8 @@ fn masternodes() {
         after.0.iter().rfind(|((table, _), _)| *table == wanted).unwrap().1.clone().unwrap()
     };
     let state = SealedState::from_bytes(&last(Table::States)).unwrap();
-    // At worst the registry changes every day and a link is kept, and each counter has grown to three bytes.
+    // At worst the registry changes every day and a link is kept, and each counter has grown to
+    // three bytes.
     let rows = [
         3 * last(Table::Figures).len(),
         codec::encode(&state.registry).len(),
@@ -145,7 +149,8 @@ fn masternodes() {
     );
 }
 
-/// Four others are admitted, and all but the first of them are dropped, the old voter too. That one goes on with the old voter's database.
+/// Four others are admitted, and all but the first of them are dropped, the old voter too. That one
+/// goes on with the old voter's database.
 fn hand_over(mesh: &mut Mesh, old: usize) -> usize {
     let (heir, rounds) = (old.next_multiple_of(4) + 1, HANDOVER_ROUNDS / 10);
     for node in heir..heir + 4 {

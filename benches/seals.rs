@@ -1,5 +1,6 @@
-//! What sealing costs: `cargo bench --bench seals [-- NODES… [short|day|lossy]]` prints a table. Delays and bytes are virtual and the same on
-//! every machine; the time to check a certificate is CPU time beside as many bare verifications.
+//! What sealing costs: `cargo bench --bench seals [-- NODES… [short|day|lossy]]` prints a table.
+//! Delays and bytes are virtual and the same on every machine; the time to check a certificate is
+//! CPU time beside as many bare verifications.
 
 #![allow(
     clippy::print_stdout,
@@ -98,14 +99,16 @@ fn main() {
     }
 }
 
-/// Anonymous memory of this process: of all nodes, with their disks, and what is on its way between them.
+/// Anonymous memory of this process: of all nodes, with their disks, and what is on its way between
+/// them.
 fn anonymous_kib() -> u64 {
     let text = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:"));
     line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(0)
 }
 
-/// The time to check a certificate of just enough voters, and that of its bare signatures, taking turns.
+/// The time to check a certificate of just enough voters, and that of its bare signatures, taking
+/// turns.
 fn check(count: usize) {
     let network = Network::main();
     let seed = |number: usize| {

@@ -1,8 +1,9 @@
-//! What the disk writes for a block and for a signature: `cargo bench --bench store [-- DIRECTORY]`.
+//! What the disk writes for a block and for a signature:
+//! `cargo bench --bench store [-- DIRECTORY]`.
 //!
-//! The chain is filled in large batches up to a height, then blocks come one at a time, as from the network. Bytes are
-//! those that the disk under the directory has written, for whomever: give it a directory on a disk of its own, as
-//! `benches/quiet-disk` does.
+//! The chain is filled in large batches up to a height, then blocks come one at a time, as from the
+//! network. Bytes are those that the disk under the directory has written, for whomever: give it a
+//! directory on a disk of its own, as `benches/quiet-disk` does.
 
 #![allow(clippy::disallowed_methods, reason = "it takes times and a directory")]
 

@@ -1,5 +1,6 @@
-//! Connects to every node of a devnet from many loopback addresses, with keys that are not registered, answers pings, and
-//! comes back 10 s after a connection has ended. Part of the attack in `tests/system/idle-connections`.
+//! Connects to every node of a devnet from many loopback addresses, with keys that are not
+//! registered, answers pings, and comes back 10 s after a connection has ended. Part of the attack
+//! in `tests/system/idle-connections`.
 //!
 //! `strangers NETWORK-FILE COUNT` runs until it is ended.
 

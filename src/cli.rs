@@ -1,4 +1,5 @@
-//! The commands: arguments in, data on standard output, messages on standard error, an exit code back.
+//! The commands: arguments in, data on standard output, messages on standard error, an exit code
+//! back.
 //!
 //! Each group of the help is a folder, and each command a file in it. Rules of the protocol are in
 //! the core, and jobs that run unattended are in `services`.
@@ -37,7 +38,8 @@ pub mod config {
     pub use super::maintain::config as command;
 }
 
-/// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network on this machine.
+/// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network
+/// on this machine.
 #[derive(FromArgs, ArgsInfo, Debug)]
 struct Arguments {
     #[argh(subcommand)]

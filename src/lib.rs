@@ -4,6 +4,8 @@
 //! What a node decides is in the package `hypernode-core` (`core/`). Whole networks in virtual time
 //! are in `hypernode-sim` (`sim/`). Each module below imports only those before it.
 
+#![warn(unreachable_pub)]
+
 /// The node on a real machine: disk, sockets, clock.
 pub mod shell;
 

@@ -1,8 +1,8 @@
 //! Measures the start of a node on 100,000 blocks against opening the bare LMDB file. Then measures
 //! the start of a whole process, and commands that query it, against the cheapest command.
 //!
-//! Most blocks hold one message, those of the last two rounds hold a heartbeat of every founder: these are what a start
-//! reads. Wall time, because most of a start is waiting.
+//! Most blocks hold one message, those of the last two rounds hold a heartbeat of every founder:
+//! these are what a start reads. Wall time, because most of a start is waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

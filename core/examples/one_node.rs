@@ -1,9 +1,10 @@
-//! A node alone in its network, driven by hand: its disk is a map, its clock a number. It forges and seals two rounds in a
-//! moment, since no time has to pass.
+//! A node alone in its network, driven by hand: its disk is a map, its clock a number. It forges
+//! and seals two rounds in a moment, since no time has to pass.
 //!
-//! This is the least that a driver does: give the node an event, do what it asks for in that order, wake it when it says. The
-//! program's driver is `src/shell/engine.rs`, with LMDB and real time, the simulator's `sim/src/world/driver.rs`. They leave it to
-//! `core/src/node/supervisor.rs` what happens when a disk fails.
+//! This is the least that a driver does: give the node an event, do what it asks for in that order,
+//! wake it when it says. The program's driver is `src/shell/engine.rs`, with LMDB and real time,
+//! the simulator's `sim/src/world/driver.rs`. They leave it to `core/src/node/supervisor.rs` what
+//! happens when a disk fails.
 
 #![allow(clippy::print_stdout, reason = "an example shows what happens")]
 
@@ -84,7 +85,8 @@ fn main() {
         now = Now { wall: now.wall.plus(sleep_ms), mono: now.mono.plus(sleep_ms), ..now };
         for effect in node.handle(now, Event::Wake, &disk) {
             match effect {
-                // A real driver writes this to the disk before it goes on: no restart may sign something else for this slot.
+                // A real driver writes this to the disk before it goes on: no restart may sign
+                // something else for this slot.
                 Effect::Guard(record) => {
                     signed = signed.admit(record).expect("nothing is signed twice")
                 }

@@ -1,23 +1,27 @@
 //! Consensus: how the voters agree on the seal of a round (`docs/protocol.md` §10).
 //!
-//! When a round is over, its last block and the state after that block are sealed: more than two thirds of the voters sign
-//! them, and from then on they never change. The voters find agreement with a published algorithm, "The latest gossip on BFT
-//! consensus" (Buchman, Kwon, Milosevic 2018). One run of it, for the seal of one index, is called an *instance*. We open the
-//! instance of the next seal as soon as we have adopted the newest one.
+//! When a round is over, its last block and the state after that block are sealed: more than two
+//! thirds of the voters sign them, and from then on they never change. The voters find agreement
+//! with a published algorithm, "The latest gossip on BFT consensus" (Buchman, Kwon, Milosevic
+//! 2018). One run of it, for the seal of one index, is called an *instance*. We open the instance
+//! of the next seal as soon as we have adopted the newest one.
 //!
 //! A vote that a peer sends takes this way:
 //!
-//! 1. [`Consensus::handle_vote`] drops it if it could change nothing (`open_instance/admission.rs`). Otherwise it waits in
-//!    `verification_queue.rs`.
-//! 2. [`Consensus::tick`] runs after each event. It verifies as many of the waiting signatures as one event may.
-//! 3. `open_instance.rs` hands the verified vote to [`instance`], which follows the algorithm and knows neither blocks, keys nor
-//!    clocks.
-//! 4. The algorithm answers, for example, "commit to this value" or "wake me in 15 seconds". `open_instance.rs` does that. Votes
-//!    of our own wait in `outgoing_votes.rs`.
-//! 5. One of them is signed in each event. It is written to disk first and then sent (`open_instance/broadcast.rs`).
+//! 1. [`Consensus::handle_vote`] drops it if it could change nothing
+//!    (`open_instance/admission.rs`). Otherwise it waits in `verification_queue.rs`.
+//! 2. [`Consensus::tick`] runs after each event. It verifies as many of the waiting signatures as
+//!    one event may.
+//! 3. `open_instance.rs` hands the verified vote to [`instance`], which follows the algorithm and
+//!    knows neither blocks, keys nor clocks.
+//! 4. The algorithm answers, for example, "commit to this value" or "wake me in 15 seconds".
+//!    `open_instance.rs` does that. Votes of our own wait in `outgoing_votes.rs`.
+//! 5. One of them is signed in each event. It is written to disk first and then sent
+//!    (`open_instance/broadcast.rs`).
 //!
-//! When more than two thirds have committed to the same value, the node gets [`Outcome::Decided`] and makes the certificate
-//! (`node/votes.rs`). Finished certificates are not kept here, but in `finality/certificates.rs`.
+//! When more than two thirds have committed to the same value, the node gets [`Outcome::Decided`]
+//! and makes the certificate (`node/votes.rs`). Finished certificates are not kept here, but in
+//! `finality/certificates.rs`.
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
 //!
@@ -83,8 +87,9 @@ pub(crate) struct VoterInputs<'a> {
 /// A result of `Consensus::tick` on which the node has to act.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// More than two thirds have committed to one checkpoint, and these are their votes. The state after its block comes with
-    /// them if we have computed it. This is reported after every event until the node has made a seal of it.
+    /// More than two thirds have committed to one checkpoint, and these are their votes. The state
+    /// after its block comes with them if we have computed it. This is reported after every event
+    /// until the node has made a seal of it.
     Decided(Quorum, Option<Rc<SealedState>>),
     /// The instance of this seal index has entered a new view.
     Entered { index: u64, view: u32 },
@@ -101,11 +106,12 @@ pub(crate) struct Consensus {
     key: SecretKey,
     open: Option<OpenInstance>,
     verification_queue: VerificationQueue,
-    /// Votes and proposals for an instance that is about to open here, and the indices for which they are kept. Quick seals follow
-    /// each other faster than lost votes are repeated.
+    /// Votes and proposals for an instance that is about to open here, and the indices for which
+    /// they are kept. Quick seals follow each other faster than lost votes are repeated.
     upcoming: VerificationQueue,
     upcoming_indices: Range<u64>,
-    /// The last seal decided here: its index, and the milliseconds from the round's last forging slot until the decision.
+    /// The last seal decided here: its index, and the milliseconds from the round's last forging
+    /// slot until the decision.
     last_delay: Option<(u64, u64)>,
     /// How many requests for votes we have answered. It rotates the votes of a truncated answer.
     requests_served: usize,
@@ -113,7 +119,7 @@ pub(crate) struct Consensus {
 }
 
 impl Consensus {
-    pub fn new(network: Rc<Network>, key: SecretKey, verifier: Verifier) -> Consensus {
+    pub(crate) fn new(network: Rc<Network>, key: SecretKey, verifier: Verifier) -> Consensus {
         Consensus {
             network,
             verifier,
@@ -129,12 +135,13 @@ impl Consensus {
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Monotonic {
+    pub(crate) fn due(&self) -> Monotonic {
         self.due
     }
 
-    /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could change nothing.
-    pub fn vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
+    /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could
+    /// change nothing.
+    pub(crate) fn handle_vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
         if self.open.as_ref().is_some_and(|open| open.is_vote_useful(now, vote)) {
             self.verification_queue.push(from, Item::Vote(*vote));
             self.wake();
@@ -144,7 +151,7 @@ impl Consensus {
     }
 
     /// A peer has sent a proposal, its own or that of another voter.
-    pub fn proposal(&mut self, now: Monotonic, from: PeerId, proposal: &Proposal) {
+    pub(crate) fn handle_proposal(&mut self, now: Monotonic, from: PeerId, proposal: &Proposal) {
         let is_useful = |open: &OpenInstance| open.is_proposal_useful(now, proposal, &self.network);
         if self.open.as_ref().is_some_and(is_useful) {
             self.verification_queue.push(from, Item::Proposal(Box::new(proposal.clone())));
@@ -157,26 +164,30 @@ impl Consensus {
     }
 
     /// A peer has sent the highest prepare quorum that it knows.
-    pub fn prepared(&mut self, from: PeerId, quorum: &Quorum) {
+    pub(crate) fn handle_prepare_quorum(&mut self, from: PeerId, quorum: &Quorum) {
         if self.open.as_ref().is_some_and(|open| open.is_quorum_newer(quorum)) {
             self.verification_queue.push(from, Item::Prepared(Box::new(quorum.clone())));
             self.wake();
         }
     }
 
-    /// Answers a peer that is in this view and asks for the votes that it lacks. It gets as many as fit into one message, the
-    /// proposal of its view, and our highest prepare quorum if that is of another view, because these votes do not show it.
-    pub fn serve(
+    /// Answers a peer that is in this view and asks for the votes that it lacks. It gets as many as
+    /// fit into one message, the proposal of its view, and our highest prepare quorum if that is of
+    /// another view, because these votes do not show it.
+    pub(crate) fn serve_votes(
         &mut self,
         ctx: &mut EventContext,
         to: PeerId,
-        (index, view): (u64, u32),
-        (prepares, commits): (&[u8], &[u8]),
+        index: u64,
+        view: u32,
+        prepares: &[u8],
+        commits: &[u8],
     ) {
         let Some(open) = self.open.as_ref().filter(|open| open.index == index) else { return };
         let mut votes = open.votes_lacking(view, prepares, commits);
-        // Too many for one message. Each answer contains other votes than the one before: if everybody got the same ones, these
-        // might weigh less than a third of all, which is not enough to follow the others into a later view.
+        // Too many for one message. Each answer contains other votes than the one before: if
+        // everybody got the same ones, these might weigh less than a third of all, which is not
+        // enough to follow the others into a later view.
         if votes.len() > VOTES_MAX {
             let start = self.requests_served.wrapping_mul(VOTES_MAX) % votes.len();
             votes.rotate_left(start);
@@ -195,31 +206,33 @@ impl Consensus {
     }
 
     /// Sends our latest votes in the open instance to a member that has just connected.
-    pub fn greet(&self, ctx: &mut EventContext, peer: PeerId) {
+    pub(crate) fn greet(&self, ctx: &mut EventContext, peer: PeerId) {
         if let Some(open) = &self.open {
             open.resend(ctx, vec![peer]);
         }
     }
 
-    /// The block that the chain must fetch and keep, even if no better chain leads through it: the one that is proposed as the
-    /// step of a late view, or else the one with the highest prepare quorum, since voters may be locked on it. A step comes with its
-    /// proposer, who has the block.
-    pub fn wanted_block(&self, chain: &Chain) -> Option<(Point, Option<PublicKey>)> {
+    /// The block that the chain must fetch and keep, even if no better chain leads through it: the
+    /// one that is proposed as the step of a late view, or else the one with the highest prepare
+    /// quorum, since voters may be locked on it. A step comes with its proposer, who has the block.
+    pub(crate) fn wanted_block(&self, chain: &Chain) -> Option<(Point, Option<PublicKey>)> {
         let open = self.open.as_ref()?;
-        let late = open.proposal().filter(|it| it.vote.view >= LATE_VIEW && chain.rule_set().has_late_views());
+        let late = open
+            .proposal()
+            .filter(|it| it.vote.view >= LATE_VIEW && chain.rule_set().has_late_views());
         let step = late.filter(|it| it.checkpoint.height == chain.adopted().height.next());
         let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
         step.or(open.prepared().map(|quorum| (quorum.checkpoint.point(), None)))
     }
 
     /// Drops the unverified votes and proposals of a peer that has disconnected.
-    pub fn disconnected(&mut self, peer: PeerId) {
+    pub(crate) fn disconnected(&mut self, peer: PeerId) {
         self.verification_queue.remove_peer(peer);
         self.upcoming.remove_peer(peer);
     }
 
     /// Does everything that has become possible in the open instance. Called after each event.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
@@ -251,7 +264,7 @@ impl Consensus {
         }
         ctx.budget.spend(most - left);
         open.advance(ctx, inputs, &mut outcomes);
-        if inputs.may_sign && !ctx.out.is_guarded() {
+        if inputs.may_sign && !ctx.out.writes_sign_state() {
             open.sign_one(ctx, inputs, &self.key, &self.verifier, signed, &mut outcomes);
         }
         outcomes.extend(open.decided());
@@ -265,24 +278,25 @@ impl Consensus {
         outcomes
     }
 
-    /// Why we did not accept the registry that was proposed last in the open instance, or `None` if we did.
-    pub fn registry_mismatch(&self) -> Option<RegistryMismatch> {
+    /// Why we did not accept the registry that was proposed last in the open instance, or `None` if
+    /// we did.
+    pub(crate) fn registry_mismatch(&self) -> Option<RegistryMismatch> {
         self.open.as_ref()?.registry_mismatch()
     }
 
     /// Records how long after the last forging slot of its round a seal was decided.
-    pub fn decided(&mut self, index: u64, delay_ms: u64) {
+    pub(crate) fn record_decision(&mut self, index: u64, delay_ms: u64) {
         self.last_delay = Some((index, delay_ms));
         self.wake();
     }
 
     /// How long after its round a seal was decided, if it is the last one that was decided here.
-    pub fn delay_of(&self, index: u64) -> Option<u64> {
+    pub(crate) fn decision_delay_ms(&self, index: u64) -> Option<u64> {
         self.last_delay.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
     }
 
     /// Reports the newest seal and the progress of the voting on the next one.
-    pub fn status(&self, now: Now, chain: &Chain) -> SealStatus {
+    pub(crate) fn status(&self, now: Now, chain: &Chain) -> SealStatus {
         let certified = chain.newest_round_seal();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
         let round = self.network.clock.at(now.wall).map(|(round, _)| round);
@@ -292,7 +306,7 @@ impl Consensus {
             round: certified.round,
             adopted: chain.sealed().seal.index,
             age_rounds: round.map(|round| round.0.saturating_sub(certified.round.0)),
-            delay_ms: self.delay_of(certified.index),
+            delay_ms: self.decision_delay_ms(certified.index),
             open: self
                 .open
                 .as_ref()
@@ -303,14 +317,15 @@ impl Consensus {
         }
     }
 
-    /// Opens the instance of the next seal when we have adopted the newest one, and closes it when that is no longer so. What we
-    /// signed in it before a restart is taken into account.
+    /// Opens the instance of the next seal when we have adopted the newest one, and closes it when
+    /// that is no longer so. What we signed in it before a restart is taken into account.
     fn reopen(&mut self, ctx: &mut EventContext, inputs: &VoterInputs, signed: &SignState) {
         let index = inputs.chain.adopted().index + 1;
         let ready = !inputs.chain.awaits_seal();
-        // Two changes of the sign state open the same instance anew. It may have become proven or unproven, and with it we may
-        // vote or only look on. Or peers have shown us votes of ours that an old copy of the sign state lacked: then we must go
-        // on from the last of these, and from the lock that belongs to it.
+        // Two changes of the sign state open the same instance anew. It may have become proven or
+        // unproven, and with it we may vote or only look on. Or peers have shown us votes of ours
+        // that an old copy of the sign state lacked: then we must go on from the last of these, and
+        // from the lock that belongs to it.
         let may_vote = signed.protection == ProtectionState::Proven;
         let is_current = |open: &OpenInstance| {
             open.index == index && open.may_vote == may_vote && open.signed == signed.vote
@@ -340,9 +355,9 @@ impl Consensus {
     fn replay_upcoming(&mut self, now: Monotonic) {
         for (from, item) in std::mem::take(&mut self.upcoming).into_items() {
             match item {
-                Item::Vote(vote) => self.vote(now, from, &vote),
-                Item::Proposal(proposal) => self.proposal(now, from, &proposal),
-                Item::Prepared(quorum) => self.prepared(from, &quorum),
+                Item::Vote(vote) => self.handle_vote(now, from, &vote),
+                Item::Proposal(proposal) => self.handle_proposal(now, from, &proposal),
+                Item::Prepared(quorum) => self.handle_prepare_quorum(from, &quorum),
             }
         }
     }

@@ -1,9 +1,9 @@
-//! The test fixture for machines and node: a disk that is a map, a network of numbered keys, and a builder of their blocks,
-//! certificates and messages.
+//! The test fixture for machines and node: a disk that is a map, a network of numbered keys, and a
+//! builder of their blocks, certificates and messages.
 //!
 //! For tests only.
 
-pub mod single_node;
+pub(crate) mod single_node;
 mod status;
 
 use std::collections::BTreeMap;
@@ -36,17 +36,17 @@ use crate::types::seal::{Quorum, Seal, Step, Vote};
 use crate::types::sign::SignState;
 use crate::types::tx::{Body, Tx};
 
-pub use status::status;
+pub(crate) use status::status;
 
 /// An in-memory database, with a sign state beside it.
 #[derive(Default, Clone)]
-pub struct Disk {
+pub(crate) struct Disk {
     pub entries: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
     pub signed: SignState,
 }
 
 impl Disk {
-    pub fn write(&mut self, batch: Batch) {
+    pub(crate) fn write(&mut self, batch: Batch) {
         for (key, value) in batch.0 {
             match value {
                 Some(value) => self.entries.insert(key, value),
@@ -73,12 +73,12 @@ impl Reader for Disk {
 }
 
 /// A deterministic test key. The founders of a test network have the numbers from 1 up.
-pub fn key(number: u8) -> SecretKey {
+pub(crate) fn key(number: u8) -> SecretKey {
     SecretKey::from_seed([number; 32])
 }
 
 /// A dummy checkpoint whose round and height are `index`, and whose hashes all repeat `byte`.
-pub fn checkpoint(index: u64, byte: u8) -> Checkpoint {
+pub(crate) fn checkpoint(index: u64, byte: u8) -> Checkpoint {
     let hash = Hash([byte; 32]);
     Checkpoint {
         index,
@@ -93,16 +93,17 @@ pub fn checkpoint(index: u64, byte: u8) -> Checkpoint {
     }
 }
 
-/// A node that listens here asks nobody to probe its port, so a test needs only one connection between two nodes.
-pub const LOOPBACK: Endpoint = Endpoint { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 1 };
+/// A node that listens here asks nobody to probe its port, so a test needs only one connection
+/// between two nodes.
+pub(crate) const LOOPBACK: Endpoint = Endpoint { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 1 };
 
 /// Where a founder listens.
-pub fn endpoint(number: u8) -> Endpoint {
+pub(crate) fn endpoint(number: u8) -> Endpoint {
     Endpoint { ip: [10, 0, 0, number].into(), port: 1 }
 }
 
 /// A test network with this many founders. Each edit replaces a text in the main network's file.
-pub fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
+pub(crate) fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
     let mut text = include_str!("../networks/main.toml").to_owned();
     let usual = [
         ("source = \"ledger\"", "source = \"members\""),
@@ -123,7 +124,7 @@ pub fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
 }
 
 /// Builds blocks, certificates and messages for a network.
-pub struct ChainBuilder {
+pub(crate) struct ChainBuilder {
     pub network: Rc<Network>,
     pub plans: Rc<Plans>,
     pub anchor: Rc<Anchor>,
@@ -131,28 +132,29 @@ pub struct ChainBuilder {
 }
 
 impl ChainBuilder {
-    pub fn new(network: Rc<Network>) -> ChainBuilder {
+    pub(crate) fn new(network: Rc<Network>) -> ChainBuilder {
         let anchor = Rc::new(Anchor::genesis(&network));
         let plans = Rc::new(Plans::new(network.clone(), anchor.clone()));
         ChainBuilder { network, plans, anchor, verifier: Verifier::default() }
     }
 
     /// The plan of a round whose anchor is genesis.
-    pub fn plan(&self, round: Round) -> Rc<Plan> {
+    pub(crate) fn plan(&self, round: Round) -> Rc<Plan> {
         self.plans.of(&self.anchor, round)
     }
 
     /// The state of a chain without blocks.
-    pub fn state(&self) -> ChainState {
+    pub(crate) fn state(&self) -> ChainState {
         ChainState::genesis(&self.anchor)
     }
 
-    pub fn rules(&self) -> Rules<'_> {
+    pub(crate) fn rules(&self) -> Rules<'_> {
         Rules { network: &self.network, plans: &self.plans, verifier: &self.verifier }
     }
 
-    /// The block of a slot on a parent, by its juror; `after_ms` makes it differ from others of its slot.
-    pub fn block(
+    /// The block of a slot on a parent, by its juror; `after_ms` makes it differ from others of its
+    /// slot.
+    pub(crate) fn block(
         &self,
         parent: &ChainTip,
         state: &ChainState,
@@ -172,7 +174,7 @@ impl ChainBuilder {
     }
 
     /// The same block with other messages, which need not be valid.
-    pub fn with_messages(&self, block: Block, messages: Vec<Tx>) -> Block {
+    pub(crate) fn with_messages(&self, block: Block, messages: Vec<Tx>) -> Block {
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
         let header = Header { messages_root: messages_root(&ids), ..block.header.header };
         let mut keys = (1..).take(self.network.founders.len()).map(key);
@@ -181,7 +183,13 @@ impl ChainBuilder {
     }
 
     /// A chain of `count` empty blocks, in every `step`-th forging slot from `first` on.
-    pub fn line(&self, parent: &ChainTip, first: u64, step: usize, count: usize) -> Vec<Block> {
+    pub(crate) fn line(
+        &self,
+        parent: &ChainTip,
+        first: u64,
+        step: usize,
+        count: usize,
+    ) -> Vec<Block> {
         let slots = u64::from(self.network.clock.slots);
         let mut parent = *parent;
         let mut blocks = Vec::new();
@@ -196,7 +204,7 @@ impl ChainBuilder {
     }
 
     /// The certificate of a checkpoint by the first `count` voters, whose keys are numbered ones.
-    pub fn certificate(
+    pub(crate) fn certificate(
         &self,
         checkpoint: Checkpoint,
         electorate: &Electorate,
@@ -216,7 +224,7 @@ impl ChainBuilder {
     }
 
     /// Builds the seal that follows `before`, signed by all voters, with the lists that changed.
-    pub fn seal(
+    pub(crate) fn seal(
         &self,
         before: &Checkpoint,
         electorate: &Electorate,
@@ -230,7 +238,7 @@ impl ChainBuilder {
     }
 
     /// An empty unsigned header on genesis, for tests in which only the round matters.
-    pub fn header(&self, round: Round) -> Header {
+    pub(crate) fn header(&self, round: Round) -> Header {
         Header {
             height: Height(1),
             round,
@@ -244,29 +252,29 @@ impl ChainBuilder {
         }
     }
 
-    pub fn address(&self, key: &SecretKey) -> Address {
+    pub(crate) fn address(&self, key: &SecretKey) -> Address {
         self.network.address_of(&key.public())
     }
 
     /// Opens the chain that is stored on this disk.
-    pub fn chain(&self, disk: &Disk) -> Chain {
+    pub(crate) fn chain(&self, disk: &Disk) -> Chain {
         let (network, plans) = (self.network.clone(), self.plans.clone());
         Chain::open(network, plans, self.verifier.clone(), disk).expect("the disk is whole").0
     }
 
     /// The greeting of a key on a channel; `dialled` when it is we who dialled.
-    pub fn hello(&self, key: &SecretKey, channel: Hash, dialled: bool) -> Hello {
+    pub(crate) fn hello(&self, key: &SecretKey, channel: Hash, dialled: bool) -> Hello {
         Hello::sign(key, &self.network.id(), (&channel, !dialled), &self.verifier)
     }
 
     /// An empty set of peers for founder 1.
-    pub fn peers(&self) -> Peers {
+    pub(crate) fn peers(&self) -> Peers {
         let rng = Rng::from_text("peers");
         Peers::new(self.network.clone(), key(1), self.verifier.clone(), Limits::default(), rng)
     }
 
     /// Connects and greets as the key `number`. Returns whether the peer was accepted.
-    pub fn connect(
+    pub(crate) fn connect(
         &self,
         peers: &mut Peers,
         ctx: &mut EventContext,
@@ -281,26 +289,26 @@ impl ChainBuilder {
     }
 
     /// A heartbeat; `capacity` makes it differ from others with its key.
-    pub fn heartbeat(&self, sender: &SecretKey, round: Round, capacity: u16) -> Tx {
+    pub(crate) fn heartbeat(&self, sender: &SecretKey, round: Round, capacity: u16) -> Tx {
         let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity };
         Tx::sign(round, body, sender, &self.network, &self.verifier)
     }
 }
 
 /// How many headers of the best chain that lacks bodies are ahead of ours.
-pub fn headers_ahead(chain: &Chain) -> usize {
+pub(crate) fn headers_ahead(chain: &Chain) -> usize {
     chain.best_incomplete().map_or(0, |entry| chain.ahead(&entry.point))
 }
 
 /// The end of a chain without seals that ends with a block; its weight is not known here.
-pub fn end_of(block: &Block) -> ChainTip {
+pub(crate) fn end_of(block: &Block) -> ChainTip {
     let header = &block.header.header;
     let at = Some((header.round, header.slot));
     ChainTip { point: block.header.point(), at, weight: 0, seal: header.seal, anchor: header.seal }
 }
 
 /// The context of an event `ms` after the network's origin, on both clocks.
-pub fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> EventContext<'a> {
+pub(crate) fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> EventContext<'a> {
     let wall = Timestamp(network.clock.origin.0 + ms);
     let now = Now { wall, mono: Monotonic(ms), synchronised: true };
     EventContext {
@@ -312,7 +320,7 @@ pub fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> EventCon
 }
 
 /// Empties the outbox, and returns the connections that were closed with their reasons.
-pub fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
+pub(crate) fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
     let effects = ctx.out.take(Batch::default());
     let closed = effects.into_iter().filter_map(|effect| {
         if let Effect::Close { peer, reason } = effect { Some((peer, reason)) } else { None }
@@ -321,7 +329,7 @@ pub fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
 }
 
 /// Empties the outbox, and returns the messages that were sent with their recipients.
-pub fn sent(ctx: &mut EventContext) -> Vec<(PeerId, Message)> {
+pub(crate) fn sent(ctx: &mut EventContext) -> Vec<(PeerId, Message)> {
     let mut all = Vec::new();
     for effect in ctx.out.take(Batch::default()) {
         if let Effect::Send { peers, message } = effect {

@@ -1,8 +1,9 @@
 //! The core of hypernode: all that a node decides, as a deterministic value in memory.
 //!
-//! It does no IO and reads no clock. It has no randomness, thread, environment, hash order or float either: `clippy.toml` and
-//! `tests/it/tidy.rs` hold that. Read in this order:
+//! It does no IO and reads no clock. It has no randomness, thread, environment, hash order or float
+//! either: `clippy.toml` and `tests/it/tidy.rs` hold that. Read in this order:
 
+#![warn(unreachable_pub)]
 #![deny(clippy::float_arithmetic)]
 
 /// Values and their encoding.

@@ -1,5 +1,6 @@
 //! Who is a member. It owns what the node has read in the PoW ledger, our operator's votes on
-//! decisions, requests to join, cold keys, and who runs which version. What these do to the registry is in `rules`.
+//! decisions, requests to join, cold keys, and who runs which version. What these do to the
+//! registry is in `rules`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`.
 

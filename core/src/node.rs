@@ -79,7 +79,8 @@ pub use members::SwitchStatus;
 pub use reach::{Reach, RelayedMember};
 pub use setup::{OpenError, Setup};
 
-/// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
+/// The wall clock is compared with the monotonic one at least this often, to notice when somebody
+/// has set it (§3).
 const WAKE_MS: u64 = 1_000;
 
 /// The deterministic core of a masternode.
@@ -122,12 +123,14 @@ impl Node {
         })
     }
 
-    /// [`Node::step`] for a driver that knows only events and effects. To its peers, such a node is like one of release 0.2.0.
+    /// [`Node::step`] for a driver that knows only events and effects. To its peers, such a node is
+    /// like one of release 0.2.0.
     pub fn handle(&mut self, now: Now, event: Event, db: &dyn Reader) -> Vec<Effect> {
         self.handle_with(now, event, Vec::new(), db)
     }
 
-    /// Like [`Node::handle`], with the requests of clients that have come at the same time. The event and the requests share one flush.
+    /// Like [`Node::handle`], with the requests of clients that have come at the same time. The
+    /// event and the requests share one flush.
     pub fn handle_with(
         &mut self,
         now: Now,
@@ -139,8 +142,8 @@ impl Node {
         outputs.into_iter().filter_map(Output::into_effect).collect()
     }
 
-    /// Takes in one input, and the requests of clients that have come at the same time. The caller carries out the outputs in
-    /// their order (`contract/event.rs`).
+    /// Takes in one input, and the requests of clients that have come at the same time. The caller
+    /// carries out the outputs in their order (`contract/event.rs`).
     pub fn step(
         &mut self,
         now: Now,
@@ -184,8 +187,9 @@ impl Node {
         self.next_wake
     }
 
-    /// Says for how long blocks are kept, and how much disk space is left. Without this a node prunes nothing. While `is_paused` it
-    /// deletes nothing either: another program reads the database, and each write would take new pages.
+    /// Says for how long blocks are kept, and how much disk space is left. Without this a node
+    /// prunes nothing. While `is_paused` it deletes nothing either: another program reads the
+    /// database, and each write would take new pages.
     pub fn set_retention(&mut self, retention: Retention, is_paused: bool) {
         if let Some(due) = self.storage.set_retention(retention, is_paused) {
             self.next_wake = self.next_wake.min(due);
@@ -193,28 +197,29 @@ impl Node {
         }
     }
 
-    /// Whether an input concerns only its connection, the voting or a fresh read. A vote of our own key is not routine, because it
-    /// concerns double-sign protection, too.
+    /// Whether an input concerns only its connection, the voting or a fresh read. A vote of our own
+    /// key is not routine, because it concerns double-sign protection, too.
     fn is_routine(&self, input: &Input) -> bool {
         let Input::Event(Event::Received { message, .. }) = input else { return false };
         let is_vote = matches!(**message, Message::Vote(_) | Message::Proposal(_));
         matches!(**message, Message::Ping { .. } | Message::Pong { .. })
-            || matches!(&**message, Message::Space(it) if it.is_of_read())
+            || matches!(&**message, Message::Space(it) if it.is_fresh_read())
             || is_vote && message.votes().iter().all(|vote| vote.voter != self.replica.key.public())
     }
 
     /// Everything that a routine input can change and that `settle` would have to react to.
     fn routine_state(&self, now: Now) -> impl PartialEq + use<> {
         (
-            self.replica.peers.standing(now),
+            self.replica.peers.change_marker(now),
             self.signing.consensus().due(),
             *self.signing.signed(),
             self.records.reads().due(),
         )
     }
 
-    /// Lets every part do what has become possible. The chain comes first, since the others depend on it. Nothing is signed before
-    /// double-sign protection has seen all that the input has brought.
+    /// Lets every part do what has become possible. The chain comes first, since the others depend
+    /// on it. Nothing is signed before double-sign protection has seen all that the input has
+    /// brought.
     fn settle(&mut self, ctx: &mut EventContext) {
         self.settle_blocks(ctx);
         self.signing.run_double_sign_protection(ctx, &self.replica);
@@ -291,7 +296,8 @@ impl Node {
         self.greet_new_members(ctx);
     }
 
-    /// Forges a block if the present slot is ours. The block is checked like any other, and is sent only if our own rules accept it.
+    /// Forges a block if the present slot is ours. The block is checked like any other, and is sent
+    /// only if our own rules accept it.
     fn forge(&mut self, ctx: &mut EventContext) {
         let Some(forged) = self.signing.forge(ctx, &self.replica) else { return };
         let is_added = self.replica.blocks.add_own_block(ctx, &forged);
@@ -302,7 +308,8 @@ impl Node {
         self.signing.finish_forging(ctx, &forged, is_accepted);
     }
 
-    /// Does what a member must do besides forging: tests, the heartbeat, the ballot, and votes on seals.
+    /// Does what a member must do besides forging: tests, the heartbeat, the ballot, and votes on
+    /// seals.
     fn settle_duties(&mut self, ctx: &mut EventContext) {
         let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
         monitoring.run_member_tests(ctx, replica, connections, members.ledger());
@@ -314,7 +321,8 @@ impl Node {
         signing.vote(ctx, replica, monitoring.presence(), members.ledger());
     }
 
-    /// Sends peers what is new, opens and closes connections, and tells the parts which peers are gone.
+    /// Sends peers what is new, opens and closes connections, and tells the parts which peers are
+    /// gone.
     fn settle_peers(&mut self, ctx: &mut EventContext) {
         let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
         self.joining.settle(ctx, replica, signing, monitoring, members);
@@ -326,7 +334,7 @@ impl Node {
             let peer = closed.peer.id;
             monitoring.on_disconnected(ctx.now, &closed);
             signing.on_disconnected(peer);
-            self.requests.disconnected(peer);
+            self.requests.on_disconnected(peer);
             storage.on_disconnected(peer);
             let owes_answer = replica.blocks.on_disconnected(ctx.now.mono, peer);
             replica.peers.left(&closed, owes_answer);
@@ -335,7 +343,8 @@ impl Node {
         monitoring.track_progress(replica, storage, ctx.now.mono);
     }
 
-    /// If a new round has begun, drops messages that are too old for it, and dials the masternodes that its plan names.
+    /// If a new round has begun, drops messages that are too old for it, and dials the masternodes
+    /// that its plan names.
     fn begin_round(&mut self, ctx: &mut EventContext) {
         // Before the network starts, the plan of the first round says whom to dial.
         let round = self.replica.voting_round(ctx.now).max(self.replica.network.first_round);
@@ -348,8 +357,8 @@ impl Node {
             }
             return;
         }
-        // Greetings are repeated in each round, because a peer that is still catching up does not know that we are a member, and
-        // ignores them.
+        // Greetings are repeated in each round, because a peer that is still catching up does not
+        // know that we are a member, and ignores them.
         for member in self.replica.member_peers() {
             self.introduce(ctx, member);
         }
@@ -358,25 +367,26 @@ impl Node {
         }
         self.connections.update_dial_list(&mut self.replica, round, ctx.now);
         self.greet_new_members(ctx);
-        // If the clock jumps ahead for a moment, we must not drop messages that we have promised to clients to keep. So with a
-        // clock that may be ahead, and has skipped a round, nothing expires.
+        // If the clock jumps ahead for a moment, we must not drop messages that we have promised to
+        // clients to keep. So with a clock that may be ahead, and has skipped a round, nothing
+        // expires.
         let has_skipped = before.is_some_and(|before| before.next() < round);
         if !(has_skipped && self.signing.may_clock_be_ahead()) {
             self.replica.blocks.expire_messages(ctx, round);
         }
     }
 
-    /// Looks again at which peers are members, and greets those that have become one. A seal can change that, and so can the anchor of a
-    /// new round.
+    /// Looks again at which peers are members, and greets those that have become one. A seal can
+    /// change that, and so can the anchor of a new round.
     fn greet_new_members(&mut self, ctx: &mut EventContext) {
         let sealed = self.replica.chain().sealed().clone();
-        for peer in self.replica.peers.recognise(&sealed.state) {
+        for peer in self.replica.peers.update_masternodes(&sealed.state) {
             self.greet(ctx, peer);
         }
     }
 
-    /// Tells a peer that has proven its key where our chain begins and ends, and which messages wait for a block. A member also gets
-    /// addresses, our votes and a life sign.
+    /// Tells a peer that has proven its key where our chain begins and ends, and which messages
+    /// wait for a block. A member also gets addresses, our votes and a life sign.
     fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
         ctx.out.send(peer, Message::Floor(self.storage.floor().height));
         self.replica.blocks.greet(ctx, &self.replica.peers, peer);

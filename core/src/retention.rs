@@ -1,5 +1,5 @@
-//! How much of the past a node holds. It owns pruning, the jump to the newest seal, the older blocks
-//! that are fetched afterwards, and what an export holds.
+//! How much of the past a node holds. It owns pruning, the jump to the newest seal, the older
+//! blocks that are fetched afterwards, and what an export holds.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `membership`, `blocks`, `finality`, `records`.
 

@@ -1,5 +1,5 @@
-//! Addresses from outside, as a router's answer, as text, and as a member's message. Reading never panics, and whatever is taken can be
-//! dialled and printed.
+//! Addresses from outside, as a router's answer, as text, and as a member's message. Reading never
+//! panics, and whatever is taken can be dialled and printed.
 
 #![no_main]
 

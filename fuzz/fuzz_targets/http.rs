@@ -76,8 +76,9 @@ fuzz_target!(|bytes: &[u8]| {
     });
 });
 
-/// Status and body of the one answer, if there is one. Numbers are left out of the body, since some tell the time; and so
-/// is what hyper refuses by itself, since it may still wait for more when the client goes.
+/// Status and body of the one answer, if there is one. Numbers are left out of the body, since some
+/// tell the time; and so is what hyper refuses by itself, since it may still wait for more when the
+/// client goes.
 fn answer(heard: &[u8]) -> Option<(String, String)> {
     let heard = heard.strip_prefix(CONTINUE).unwrap_or(heard);
     if heard.is_empty() {

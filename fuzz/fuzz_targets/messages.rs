@@ -1,4 +1,5 @@
-//! One message of a peer: reading never panics, and what is taken has one encoding. The first byte is the kind.
+//! One message of a peer: reading never panics, and what is taken has one encoding. The first byte
+//! is the kind.
 
 #![no_main]
 

@@ -1,4 +1,5 @@
-//! The file of a network: reading never panics, and what is taken reads the same when it is printed.
+//! The file of a network: reading never panics, and what is taken reads the same when it is
+//! printed.
 
 #![no_main]
 

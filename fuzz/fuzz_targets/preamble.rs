@@ -1,5 +1,6 @@
-//! Preamble and handshake: whatever a stranger sends, it is refused or waited for, and little is held or answered. The first
-//! byte says who dialled, whether a good preamble comes first, and into pieces of what length the rest is chopped.
+//! Preamble and handshake: whatever a stranger sends, it is refused or waited for, and little is
+//! held or answered. The first byte says who dialled, whether a good preamble comes first, and into
+//! pieces of what length the rest is chopped.
 
 #![no_main]
 

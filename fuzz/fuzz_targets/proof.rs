@@ -1,5 +1,5 @@
-//! A proof from a stranger: reading and checking never panics, and nobody can make one of a record that the network (`proof.toml`) has not
-//! sealed. The corpus has an honest one.
+//! A proof from a stranger: reading and checking never panics, and nobody can make one of a record
+//! that the network (`proof.toml`) has not sealed. The corpus has an honest one.
 
 #![no_main]
 

@@ -1,7 +1,9 @@
-//! What a row asks of the registry: reading never panics, and what is accepted reads the same when it is printed.
+//! What a row asks of the registry: reading never panics, and what is accepted reads the same when
+//! it is printed.
 //!
-//! An input is a byte of choices, the sender up to a line end, and the data. In both `@` stands for an address that is
-//! good on the network and `#` for one that can own, since no mutation finds a checksum.
+//! An input is a byte of choices, the sender up to a line end, and the data. In both `@` stands for
+//! an address that is good on the network and `#` for one that can own, since no mutation finds a
+//! checksum.
 
 #![no_main]
 

@@ -1,8 +1,9 @@
-//! Rows with anything in their cells: reading a ledger of them ends, never panics, and all that its blocks do can be
-//! taken back to nothing.
+//! Rows with anything in their cells: reading a ledger of them ends, never panics, and all that its
+//! blocks do can be taken back to nothing.
 //!
-//! An input is read byte by byte: first how the table is made, then rows, cell after cell. A cell is of any type, or what
-//! stands in such a column usually, for no mutation finds a good registration.
+//! An input is read byte by byte: first how the table is made, then rows, cell after cell. A cell
+//! is of any type, or what stands in such a column usually, for no mutation finds a good
+//! registration.
 
 #![no_main]
 

@@ -79,7 +79,8 @@ fn records(bytes: &[u8]) {
     }
 }
 
-/// Whether a state has all that an earlier one had, or later: block, vote, and the lock of the same instance.
+/// Whether a state has all that an earlier one had, or later: block, vote, and the lock of the same
+/// instance.
 fn holds(later: &SignState, earlier: &SignState) -> bool {
     let block = |state: &SignState| state.block.map(|block| (block.round, block.slot));
     let vote = |state: &SignState| state.vote.map(|vote| (vote.index, vote.view, vote.step));
@@ -177,7 +178,8 @@ fn pages(bytes: &[u8]) {
     assert!(newest(Path::new("file"), &file[1..]).is_err());
 }
 
-/// A page with its magic, and for an even first byte with a good checksum, since no mutation finds them.
+/// A page with its magic, and for an even first byte with a good checksum, since no mutation finds
+/// them.
 fn page_of(bytes: &[u8]) -> [u8; PAGE_BYTES] {
     let mut page = [0; PAGE_BYTES];
     page[..8].copy_from_slice(b"hn-sign\n");

@@ -14,8 +14,9 @@
 //!    one of them fails too, it gets [`UNHEARD_MS`] more for each.
 //! 3. An outage is reported only once, unless the second sender was down in between and could not
 //!    hear of the first alert.
-//! 4. When all have been up for [`SETTLED_MS`], no node calls itself cut off, every two are connected, and each has its watchers.
-//!    So no outage escapes the second limit for lack of a witness. `world/watch.rs` checks this one, since it looks into nodes.
+//! 4. When all have been up for [`SETTLED_MS`], no node calls itself cut off, every two are
+//!    connected, and each has its watchers. So no outage escapes the second limit for lack of a
+//!    witness. `world/watch.rs` checks this one, since it looks into nodes.
 
 use std::fmt;
 
@@ -28,7 +29,7 @@ const STALE_MS: u64 = 90_000;
 /// The longest time from the start of an outage until the member's owner is alerted.
 const ALERT_DEADLINE_MS: u64 = 180_000;
 /// How long members may take to connect and to choose their watchers.
-pub const SETTLED_MS: u64 = 180_000;
+pub(crate) const SETTLED_MS: u64 = 180_000;
 /// How much longer the others wait for a member that has said goodbye.
 const RESTART_MS: u64 = 300_000;
 /// How long a watcher waits for each earlier watcher that it cannot hear, before it sends the alert
@@ -51,7 +52,7 @@ pub struct Mail {
 
 /// A watcher that is connected with the member that it watches.
 #[derive(Debug, Clone)]
-pub struct Witness {
+pub(crate) struct Witness {
     pub watcher: usize,
     pub relay: Option<usize>,
     /// The watchers that come before this one in the member's list, and that it can reach only
@@ -60,7 +61,7 @@ pub struct Witness {
 }
 
 /// When each member was really up or down, and the alerts that were sent about it.
-pub struct Alarms {
+pub(crate) struct Alarms {
     /// No alert is checked before this time, because other faults may separate members that are up.
     checked_from: u64,
     members: Vec<Member>,
@@ -98,19 +99,25 @@ impl fmt::Display for Mail {
 
 impl Alarms {
     /// Starts with all members down.
-    pub fn new(members: usize, checked_from: u64) -> Alarms {
+    pub(crate) fn new(members: usize, checked_from: u64) -> Alarms {
         let members = (0..members).map(|_| Member::default()).collect();
         Alarms { checked_from, members, mails: Vec::new(), outages_checked: 0 }
     }
 
-    pub fn came_up(&mut self, host: usize, now: u64) {
+    pub(crate) fn came_up(&mut self, host: usize, now: u64) {
         if let Some(member) = self.members.get_mut(host) {
             member.up_since.get_or_insert(now);
         }
     }
 
     /// Starts an outage of a member. If the member is already down, its current outage continues.
-    pub fn went_down(&mut self, host: usize, now: u64, is_leaving: bool, witnesses: Vec<Witness>) {
+    pub(crate) fn went_down(
+        &mut self,
+        host: usize,
+        now: u64,
+        is_leaving: bool,
+        witnesses: Vec<Witness>,
+    ) {
         let witnesses = if self.is_settled(host, now) { witnesses } else { Vec::new() };
         let Some(member) = self.members.get_mut(host) else { return };
         if member.up_since.take().is_some() {
@@ -120,12 +127,12 @@ impl Alarms {
     }
 
     /// Whether all members have been up for long enough to have found each other.
-    pub fn are_all_settled(&self, now: u64) -> bool {
+    pub(crate) fn are_all_settled(&self, now: u64) -> bool {
         (0..self.members.len()).all(|host| self.is_settled(host, now))
     }
 
     /// Records an alert. Returns a violation if the alert is false or a duplicate.
-    pub fn record_mail(&mut self, mail: Mail) -> Option<String> {
+    pub(crate) fn record_mail(&mut self, mail: Mail) -> Option<String> {
         self.mails.push(mail);
         let Mail { at, by, to, about, occasion } = mail;
         let member = &mut self.members[about];
@@ -149,7 +156,7 @@ impl Alarms {
     }
 
     /// Returns a violation if a member's outage is past its deadline and the owner was not alerted.
-    pub fn check_deadline(
+    pub(crate) fn check_deadline(
         &mut self,
         host: usize,
         now: u64,

@@ -1,8 +1,9 @@
 //! Hosts that break the protocol on purpose. A wrapper around an unchanged node tampers with what
 //! the node sends.
 //!
-//! The wrapper has the node's key. It signs second blocks, keeps blocks back, puts invalid ones in their place, claims
-//! better chains, and pushes blocks and messages that nobody may send. It knows no secret but its own.
+//! The wrapper has the node's key. It signs second blocks, keeps blocks back, puts invalid ones in
+//! their place, claims better chains, and pushes blocks and messages that nobody may send. It knows
+//! no secret but its own.
 
 mod coalition;
 mod voting;
@@ -28,11 +29,11 @@ use super::forgery::{self, Forgery};
 use super::participants::random_bytes;
 use super::script::HostView;
 
-pub use coalition::Coalition;
+pub(crate) use coalition::Coalition;
 use voting::{ByzantineVoter, is_voting_message, split_peers};
 
 /// The wrapper that makes a node misbehave.
-pub struct Byzantine {
+pub(crate) struct Byzantine {
     key: SecretKey,
     rng: Rng,
     misbehaviours: BTreeSet<FaultKind>,
@@ -66,7 +67,7 @@ enum BlockTactic {
 
 impl Byzantine {
     /// Creates a wrapper that has no misbehaviour enabled yet. It shares its key with `coalition`.
-    pub fn new(key: SecretKey, coalition: Rc<Coalition>, mut rng: Rng) -> Byzantine {
+    pub(crate) fn new(key: SecretKey, coalition: Rc<Coalition>, mut rng: Rng) -> Byzantine {
         Byzantine {
             voter: ByzantineVoter::new(key.clone(), coalition, rng.fork("voter")),
             key,
@@ -80,22 +81,22 @@ impl Byzantine {
         }
     }
 
-    pub fn start_misbehaving(&mut self, misbehaviour: FaultKind) {
+    pub(crate) fn start_misbehaving(&mut self, misbehaviour: FaultKind) {
         self.misbehaviours.insert(misbehaviour);
     }
 
     /// Ends one kind of misbehaviour. Messages that were delayed are still sent.
-    pub fn stop_misbehaving(&mut self, misbehaviour: FaultKind) {
+    pub(crate) fn stop_misbehaving(&mut self, misbehaviour: FaultKind) {
         self.misbehaviours.remove(&misbehaviour);
     }
 
-    pub fn is_behaving(&self) -> bool {
+    pub(crate) fn is_behaving(&self) -> bool {
         self.misbehaviours.is_empty()
     }
 
     /// Handles an event in place of the node, if it concerns something that only the wrapper knows.
     /// Returns `None` if the node should handle it.
-    pub fn intercept(&mut self, event: &Event) -> Option<Vec<Effect>> {
+    pub(crate) fn intercept(&mut self, event: &Event) -> Option<Vec<Effect>> {
         let Event::Received { peer, message, .. } = event else { return None };
         if self.voter.hides(message) {
             return Some(Vec::new());
@@ -127,7 +128,7 @@ impl Byzantine {
     }
 
     /// Returns the extra votes that the wrapper sends in reply to a peer's message.
-    pub fn extra_replies(&mut self, event: &Event, view: &HostView) -> Vec<Effect> {
+    pub(crate) fn extra_replies(&mut self, event: &Event, view: &HostView) -> Vec<Effect> {
         let Event::Received { peer, message, .. } = event else { return Vec::new() };
         if !self.misbehaviours.contains(&FaultKind::Byzantine) {
             return Vec::new();
@@ -140,7 +141,7 @@ impl Byzantine {
     }
 
     /// Replaces the node's effects with those that the Byzantine host carries out.
-    pub fn tamper(&mut self, effects: Vec<Effect>, view: &HostView) -> Vec<Effect> {
+    pub(crate) fn tamper(&mut self, effects: Vec<Effect>, view: &HostView) -> Vec<Effect> {
         let mut tampered = Vec::with_capacity(effects.len());
         for effect in effects {
             if let Effect::Persist(batch) = &effect {
@@ -327,7 +328,7 @@ impl Byzantine {
     }
 
     /// Returns what this host sends in its coalition's newest fork attack.
-    pub fn send_fork_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
+    pub(crate) fn send_fork_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
         match self.misbehaviours.contains(&FaultKind::Byzantine) {
             true => self.voter.send_attack(peers, view),
             false => Vec::new(),
@@ -336,7 +337,7 @@ impl Byzantine {
 
     /// Makes up an invalid block, an invalid transaction or a senseless message, to send to
     /// `peers`.
-    pub fn send_unsolicited(
+    pub(crate) fn send_unsolicited(
         &mut self,
         tip: Point,
         peers: Vec<PeerId>,

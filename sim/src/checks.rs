@@ -38,7 +38,7 @@ pub use votes::ByzantineVotes;
 use votes::Votes;
 
 /// A run stops after this many violations, since the first ones show what is wrong.
-pub const VIOLATIONS_MAX: usize = 20;
+pub(crate) const VIOLATIONS_MAX: usize = 20;
 
 /// The most chain tips that a node may hold: 64 forks above its seal (§8), and its best chain.
 const TIPS_MAX: u64 = 64 + 1;
@@ -57,7 +57,7 @@ pub struct Violation {
 
 /// A transaction that a host has sent, with the time at which it was first sent.
 #[derive(Debug, Clone, Copy)]
-pub struct SentTx {
+pub(crate) struct SentTx {
     pub time: u64,
     pub round: Round,
     /// The first round in which a block may include the transaction.
@@ -67,7 +67,7 @@ pub struct SentTx {
 }
 
 /// The checks and what they remember.
-pub struct Checks {
+pub(crate) struct Checks {
     participants: Rc<Participants>,
     honest: BTreeSet<PublicKey>,
     registered: BTreeSet<PublicKey>,
@@ -94,7 +94,8 @@ pub struct Checks {
     pub duties: BTreeMap<(usize, Round, Slot), Option<MissReason>>,
     /// When each block was really forged. That is before its slot if the forger's clock was ahead.
     pub forged: BTreeMap<BlockHash, u64>,
-    /// When each honest host has first signed each of its slots. A crash may have kept it from forging the block.
+    /// When each honest host has first signed each of its slots. A crash may have kept it from
+    /// forging the block.
     pub signed_at: BTreeMap<(usize, Round, Slot), u64>,
     pub messages: BTreeMap<TxId, SentTx>,
     /// The sent transactions that hold test reports.
@@ -115,7 +116,7 @@ pub struct Checks {
 }
 
 impl Checks {
-    pub fn new(participants: Rc<Participants>, hosts: &[Host]) -> Checks {
+    pub(crate) fn new(participants: Rc<Participants>, hosts: &[Host]) -> Checks {
         let oracle = Oracle::new(participants.network.clone(), participants.verifier.clone());
         let start = genesis(&participants.network);
         Checks {
@@ -149,16 +150,16 @@ impl Checks {
     }
 
     /// Stops treating this key as honest.
-    pub fn distrust(&mut self, key: &PublicKey) {
+    pub(crate) fn distrust(&mut self, key: &PublicKey) {
         self.honest.remove(key);
     }
 
     /// Whether so many violations were found that the run should stop.
-    pub fn should_stop(&self) -> bool {
+    pub(crate) fn should_stop(&self) -> bool {
         self.violations.len() >= VIOLATIONS_MAX
     }
 
-    pub fn violation(&mut self, time: u64, host: Option<usize>, what: impl Into<String>) {
+    pub(crate) fn violation(&mut self, time: u64, host: Option<usize>, what: impl Into<String>) {
         if !self.should_stop() {
             self.violations.push(Violation { time, host, what: what.into() });
         }
@@ -166,14 +167,14 @@ impl Checks {
 
     /// Reports an honest node that stops itself. It has no reason to, since no key runs on two
     /// hosts.
-    pub fn on_stopped(&mut self, time: u64, index: usize, host: &Host, reason: StopReason) {
+    pub(crate) fn on_stopped(&mut self, time: u64, index: usize, host: &Host, reason: StopReason) {
         if host.honest {
             self.violation(time, Some(index), format!("stops: {reason:?}"));
         }
     }
 
     /// Checks a message that a host sends.
-    pub fn on_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
+    pub(crate) fn on_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
         if let Message::NewBlock { header, .. } = message {
             self.on_block_sent(time, index, hosts, header);
         }
@@ -232,7 +233,13 @@ impl Checks {
 
     /// Checks that a host signs a block only for the slot that its clock shows, and not right after
     /// the clock was stepped.
-    pub fn on_block_guarded(&mut self, time: u64, index: usize, host: &Host, record: &BlockRecord) {
+    pub(crate) fn on_block_guarded(
+        &mut self,
+        time: u64,
+        index: usize,
+        host: &Host,
+        record: &BlockRecord,
+    ) {
         if !host.honest {
             return;
         }
@@ -253,7 +260,7 @@ impl Checks {
     }
 
     /// Records and checks a note of a host. Changes of its chain are checked in `checks/chain.rs`.
-    pub fn on_note(&mut self, time: u64, index: usize, hosts: &[Host], note: &Note) {
+    pub(crate) fn on_note(&mut self, time: u64, index: usize, hosts: &[Host], note: &Note) {
         match note {
             Note::BlockRefused { point, why } => {
                 self.on_block_refused(time, index, hosts, point, why)
@@ -385,7 +392,7 @@ impl Checks {
     }
 
     /// Checks that an acknowledged transaction is on disk, in the mempool or in a block.
-    pub fn on_replied(
+    pub(crate) fn on_replied(
         &mut self,
         time: u64,
         index: usize,
@@ -410,7 +417,7 @@ impl Checks {
 
     /// Records, when the network heals, the unexpired messages of honest senders that honest hosts
     /// hold in their chains and mempools. The final chain must include them.
-    pub fn expect_messages(&mut self, hosts: &[Host], round: Round) {
+    pub(crate) fn expect_messages(&mut self, hosts: &[Host], round: Round) {
         // A host with a wrong clock may hold messages that are too early for all others.
         let sound = |host: &Host| host.honest && !host.clock.is_off();
         for (index, host) in hosts.iter().enumerate().filter(|(_, host)| sound(host)) {
@@ -431,7 +438,7 @@ impl Checks {
     }
 
     /// Checks that a node's mempool, forks and connections stay within their limits.
-    pub fn check_limits(&mut self, time: u64, index: usize, status: &Status) {
+    pub(crate) fn check_limits(&mut self, time: u64, index: usize, status: &Status) {
         let limits = Limits::default();
         let connections = u64::from(status.peers.dialled) + u64::from(status.peers.accepted);
         let bounds = [
@@ -449,12 +456,12 @@ impl Checks {
 }
 
 /// Whether `key` is a statement that one of the senders in `by` made for round `from` − 1 or later.
-pub fn is_recent_statement_by(key: &TxKey, from: Round, by: &BTreeSet<PublicKey>) -> bool {
+pub(crate) fn is_recent_statement_by(key: &TxKey, from: Round, by: &BTreeSet<PublicKey>) -> bool {
     key.statement().is_some_and(|it| it.round.next() >= from && by.contains(&it.sender))
 }
 
 /// Whether a connection that ends for this reason is held against the peer.
-pub fn is_misbehaviour(reason: ByeReason) -> bool {
+pub(crate) fn is_misbehaviour(reason: ByeReason) -> bool {
     match reason {
         ByeReason::Invalid
         | ByeReason::Protocol

@@ -1,5 +1,5 @@
-//! The clocks of a host, as functions of virtual time: a wall clock that is off, drifts and can be set, and a monotonic
-//! one that starts with the process.
+//! The clocks of a host, as functions of virtual time: a wall clock that is off, drifts and can be
+//! set, and a monotonic one that starts with the process.
 
 use std::fmt;
 
@@ -7,8 +7,9 @@ use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::rng::Rng;
 
 /// How far a good wall clock is off, at most.
-pub const OFFSET_MS_MAX: u64 = 300;
-/// Drift of a good wall clock in parts per million: its daemon keeps it near. Half a second in a day.
+pub(crate) const OFFSET_MS_MAX: u64 = 300;
+/// Drift of a good wall clock in parts per million: its daemon keeps it near. Half a second in a
+/// day.
 const WALL_PPM: u64 = 3;
 /// The largest drift of a monotonic clock, in parts per million.
 const MONO_PPM: u64 = 50;
@@ -16,7 +17,7 @@ const MILLION: i64 = 1_000_000;
 
 /// The wall clock and the monotonic clock of a host.
 #[derive(Debug, Clone)]
-pub struct HostClock {
+pub(crate) struct HostClock {
     /// Wall time at virtual time 0, on a perfect clock.
     start: Timestamp,
     offset_ms: i64,
@@ -27,7 +28,7 @@ pub struct HostClock {
 }
 
 /// Virtual milliseconds, shown as hours, minutes and seconds.
-pub struct Elapsed(pub u64);
+pub(crate) struct Elapsed(pub u64);
 
 impl fmt::Display for Elapsed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -47,7 +48,7 @@ fn draw_signed(rng: &mut Rng, most: u64) -> i64 {
 
 impl HostClock {
     /// Creates a healthy clock with a small random offset and drift.
-    pub fn new(start: Timestamp, rng: &mut Rng) -> HostClock {
+    pub(crate) fn new(start: Timestamp, rng: &mut Rng) -> HostClock {
         HostClock {
             start,
             offset_ms: draw_signed(rng, OFFSET_MS_MAX),
@@ -59,12 +60,12 @@ impl HostClock {
     }
 
     /// A clock that is neither off nor drifts.
-    pub fn exact(start: Timestamp) -> HostClock {
+    pub(crate) fn exact(start: Timestamp) -> HostClock {
         HostClock { start, offset_ms: 0, wall_ppm: 0, mono_ppm: 0, boot: 0, synchronised: true }
     }
 
     /// What the host's clocks show at a virtual time.
-    pub fn now(&self, time: u64) -> Now {
+    pub(crate) fn now(&self, time: u64) -> Now {
         let perfect = self.start.0 + apply_drift(time, self.wall_ppm);
         Now {
             wall: Timestamp(perfect.saturating_add_signed(self.offset_ms)),
@@ -74,7 +75,7 @@ impl HostClock {
     }
 
     /// The virtual time at which the monotonic clock first shows `mono`.
-    pub fn virtual_at(&self, mono: Monotonic) -> u64 {
+    pub(crate) fn virtual_at(&self, mono: Monotonic) -> u64 {
         let Ok(wanted) = i64::try_from(mono.0) else { return u64::MAX };
         let Some(scaled) = wanted.checked_mul(MILLION) else { return u64::MAX };
         let guess = u64::try_from(scaled / (MILLION + self.mono_ppm)).unwrap_or(0);
@@ -90,23 +91,23 @@ impl HostClock {
     }
 
     /// Restarts the monotonic clock at zero, as when the process starts.
-    pub fn boot(&mut self, time: u64) {
+    pub(crate) fn boot(&mut self, time: u64) {
         self.boot = time;
     }
 
     /// Sets the wall clock forward or back.
-    pub fn step(&mut self, ms: i64) {
+    pub(crate) fn step(&mut self, ms: i64) {
         self.offset_ms += ms;
     }
 
     /// Whether the wall clock is further off than a good one.
-    pub fn is_off(&self) -> bool {
+    pub(crate) fn is_off(&self) -> bool {
         self.offset_ms.unsigned_abs() > OFFSET_MS_MAX
     }
 
     /// Resets a wall clock that is far off. Returns the size of the step, or `None` if the clock
     /// was right.
-    pub fn correct(&mut self, rng: &mut Rng) -> Option<i64> {
+    pub(crate) fn correct(&mut self, rng: &mut Rng) -> Option<i64> {
         if !self.is_off() {
             return None;
         }

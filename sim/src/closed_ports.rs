@@ -1,5 +1,6 @@
-//! Runs of small networks behind closed ports, in which homes lose their power or their line. The seed draws the routers, the
-//! rules and the outages. Nothing else goes wrong, so each message to an owner can be checked (`alarms.rs`).
+//! Runs of small networks behind closed ports, in which homes lose their power or their line. The
+//! seed draws the routers, the rules and the outages. Nothing else goes wrong, so each message to
+//! an owner can be checked (`alarms.rs`).
 
 use std::fmt;
 
@@ -67,7 +68,8 @@ impl fmt::Display for Outage {
     }
 }
 
-/// Runs a network with closed ports. Without `nodes` the seed decides. Panics unless there are 2 to [`CLOSED_PORTS_NODES_MAX`].
+/// Runs a network with closed ports. Without `nodes` the seed decides. Panics unless there are 2 to
+/// [`CLOSED_PORTS_NODES_MAX`].
 pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> ClosedPortsReport {
     let mut rng = Rng::from_text(&format!("closed ports {seed}"));
     // The lower of two draws, since most networks of friends are small.
@@ -97,7 +99,8 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
     }
 }
 
-/// Outages until `end`, with calm times between them. A third of them overlap with the outage of another host.
+/// Outages until `end`, with calm times between them. A third of them overlap with the outage of
+/// another host.
 fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
     let last = end.saturating_sub(GAP_SECONDS);
     let draw = |host: usize, from: u64, rng: &mut Rng| {

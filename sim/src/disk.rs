@@ -1,7 +1,8 @@
 //! A simulated disk: tables in memory, and the sign state in a file of its own.
 //!
-//! Only whole batches are written. What was written survives a crash; a restored backup brings old tables back, and
-//! leaves the sign state as it is, since that lives outside the chain's directory, unless a scenario wants it otherwise.
+//! Only whole batches are written. What was written survives a crash; a restored backup brings old
+//! tables back, and leaves the sign state as it is, since that lives outside the chain's directory,
+//! unless a scenario wants it otherwise.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -21,7 +22,7 @@ struct Backup {
 
 /// What a host keeps over a restart.
 #[derive(Clone, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     tables: [Rows; Table::ALL.len()],
     /// The sign state, which is a file outside the database.
     pub signed: SignState,
@@ -40,7 +41,7 @@ pub struct Disk {
 
 /// Why a write to the database or to the sign state has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DiskError {
+pub(crate) enum DiskError {
     /// No space left.
     Full,
     /// The record conflicts with one on disk.
@@ -49,7 +50,7 @@ pub enum DiskError {
 
 impl Disk {
     /// Writes a batch: all of it or nothing.
-    pub fn persist(&mut self, batch: &Batch) -> Result<(), DiskError> {
+    pub(crate) fn persist(&mut self, batch: &Batch) -> Result<(), DiskError> {
         if self.full {
             return Err(DiskError::Full);
         }
@@ -65,7 +66,7 @@ impl Disk {
     }
 
     /// Records a signature in the sign state, unless it conflicts with an earlier one.
-    pub fn guard(&mut self, record: SignRecord) -> Result<(), DiskError> {
+    pub(crate) fn guard(&mut self, record: SignRecord) -> Result<(), DiskError> {
         if self.full {
             return Err(DiskError::Full);
         }
@@ -74,13 +75,13 @@ impl Disk {
     }
 
     /// Makes a backup of the tables and the sign state.
-    pub fn back_up(&mut self) {
+    pub(crate) fn back_up(&mut self) {
         let (tables, signed, seen) = (self.tables.clone(), self.signed, self.seen);
         self.backup = Some(Box::new(Backup { tables, signed, seen }));
     }
 
     /// Restores the backup, if there is one.
-    pub fn restore(&mut self) {
+    pub(crate) fn restore(&mut self) {
         if let Some(backup) = self.backup.take() {
             let Backup { tables, signed, seen } = *backup;
             self.restores += 1;
@@ -97,24 +98,24 @@ impl Disk {
     }
 
     /// Deletes the seals from `index` on, as if a backup from just before that seal were restored.
-    pub fn restore_to_before_seal(&mut self, index: u64) {
+    pub(crate) fn restore_to_before_seal(&mut self, index: u64) {
         self.tables[Table::Seals as usize].retain(|key, _| key[..] < tables::index_key(index)[..]);
         self.restores += 1;
     }
 
     /// Empties the database. The sign state stays, since it is stored elsewhere.
-    pub fn wipe(&mut self) {
+    pub(crate) fn wipe(&mut self) {
         (self.tables, self.seen) = Default::default();
         self.restores += 1;
     }
 
     /// All rows of a table in order.
-    pub fn rows(&self, table: Table) -> impl Iterator<Item = (&Vec<u8>, &Vec<u8>)> {
+    pub(crate) fn rows(&self, table: Table) -> impl Iterator<Item = (&Vec<u8>, &Vec<u8>)> {
         self.tables[table as usize].iter()
     }
 
     /// The prepare quorum that is stored for the seal of this index.
-    pub fn prepared(&self, index: u64) -> Option<Quorum> {
+    pub(crate) fn prepared(&self, index: u64) -> Option<Quorum> {
         tables::parse(&self.get(Table::Prepared, &tables::index_key(index))?)
     }
 }

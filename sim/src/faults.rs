@@ -1,4 +1,5 @@
-//! Faults as data: what goes wrong, when and to whom, drawn from a seed. A plan can be cut down fault by fault.
+//! Faults as data: what goes wrong, when and to whom, drawn from a seed. A plan can be cut down
+//! fault by fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -259,7 +260,7 @@ impl fmt::Display for Mix {
 }
 
 /// Draws a fault plan. Each `Stranger` fault adds one host, numbered after the members.
-pub fn draw(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
+pub(crate) fn draw(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
     let mut plan = Vec::new();
     let (order, most) = byzantine_order(scope, rng);
     // One draw decides for all Byzantine voters whether they collude, and how.
@@ -311,7 +312,7 @@ fn pick(from: &[usize], rng: &mut Rng) -> Option<usize> {
 /// Whether the hosts in `bad` can break agreement, which takes a third of the weight. If absent
 /// members can lose their vote during the run, as little as two thirds of the total weight may
 /// remain (`docs/protocol.md` §6).
-pub fn may_break(weights: &[u64], voters_go: bool, bad: &BTreeSet<usize>) -> bool {
+pub(crate) fn may_break(weights: &[u64], voters_go: bool, bad: &BTreeSet<usize>) -> bool {
     let weight: u64 = bad.iter().map(|host| weights[*host]).sum();
     let all: u64 = weights.iter().sum();
     if voters_go { 9 * weight >= 2 * all } else { 3 * weight >= all }

@@ -31,7 +31,7 @@ impl World {
     /// Checks that blocks and seals continue. Clocks that were ahead are an excuse
     /// (`docs/protocol.md` §3): if a future round is sealed, both wait for it, and if it is only
     /// prepared, seals wait. The hosts must then report why they wait.
-    pub fn check_progress(&mut self, round: Round) {
+    pub(crate) fn check_progress(&mut self, round: Round) {
         if self.newest_sealed_round() > round {
             return self.check_reason(self.honest_hosts().collect(), "sealed_ahead");
         }
@@ -42,8 +42,9 @@ impl World {
         }
     }
 
-    /// As `check_seals`, unless a round that is not over is prepared. Then the hosts that know of it must say so.
-    pub fn check_seals_or_reason(&mut self, round: Round) {
+    /// As `check_seals`, unless a round that is not over is prepared. Then the hosts that know of
+    /// it must say so.
+    pub(crate) fn check_seals_or_reason(&mut self, round: Round) {
         let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
         let is_awaited = |prepared: Round| {
             let is_to_come = Some(prepared) > self.round();
@@ -72,20 +73,20 @@ impl World {
     }
 
     /// The newest seal that any honest host has adopted.
-    pub fn newest_honest_seal(&self) -> Option<&Sealed> {
+    pub(crate) fn newest_honest_seal(&self) -> Option<&Sealed> {
         let adopted = self.honest_hosts().filter_map(|host| self.checks.seals.adopted(host));
         self.checks.oracle.sealed(&adopted.max_by_key(|checkpoint| checkpoint.index)?.id())
     }
 
     /// The round of the newest seal that an honest host has adopted.
-    pub fn newest_sealed_round(&self) -> Round {
+    pub(crate) fn newest_sealed_round(&self) -> Round {
         let adopted = self.honest_hosts().filter_map(|index| self.checks.seals.adopted(index));
         adopted.map(|checkpoint| checkpoint.round).max().unwrap_or_default()
     }
 
     /// Checks that the honest hosts share one tip, that it is in `round`, and that none of them
     /// holds a better chain.
-    pub fn check_agreement(&mut self, round: Round) {
+    pub(crate) fn check_agreement(&mut self, round: Round) {
         let honest: Vec<usize> = self.honest_hosts().collect();
         for index in &honest {
             if self.hosts[*index].node().is_none() {
@@ -126,7 +127,7 @@ impl World {
 
     /// Checks that the chain includes the messages that honest hosts held when the network healed,
     /// and those that they sent since.
-    pub fn check_messages(&mut self, heal: u64, healed: Round, last: Round) {
+    pub(crate) fn check_messages(&mut self, heal: u64, healed: Round, last: Round) {
         let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let chained: BTreeSet<TxKey> =
@@ -135,8 +136,9 @@ impl World {
             self.hosts.iter().filter(|host| host.honest).map(Host::public).collect();
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
-        // A host whose clock was ahead may have signed a message for a future round, and send it only after the network has healed.
-        // The others refuse it as too early. So we do not expect a message that was sent more than a slot before its first round.
+        // A host whose clock was ahead may have signed a message for a future round, and send it
+        // only after the network has healed. The others refuse it as too early. So we do not expect
+        // a message that was sent more than a slot before its first round.
         let slot_ms = self.participants.network.clock.slot_ms;
         let later = later.filter(|seen| seen.time + slot_ms >= self.start_of(seen.first_round.0));
         let later = later.map(|seen| seen.key);
@@ -151,14 +153,16 @@ impl World {
             })
             .filter(|key| !chained.contains(key))
             .collect();
-        // A clock that was ahead by a round may have filled all slots in which a message could still come into a block.
+        // A clock that was ahead by a round may have filled all slots in which a message could
+        // still come into a block.
         let forged = &self.checks.forged;
         let since = |hash: &BlockHash| forged.get(hash).is_some_and(|at| *at >= heal);
         let blocks = chain.iter().filter(|it| honest.contains(&it.forger) && since(&it.point.hash));
         let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect();
         due.retain(|key| match key.statement() {
             Some(said) if said.subject == Subject::TestReports => {
-                // Reports are valid in one round only, and a host that is silent at its start sends them afterwards.
+                // Reports are valid in one round only, and a host that is silent at its start sends
+                // them afterwards.
                 let round = said.round.next();
                 let host = self.participants.host_of(&said.sender);
                 let sent = host.and_then(|host| self.silent_until(host, self.start_of(round.0)));
@@ -168,13 +172,15 @@ impl World {
             Some(said) => rounds.contains(&said.round) || rounds.contains(&said.round.next()),
             None => true,
         });
-        // When all hosts restart at once, the mempools are gone. Each host sends its heartbeat of the present round again, but no older one.
+        // When all hosts restart at once, the mempools are gone. Each host sends its heartbeat of
+        // the present round again, but no older one.
         let is_lost = |said: Statement| {
             said.subject == Subject::Heartbeat
                 && self.all_restarted_at >= Some(self.start_of(said.round.0 + 1))
         };
         due.retain(|key| !key.statement().is_some_and(is_lost));
-        // A ballot can be lost when its host starts again. The host sends another one as long as the sealed state does not show it.
+        // A ballot can be lost when its host starts again. The host sends another one as long as
+        // the sealed state does not show it.
         let ballots = chained.iter().filter_map(TxKey::statement);
         let ballots: Vec<Statement> = ballots.filter(|it| it.subject == Subject::Ballot).collect();
         due.retain(|key| match key.statement() {
@@ -200,7 +206,7 @@ impl World {
     /// Checks that each write acknowledged by an honest host is in the chain exactly once, unless
     /// the host has lost its disk. Writes of the last rounds may still be pending, because a node
     /// accepts them two rounds ahead.
-    pub fn check_records(&mut self, last: Round) {
+    pub(crate) fn check_records(&mut self, last: Round) {
         let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let mut times: BTreeMap<&str, u64> = BTreeMap::new();
@@ -227,7 +233,7 @@ impl World {
 
     /// Checks that honest jurors fill at least half of their slots in `rounds`, and give a reason
     /// for each one that they miss.
-    pub fn check_duties(&mut self, rounds: std::ops::Range<u64>) {
+    pub(crate) fn check_duties(&mut self, rounds: std::ops::Range<u64>) {
         let (mut filled, mut all) = (0, 0);
         let Some(tip) = self.honest_tip() else { return };
         for round in rounds.clone().map(Round) {
@@ -269,7 +275,7 @@ impl World {
 
     /// Checks that each honest host's disk matches a replay of its chain, and that a node reopened
     /// on it has the same tip.
-    pub fn check_disks(&mut self) {
+    pub(crate) fn check_disks(&mut self) {
         for index in 0..self.hosts.len() {
             let host = &self.hosts[index];
             let Some(node) = host.node().filter(|_| host.honest) else { continue };
@@ -314,14 +320,14 @@ impl World {
     }
 
     /// Whether every honest host has adopted a seal of this round, or of a later one.
-    pub fn all_have_sealed(&self, round: Round) -> bool {
+    pub(crate) fn all_have_sealed(&self, round: Round) -> bool {
         let mut adopted = self.honest_hosts().map(|index| self.checks.seals.adopted(index));
         adopted.all(|adopted| adopted.is_some_and(|checkpoint| checkpoint.round >= round))
     }
 
     /// How long the next seal may take to reach a view with an honest proposer. Each earlier view
     /// may time out twice: before the prepares and after the commits.
-    pub fn time_to_honest_proposer_ms(&self) -> u64 {
+    pub(crate) fn time_to_honest_proposer_ms(&self) -> u64 {
         let Some(sealed) = self.newest_honest_seal() else { return 0 };
         let (network, state) = (&self.participants.network, &sealed.state);
         let (electorate, index) = (Electorate::new(&state.voters), sealed.checkpoint.index + 1);
@@ -336,7 +342,7 @@ impl World {
     }
 
     /// Checks that every honest host has adopted a seal of `round` or a later one.
-    pub fn check_seals(&mut self, round: Round) {
+    pub(crate) fn check_seals(&mut self, round: Round) {
         for index in self.honest_hosts().collect::<Vec<_>>() {
             let adopted = self.checks.seals.adopted(index);
             if adopted.is_some_and(|checkpoint| checkpoint.round >= round) {
@@ -353,7 +359,7 @@ impl World {
 
     /// If agreement is broken, checks that at least one honest host has halted, and so has each
     /// that saw two checkpoints for its last seal.
-    pub fn check_halts_on_conflict(&mut self) {
+    pub(crate) fn check_halts_on_conflict(&mut self) {
         let conflicts: Vec<u64> = self.checks.seals.conflicts().collect();
         let Some(first) = conflicts.first() else { return };
         let is_honest = |host: &usize| self.hosts[*host].honest;
@@ -371,11 +377,11 @@ impl World {
     }
 
     /// The index of the newest seal that every honest host has adopted.
-    pub fn seals(&self) -> u64 {
+    pub(crate) fn seals(&self) -> u64 {
         self.honest_hosts().map(|host| adopted(self, host)).min().unwrap_or(0)
     }
 
-    pub fn honest_tip(&self) -> Option<Point> {
+    pub(crate) fn honest_tip(&self) -> Option<Point> {
         self.hosts.iter().position(|host| host.honest).map(|index| self.checks.tips[index])
     }
 }

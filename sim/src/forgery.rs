@@ -16,7 +16,7 @@ use super::script::HostView;
 
 /// What is wrong with a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Forgery {
+pub(crate) enum Forgery {
     /// The block is valid, but its forger has signed another one for the slot.
     SecondBlock,
     /// The header is announced, but the body is never served.
@@ -44,7 +44,7 @@ pub enum Forgery {
 
 impl Forgery {
     /// The forgeries that a forger can send in place of its own block.
-    pub const OWN_SLOT: [Forgery; 15] = [
+    pub(crate) const OWN_SLOT: [Forgery; 15] = [
         Forgery::Reveal,
         Forgery::Seal,
         Forgery::Timestamp,
@@ -84,7 +84,7 @@ fn record(round: u64, number: u64, key: &SecretKey, participants: &Participants)
 }
 
 /// Turns a good block of `key` into a bad one.
-pub fn forge(
+pub(crate) fn forge(
     block: Block,
     forgery: Forgery,
     key: &SecretKey,
@@ -149,7 +149,7 @@ pub fn forge(
 }
 
 /// Signs a block on `tip` for the current slot, which most likely belongs to another member.
-pub fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block> {
+pub(crate) fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block> {
     let Participants { network, anchor, verifier, .. } = view.participants;
     let (round, slot) = network.clock.at(view.now.wall)?;
     let below = tables::header(view.disk, &tip);
@@ -172,7 +172,7 @@ pub fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block
 }
 
 /// A message that no mempool may take: too old, too early, or of someone not registered.
-pub fn stray_message(key: &SecretKey, view: &HostView, rng: &mut Rng) -> Tx {
+pub(crate) fn stray_message(key: &SecretKey, view: &HostView, rng: &mut Rng) -> Tx {
     let participants = view.participants;
     let round = participants.network.clock.at(view.now.wall).map_or(0, |(round, _)| round.0);
     let any = random_capacity(rng);

@@ -14,17 +14,17 @@ use crate::participants::{NetworkSpec, Participants};
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.
-pub const LEAD_MS: u64 = 60_000;
+pub(crate) const LEAD_MS: u64 = 60_000;
 /// Hosts start within this time.
-pub const START_MS: u64 = 20_000;
+pub(crate) const START_MS: u64 = 20_000;
 
 /// Creates a world without faults, and schedules the start of all members.
-pub fn honest_network(seed: &str, spec: &NetworkSpec) -> World {
+pub(crate) fn honest_network(seed: &str, spec: &NetworkSpec) -> World {
     start_hosts(spec, 0..spec.nodes, &mut Rng::from_text(seed))
 }
 
 /// Creates a world without faults, and schedules the start of `hosts`.
-pub fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng) -> World {
+pub(crate) fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng) -> World {
     let participants = Rc::new(Participants::new(spec, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
@@ -35,17 +35,18 @@ pub fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng) -> Wo
     world
 }
 
-/// A smaller network than that of the main parameters: rounds of 7 slots of a minute, and one in which seals are made.
-pub fn small(nodes: usize) -> NetworkSpec {
+/// A smaller network than that of the main parameters: rounds of 7 slots of a minute, and one in
+/// which seals are made.
+pub(crate) fn small(nodes: usize) -> NetworkSpec {
     NetworkSpec { slots: 7, slot_seconds: 60, ..NetworkSpec::new(nodes) }
 }
 
-pub fn round_ms(world: &World) -> u64 {
+pub(crate) fn round_ms(world: &World) -> u64 {
     world.start_of(1) - world.start_of(0)
 }
 
 /// Advances time in steps while `goes_on` holds. Returns whether it stopped holding by `until`.
-pub fn run_while(
+pub(crate) fn run_while(
     world: &mut World,
     until: u64,
     step_ms: u64,
@@ -61,17 +62,25 @@ pub fn run_while(
 }
 
 /// The index of the newest seal that a host has adopted.
-pub fn adopted(world: &World, host: usize) -> u64 {
+pub(crate) fn adopted(world: &World, host: usize) -> u64 {
     world.checks.seals.adopted(host).map_or(0, |checkpoint| checkpoint.index)
 }
 
 /// Whether all `hosts` have adopted the seal with this index, or a later one.
-pub fn all_sealed(world: &World, hosts: impl IntoIterator<Item = usize>, index: u64) -> bool {
+pub(crate) fn all_sealed(
+    world: &World,
+    hosts: impl IntoIterator<Item = usize>,
+    index: u64,
+) -> bool {
     hosts.into_iter().all(|host| adopted(world, host) >= index)
 }
 
 /// Whether all `hosts` have adopted a seal of this round, or of a later one.
-pub fn all_sealed_round(world: &World, hosts: impl IntoIterator<Item = usize>, round: u64) -> bool {
+pub(crate) fn all_sealed_round(
+    world: &World,
+    hosts: impl IntoIterator<Item = usize>,
+    round: u64,
+) -> bool {
     hosts.into_iter().all(|host| {
         let newest = world.checks.seals.adopted(host);
         newest.is_some_and(|seal| seal.index > 0 && seal.round.0 >= round)
@@ -79,19 +88,19 @@ pub fn all_sealed_round(world: &World, hosts: impl IntoIterator<Item = usize>, r
 }
 
 /// The seal of an index on a host's disk.
-pub fn seal_of(world: &World, host: usize, index: u64) -> Option<Checkpoint> {
+pub(crate) fn seal_of(world: &World, host: usize, index: u64) -> Option<Checkpoint> {
     tables::seal(&world.hosts[host].disk, index).map(|stored| *stored.checkpoint())
 }
 
 /// The newest sealed state on a host's disk.
-pub fn state_of(world: &World, host: usize) -> Option<SealedState> {
+pub(crate) fn state_of(world: &World, host: usize) -> Option<SealedState> {
     let rows = world.hosts[host].disk.rows(Table::States);
     rows.last().and_then(|(_, bytes)| SealedState::from_bytes(bytes).ok())
 }
 
 /// The share of the first `count` hosts among the voters and among the members that are drawn for
 /// slots, in percent, by the newest state on the disk of `host`.
-pub fn shares(world: &World, host: usize, count: usize) -> Option<[u64; 2]> {
+pub(crate) fn shares(world: &World, host: usize, count: usize) -> Option<[u64; 2]> {
     let state = state_of(world, host)?;
     let is_one = |key: &PublicKey| world.participants.host_of(key).is_some_and(|host| host < count);
     let percent = |keys: Vec<&PublicKey>| {

@@ -30,7 +30,7 @@ use super::script::Script;
 const TOLERATED_STEP_MS: u64 = 500;
 
 /// A simulated machine.
-pub struct Host {
+pub(crate) struct Host {
     pub key: SecretKey,
     /// The address at which other hosts dial this one.
     pub endpoint: Endpoint,
@@ -86,7 +86,7 @@ pub struct Host {
 
 /// A scheduled crash, which waits for a trigger.
 #[derive(Debug, Clone, Copy)]
-pub struct Crash {
+pub(crate) struct Crash {
     pub trigger: CrashTrigger,
     /// How many effects are still carried out after the trigger.
     pub effects_left: u64,
@@ -101,7 +101,7 @@ pub struct Crash {
 
 /// What a crash waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CrashTrigger {
+pub(crate) enum CrashTrigger {
     /// Effects are counted from now on.
     Any,
     /// The event in which the host forges.
@@ -114,7 +114,7 @@ pub enum CrashTrigger {
 
 impl Host {
     /// A machine that does not run yet.
-    pub fn new(key: SecretKey, endpoint: Endpoint, clock: HostClock, rng: Rng) -> Host {
+    pub(crate) fn new(key: SecretKey, endpoint: Endpoint, clock: HostClock, rng: Rng) -> Host {
         Host {
             key,
             endpoint,
@@ -145,23 +145,23 @@ impl Host {
     }
 
     /// The host's node, if it is running.
-    pub fn node(&self) -> Option<&Node> {
+    pub(crate) fn node(&self) -> Option<&Node> {
         self.supervisor.as_ref()?.node().ok()
     }
 
     /// Forgets all clock steps, because a node that has just started cannot know of them.
-    pub fn forget_clock_steps(&mut self) {
+    pub(crate) fn forget_clock_steps(&mut self) {
         (self.stepped_at, self.tolerated_steps_ms, self.unseen_steps) = (None, 0, None);
     }
 
     /// Records that the wall clock was stepped by `ms` at `time`.
-    pub fn record_clock_step(&mut self, time: u64, ms: i64) {
+    pub(crate) fn record_clock_step(&mut self, time: u64, ms: i64) {
         let before = self.unseen_steps.map_or(0, |(_, before)| before);
         self.unseen_steps = Some((time, before + ms));
     }
 
     /// Records that the node reads its clock, and so can notice the steps since its last reading.
-    pub fn on_clock_read(&mut self) {
+    pub(crate) fn on_clock_read(&mut self) {
         let Some((time, ms)) = self.unseen_steps.take() else { return };
         let moved = self.tolerated_steps_ms + ms;
         if ms.unsigned_abs() > TOLERATED_STEP_MS && moved.unsigned_abs() > TOLERATED_STEP_MS {
@@ -171,7 +171,7 @@ impl Host {
         }
     }
 
-    pub fn public(&self) -> PublicKey {
+    pub(crate) fn public(&self) -> PublicKey {
         self.key.public()
     }
 
@@ -183,25 +183,25 @@ impl Host {
 
     /// Whether the host's network file lists a checkpoint after seal `adopted`. Until it reaches
     /// that one, the host may discard certificates.
-    pub fn has_trusted_checkpoint_after(&self, adopted: u64) -> bool {
+    pub(crate) fn has_trusted_checkpoint_after(&self, adopted: u64) -> bool {
         let network = self.network.as_deref();
         let last = network.and_then(|network| network.checkpoints.last());
         last.is_some_and(|last| last.checkpoint.index > adopted)
     }
 
     /// Whether the host's network file lists a checkpoint with new voters at this index.
-    pub fn lists(&self, index: u64) -> bool {
+    pub(crate) fn lists(&self, index: u64) -> bool {
         self.listed_checkpoints().any(|listed| listed.index == index)
     }
 
     /// The listed checkpoint with new voters whose block is `block`, if there is one.
-    pub fn listed_at(&self, block: &Point) -> Option<SealRef> {
+    pub(crate) fn listed_at(&self, block: &Point) -> Option<SealRef> {
         let mut listed_checkpoints = self.listed_checkpoints();
         listed_checkpoints.find(|listed| listed.point() == *block).map(Checkpoint::seal)
     }
 
     /// Whether the host's seal `index` is a listed checkpoint with new voters, or follows one.
-    pub fn follows_listed_checkpoint(&self, index: u64) -> bool {
+    pub(crate) fn follows_listed_checkpoint(&self, index: u64) -> bool {
         let mut below = self.listed_checkpoints().filter(|listed| listed.index <= index);
         below.any(|listed| {
             let held = tables::seal(&self.disk, listed.index);
@@ -212,7 +212,7 @@ impl Host {
     }
 
     /// Starts the countdown of the scheduled crash if `outputs` contain its trigger.
-    pub fn trigger_crash(&mut self, outputs: &[Output], time: u64) {
+    pub(crate) fn trigger_crash(&mut self, outputs: &[Output], time: u64) {
         let own = self.public();
         let Some(crash) = &mut self.crash else { return };
         if time > crash.until {
@@ -231,7 +231,7 @@ impl Host {
     }
 
     /// Counts down one effect. Returns the crash if it happens before that effect.
-    pub fn count_down_crash(&mut self) -> Option<Crash> {
+    pub(crate) fn count_down_crash(&mut self) -> Option<Crash> {
         let crash = self.crash.as_mut().filter(|crash| crash.trigger == CrashTrigger::Any)?;
         if crash.effects_left > 0 {
             crash.effects_left -= 1;
@@ -241,7 +241,7 @@ impl Host {
     }
 }
 
-pub fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + Clone {
+pub(crate) fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + Clone {
     outputs.iter().filter_map(|output| {
         let Output::Effect(effect) = output else { return None };
         Some(effect)

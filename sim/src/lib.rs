@@ -7,6 +7,7 @@
 //!
 //! The default feature `scenarios` adds the module `scenario`, which only tests and benchmarks use.
 
+#![warn(unreachable_pub)]
 #![cfg_attr(
     not(feature = "scenarios"),
     allow(dead_code, reason = "the world has controls that only scenarios use")

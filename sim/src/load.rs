@@ -17,7 +17,7 @@ const SWITCH_ROUNDS: u64 = 10;
 const BURST: u64 = 12;
 
 /// The schedule by which a network switches to rules 2.
-pub struct RulesSwitch {
+pub(crate) struct RulesSwitch {
     /// The settings that the operators vote for, each with the round of the vote.
     votes: Vec<(u64, Setting)>,
     /// Rounds in which no client and no operator does anything.
@@ -28,7 +28,7 @@ pub struct RulesSwitch {
 impl RulesSwitch {
     /// Draws a switch for half of the runs that are long enough. `healed` is the first round
     /// without faults.
-    pub fn draw(healed: u64, rounds: u64, rng: &mut Rng) -> Option<RulesSwitch> {
+    pub(crate) fn draw(healed: u64, rounds: u64, rng: &mut Rng) -> Option<RulesSwitch> {
         (rounds >= SWITCH_ROUNDS && rng.one_in(2)).then_some(())?;
         let first = rng.below(healed / 2);
         let beats = |value| Setting { parameter: BEAT_ROUNDS, value };
@@ -67,7 +67,7 @@ impl RulesSwitch {
 }
 
 /// Schedules the test reports, writes and votes of a whole run.
-pub fn schedule_workload(
+pub(crate) fn schedule_workload(
     world: &mut World,
     rounds: u64,
     switch: Option<&RulesSwitch>,
@@ -99,7 +99,8 @@ pub fn schedule_workload(
     }
 }
 
-/// Clients write in quick succession, across the end of a slot. With a pace, jurors then race with each other and with the seals.
+/// Clients write in quick succession, across the end of a slot. With a pace, jurors then race with
+/// each other and with the seals.
 fn schedule_burst(world: &mut World, round: u64, rng: &mut Rng) {
     let clock = world.participants.network.clock;
     let apart_ms = [50, 400, 2_000][rng.index(3)];

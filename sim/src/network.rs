@@ -1,11 +1,14 @@
-//! Connections between hosts, as TCP would carry them: in order, with latency, jitter, a rate, and cuts.
+//! Connections between hosts, as TCP would carry them: in order, with latency, jitter, a rate, and
+//! cuts.
 //!
-//! A stream neither drops, reorders nor repeats what is in it. A lost packet is therefore a delay of everything behind
-//! it, and now and then the end of the connection; a cut holds frames back until it heals or the connection times out;
-//! reordering comes from the different ways that news takes. Only `duplicate` goes beyond TCP: it delivers a frame of
-//! gossip twice, as a peer may always do.
+//! A stream neither drops, reorders nor repeats what is in it. A lost packet is therefore a delay
+//! of everything behind it, and now and then the end of the connection; a cut holds frames back
+//! until it heals or the connection times out; reordering comes from the different ways that news
+//! takes. Only `duplicate` goes beyond TCP: it delivers a frame of gossip twice, as a peer may
+//! always do.
 //!
-//! A relayed connection has two *hops*, to the relay and from there on, and meets the delays and the cuts of both.
+//! A relayed connection has two *hops*, to the relay and from there on, and meets the delays and
+//! the cuts of both.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -22,9 +25,9 @@ const BYTES_PER_SECOND: u64 = 1_250_000;
 /// A peer counts as stuck when more than this many bytes are queued for it.
 const BACKLOG_MAX: u64 = 8 * 1024 * 1024;
 /// A connection across a cut times out after a random time between this and twice this.
-pub const CUT_TIMEOUT_MS: u64 = 30_000;
+pub(crate) const CUT_TIMEOUT_MS: u64 = 30_000;
 /// How long an unanswered dial takes to fail.
-pub const DIAL_TIMEOUT_MS: u64 = 10_000;
+pub(crate) const DIAL_TIMEOUT_MS: u64 = 10_000;
 
 /// A message in transit. All its receivers share the content.
 #[derive(Debug, Clone)]
@@ -60,7 +63,7 @@ impl Content {
 
 /// What becomes of a frame handed to a connection. Times are virtual milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Delivery {
+pub(crate) enum Delivery {
     Arrives(u64),
     Twice(u64, u64),
     /// The frame is held back until a cut heals.
@@ -75,7 +78,7 @@ pub enum Delivery {
 
 /// What is wrong with the connections of a host.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Impairment {
+pub(crate) struct Impairment {
     /// How many frames in 1,000 are hit by packet loss.
     pub loss: u64,
     /// Extra latency for each frame.
@@ -88,14 +91,14 @@ pub struct Impairment {
 
 /// One run of a host's node, from its start until it ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Process {
+pub(crate) struct Process {
     pub host: usize,
     pub incarnation: u32,
 }
 
 /// One end of a connection.
 #[derive(Debug, Clone, Copy)]
-pub struct End {
+pub(crate) struct End {
     pub host: usize,
     /// The incarnation of the node that owns this end.
     pub incarnation: u32,
@@ -121,7 +124,7 @@ struct Lane {
 }
 
 /// All connections.
-pub struct Net {
+pub(crate) struct Net {
     hosts: usize,
     latency: Vec<u64>,
     /// For each ordered pair of hosts, how many faults currently cut the path between them.
@@ -136,7 +139,7 @@ pub struct Net {
 }
 
 /// The id of the opposite end of a connection.
-pub fn other_end(peer: PeerId) -> PeerId {
+pub(crate) fn other_end(peer: PeerId) -> PeerId {
     PeerId(peer.0 ^ 1)
 }
 
@@ -146,7 +149,7 @@ fn link_and_side(peer: PeerId) -> (usize, usize) {
 
 impl Net {
     /// Creates a network without connections, with a random latency for each pair of hosts.
-    pub fn new(hosts: usize, mut rng: Rng) -> Net {
+    pub(crate) fn new(hosts: usize, mut rng: Rng) -> Net {
         let mut latency = vec![0; hosts * hosts];
         for from in 0..hosts {
             for to in 0..=from {
@@ -169,12 +172,12 @@ impl Net {
     }
 
     /// Gives all pairs the same latency.
-    pub fn set_latency(&mut self, ms: u64) {
+    pub(crate) fn set_latency(&mut self, ms: u64) {
         self.latency.fill(ms);
     }
 
     /// Creates a connection whose ends are not open yet. Returns the id of the dialling end.
-    pub fn connect(&mut self, ends: [Process; 2], relay: Option<Process>) -> PeerId {
+    pub(crate) fn connect(&mut self, ends: [Process; 2], relay: Option<Process>) -> PeerId {
         let number = self.links.len() as u64;
         let ends = ends.map(|Process { host, incarnation }| End { host, incarnation, open: false });
         self.links.push(Link { ends, lanes: Default::default(), relay });
@@ -182,7 +185,7 @@ impl Net {
     }
 
     /// Opens one end of a connection. No frame reaches it before `now`.
-    pub fn open(&mut self, peer: PeerId, now: u64) {
+    pub(crate) fn open(&mut self, peer: PeerId, now: u64) {
         let (link, side) = link_and_side(peer);
         let link = &mut self.links[link];
         link.ends[side].open = true;
@@ -192,43 +195,43 @@ impl Net {
     }
 
     /// Makes sure that no frame reaches an end before `time`, at which it will open.
-    pub fn hold_frames_until(&mut self, peer: PeerId, time: u64) {
+    pub(crate) fn hold_frames_until(&mut self, peer: PeerId, time: u64) {
         let (link, side) = link_and_side(peer);
         self.links[link].lanes[1 - side].last_arrival = time;
     }
 
-    pub fn end(&self, peer: PeerId) -> End {
+    pub(crate) fn end(&self, peer: PeerId) -> End {
         let (link, side) = link_and_side(peer);
         self.links[link].ends[side]
     }
 
     /// The host at the other end.
-    pub fn host_of(&self, peer: PeerId) -> usize {
+    pub(crate) fn host_of(&self, peer: PeerId) -> usize {
         self.end(other_end(peer)).host
     }
 
-    pub fn connections(&self, host: usize) -> Vec<PeerId> {
+    pub(crate) fn connections(&self, host: usize) -> Vec<PeerId> {
         self.open[host].iter().copied().collect()
     }
 
     /// The connections of a host to another one.
-    pub fn between(&self, from: usize, to: usize) -> Vec<PeerId> {
+    pub(crate) fn between(&self, from: usize, to: usize) -> Vec<PeerId> {
         self.open[from].iter().copied().filter(|peer| self.host_of(*peer) == to).collect()
     }
 
     /// The host that relays a connection, and its incarnation.
-    pub fn relay(&self, peer: PeerId) -> Option<Process> {
+    pub(crate) fn relay(&self, peer: PeerId) -> Option<Process> {
         self.links[link_and_side(peer).0].relay
     }
 
     /// Both ends of the connections that a host relays.
-    pub fn relayed_by(&self, relay: usize) -> Vec<PeerId> {
+    pub(crate) fn relayed_by(&self, relay: usize) -> Vec<PeerId> {
         let is_its = |peer: &PeerId| self.relay(*peer).is_some_and(|it| it.host == relay);
         self.relayed.iter().copied().filter(is_its).collect()
     }
 
     /// The ends whose frames travel from host `from` to host `to`, directly or as one hop.
-    pub fn ends_on_path(&self, from: usize, to: usize) -> Vec<PeerId> {
+    pub(crate) fn ends_on_path(&self, from: usize, to: usize) -> Vec<PeerId> {
         let ends = self.open[from].union(&self.relayed).copied();
         ends.filter(|peer| self.hops(*peer).any(|hop| hop == (from, to))).collect()
     }
@@ -241,12 +244,12 @@ impl Net {
     }
 
     /// Draws the latency from this end to the other one, in milliseconds.
-    pub fn delay(&mut self, peer: PeerId) -> u64 {
+    pub(crate) fn delay(&mut self, peer: PeerId) -> u64 {
         self.hops(peer).map(|(from, to)| self.draw_latency(from, to)).sum()
     }
 
     /// Draws the round-trip time of a connection, in milliseconds.
-    pub fn round_trip(&mut self, peer: PeerId) -> u64 {
+    pub(crate) fn round_trip(&mut self, peer: PeerId) -> u64 {
         self.delay(peer) + self.delay(other_end(peer))
     }
 
@@ -256,19 +259,19 @@ impl Net {
     }
 
     /// Whether a connection is cut in either direction.
-    pub fn is_broken(&self, peer: PeerId) -> bool {
+    pub(crate) fn is_broken(&self, peer: PeerId) -> bool {
         self.is_held(peer) || self.is_held(other_end(peer))
     }
 
     /// Draws the latency from one host to another in milliseconds, including jitter and faults.
-    pub fn draw_latency(&mut self, from: usize, to: usize) -> u64 {
+    pub(crate) fn draw_latency(&mut self, from: usize, to: usize) -> u64 {
         let base = self.latency[from * self.hosts + to];
         let impairments = self.impairments[from].delay_ms + self.impairments[to].delay_ms;
         base + self.rng.below(base / 5 + 1) + impairments
     }
 
     /// Hands a frame to the connection.
-    pub fn send(&mut self, peer: PeerId, frame: &Frame, now: u64) -> Delivery {
+    pub(crate) fn send(&mut self, peer: PeerId, frame: &Frame, now: u64) -> Delivery {
         let (link, side) = link_and_side(peer);
         let ends = self.links[link].ends;
         if !ends[side].open {
@@ -280,7 +283,8 @@ impl Net {
         let loss: u64 = self.hops(peer).map(loss_of).sum();
         if loss > 0 && self.rng.below(1000) < loss {
             if self.rng.one_in(30) {
-                // TCP delivers in order: behind a frame that is lost for good, no other one arrives.
+                // TCP delivers in order: behind a frame that is lost for good, no other one
+                // arrives.
                 self.links[link].lanes[side].lost = true;
                 return Delivery::Reset;
             }
@@ -318,14 +322,14 @@ impl Net {
     }
 
     /// Whether what was sent to this end still reaches it.
-    pub fn reaches(&self, peer: PeerId) -> bool {
+    pub(crate) fn reaches(&self, peer: PeerId) -> bool {
         let (link, side) = link_and_side(peer);
         self.links[link].ends[side].open && !self.links[link].lanes[1 - side].lost
     }
 
     /// Closes an end, and returns the time at which the other end learns of that. If `lose` is set,
     /// its frames in flight are lost.
-    pub fn close(&mut self, peer: PeerId, now: u64, lose: bool) -> u64 {
+    pub(crate) fn close(&mut self, peer: PeerId, now: u64, lose: bool) -> u64 {
         let (link, side) = link_and_side(peer);
         let (delay, cut) = (self.delay(peer), self.is_held(peer));
         let link = &mut self.links[link];
@@ -348,13 +352,13 @@ impl Net {
     }
 
     /// Drops all frames that an end has in flight or sends from now on.
-    pub fn drop_frames(&mut self, peer: PeerId) {
+    pub(crate) fn drop_frames(&mut self, peer: PeerId) {
         let (link, side) = link_and_side(peer);
         self.links[link].lanes[side].lost = true;
     }
 
     /// The connections of a host whose send queue takes more than a second to drain.
-    pub fn congested(&self, host: usize, now: u64) -> Vec<PeerId> {
+    pub(crate) fn congested(&self, host: usize, now: u64) -> Vec<PeerId> {
         let waits = |peer: &&PeerId| {
             let (link, side) = link_and_side(**peer);
             self.links[link].lanes[side].free_at > now + 1000
@@ -363,23 +367,23 @@ impl Net {
     }
 
     /// Whether nothing gets from one host to the other.
-    pub fn is_cut(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cuts[from * self.hosts + to] > 0
     }
 
     /// Whether the path between two hosts is cut in either direction.
-    pub fn is_partitioned(&self, one: usize, other: usize) -> bool {
+    pub(crate) fn is_partitioned(&self, one: usize, other: usize) -> bool {
         self.is_cut(one, other) || self.is_cut(other, one)
     }
 
     /// Cuts the path from one host to another. Each cut must be healed separately.
-    pub fn cut(&mut self, from: usize, to: usize) {
+    pub(crate) fn cut(&mut self, from: usize, to: usize) {
         self.cuts[from * self.hosts + to] += 1;
     }
 
     /// Heals one cut. If it was the last one of this path, returns the frames that were held back,
     /// by connection.
-    pub fn heal(&mut self, from: usize, to: usize) -> Vec<(PeerId, Vec<Frame>)> {
+    pub(crate) fn heal(&mut self, from: usize, to: usize) -> Vec<(PeerId, Vec<Frame>)> {
         let cuts = &mut self.cuts[from * self.hosts + to];
         *cuts -= 1;
         if *cuts > 0 {

@@ -36,7 +36,7 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
-pub use seals::{Certified, Sealed};
+pub(crate) use seals::{Certified, Sealed};
 
 use draw::Draw;
 use listed::Listing;
@@ -45,7 +45,7 @@ use records::{ChainRecord, record_of};
 
 /// What the oracle knows about a block, including whether it is valid.
 #[derive(Debug, Clone)]
-pub struct CheckedBlock {
+pub(crate) struct CheckedBlock {
     pub point: Point,
     pub previous: BlockHash,
     pub round: Round,
@@ -83,7 +83,7 @@ pub struct CheckedBlock {
 
 impl CheckedBlock {
     /// The beat schedules of the block's round and the previous one, as the core's type.
-    pub fn beats(&self) -> BlockBeats {
+    pub(crate) fn beats(&self) -> BlockBeats {
         let [present, before] = [&self.draw, &self.draw_before]
             .map(|it| Beats::every(it.as_ref().map_or(1, |it| it.beat_rounds)));
         BlockBeats { round: self.round, present, before }
@@ -91,7 +91,7 @@ impl CheckedBlock {
 }
 
 /// Validates all blocks and seals of a run, independently of the core.
-pub struct Oracle {
+pub(crate) struct Oracle {
     network: Rc<Network>,
     verifier: Verifier,
     genesis: Point,
@@ -121,7 +121,7 @@ pub struct Oracle {
 impl Oracle {
     /// Creates an oracle that knows only genesis. It can share the hosts' verifier, which is only a
     /// cache.
-    pub fn new(network: Rc<Network>, verifier: Verifier) -> Oracle {
+    pub(crate) fn new(network: Rc<Network>, verifier: Verifier) -> Oracle {
         let sealed = seals::genesis_seal(&network);
         Oracle {
             genesis: genesis(&network),
@@ -140,26 +140,26 @@ impl Oracle {
         }
     }
 
-    pub fn get(&self, hash: &BlockHash) -> Option<&CheckedBlock> {
+    pub(crate) fn get(&self, hash: &BlockHash) -> Option<&CheckedBlock> {
         self.blocks.get(hash)
     }
 
-    pub fn is_genesis(&self, hash: &BlockHash) -> bool {
+    pub(crate) fn is_genesis(&self, hash: &BlockHash) -> bool {
         *hash == self.genesis.hash
     }
 
     /// How many seals follow one that has rules 2.
-    pub fn seals_of_rules_2(&self) -> u64 {
+    pub(crate) fn seals_of_rules_2(&self) -> u64 {
         let before = self.seals.values().filter_map(|seal| self.seals.get(&seal.before));
         before.filter(|seal| seal.has_rules_2()).count() as u64
     }
 
-    pub fn genesis(&self) -> Point {
+    pub(crate) fn genesis(&self) -> Point {
         self.genesis
     }
 
     /// Validates a block and remembers the result. Its parent must have been added before.
-    pub fn add_block(&mut self, signed: &SignedHeader, messages: &[Tx]) -> &CheckedBlock {
+    pub(crate) fn add_block(&mut self, signed: &SignedHeader, messages: &[Tx]) -> &CheckedBlock {
         let point = signed.point();
         if !self.blocks.contains_key(&point.hash) {
             let header = &signed.header;
@@ -223,7 +223,7 @@ impl Oracle {
     }
 
     /// Iterates over `tip` and its ancestors, newest first, without genesis.
-    pub fn ancestors(&self, tip: &BlockHash) -> impl Iterator<Item = &CheckedBlock> {
+    pub(crate) fn ancestors(&self, tip: &BlockHash) -> impl Iterator<Item = &CheckedBlock> {
         let mut at = self.blocks.get(tip);
         std::iter::from_fn(move || {
             let block = at?;
@@ -233,25 +233,25 @@ impl Oracle {
     }
 
     /// The chain that ends at `tip`, oldest block first.
-    pub fn chain(&self, tip: &BlockHash) -> Vec<&CheckedBlock> {
+    pub(crate) fn chain(&self, tip: &BlockHash) -> Vec<&CheckedBlock> {
         let mut chain: Vec<&CheckedBlock> = self.ancestors(tip).collect();
         chain.reverse();
         chain
     }
 
     /// Whether the chain of `tip` goes through a point.
-    pub fn goes_through(&self, tip: &BlockHash, point: &Point) -> bool {
+    pub(crate) fn goes_through(&self, tip: &BlockHash, point: &Point) -> bool {
         let found = self.ancestors(tip).find(|block| block.point.height <= point.height);
         found.map_or(self.genesis.hash, |block| block.point.hash) == point.hash
     }
 
     /// The last block before a round on the chain of `tip`; nothing when that is genesis.
-    pub fn last_before(&self, tip: &BlockHash, round: Round) -> Option<&CheckedBlock> {
+    pub(crate) fn last_before(&self, tip: &BlockHash, round: Round) -> Option<&CheckedBlock> {
         self.ancestors(tip).find(|block| block.round < round)
     }
 
     /// Describes a block for the text of a violation.
-    pub fn describe(&self, hash: &BlockHash) -> String {
+    pub(crate) fn describe(&self, hash: &BlockHash) -> String {
         let Some(block) = self.blocks.get(hash) else { return "genesis".to_owned() };
         let CheckedBlock { point, round, slot, weight, .. } = block;
         let short = hash.0.short();
@@ -259,12 +259,12 @@ impl Oracle {
     }
 
     /// Whether the slot of a block has begun.
-    pub fn has_begun(&self, block: &CheckedBlock, now: Timestamp) -> bool {
+    pub(crate) fn has_begun(&self, block: &CheckedBlock, now: Timestamp) -> bool {
         self.network.clock.start_of(block.round, block.slot) <= now
     }
 
     /// Which of two chains is better (§9). Genesis is the chain without blocks.
-    pub fn compare(&self, a: &BlockHash, b: &BlockHash) -> Ordering {
+    pub(crate) fn compare(&self, a: &BlockHash, b: &BlockHash) -> Ordering {
         let weight = |hash: &BlockHash| {
             self.blocks.get(hash).map_or((0, 0), |block| (block.weight, block.point.height.0))
         };

@@ -1,4 +1,5 @@
-//! The participants of a simulation: the default network, the keys of its founders, and those of hosts that are not registered.
+//! The participants of a simulation: the default network, the keys of its founders, and those of
+//! hosts that are not registered.
 
 use std::fmt::Write;
 use std::net::Ipv4Addr;
@@ -15,12 +16,12 @@ use hypernode_core::types::network::{Network, Profile};
 use hypernode_core::types::rng::Rng;
 
 /// Start of round 0 in simulated networks, Unix time in seconds.
-pub const ORIGIN: u64 = 1_700_000_000;
+pub(crate) const ORIGIN: u64 = 1_700_000_000;
 /// Port of all hosts.
 const PORT: u16 = 6969;
 
 /// A network and the keys of its hosts, with what they share in a simulation.
-pub struct Participants {
+pub(crate) struct Participants {
     pub network: Rc<Network>,
     /// Founders in the order of the network's list, then strangers.
     pub keys: Vec<SecretKey>,
@@ -34,7 +35,7 @@ pub struct Participants {
 
 /// What may differ between simulated networks.
 #[derive(Debug, Clone, Copy)]
-pub struct NetworkSpec {
+pub(crate) struct NetworkSpec {
     pub nodes: usize,
     pub strangers: usize,
     pub slot_seconds: u64,
@@ -60,7 +61,7 @@ pub struct NetworkSpec {
 
 impl NetworkSpec {
     /// A network like the main one: 19 forging slots and one seal slot, of 180 s each.
-    pub fn new(nodes: usize) -> NetworkSpec {
+    pub(crate) fn new(nodes: usize) -> NetworkSpec {
         NetworkSpec {
             nodes,
             strangers: 0,
@@ -82,24 +83,24 @@ impl NetworkSpec {
     }
 
     /// Draws the nodes' weights without advancing `rng`.
-    pub fn weights(&self, rng: &Rng) -> Vec<u64> {
+    pub(crate) fn weights(&self, rng: &Rng) -> Vec<u64> {
         let mut rng = rng.clone().fork("weights");
         (0..self.nodes).map(|_| if self.weighted { 1 + rng.below(3) } else { 1 }).collect()
     }
 }
 
 /// The address of a host: each in an address block of its own.
-pub fn ip(host: usize) -> Ipv4Addr {
+pub(crate) fn ip(host: usize) -> Ipv4Addr {
     let [_, high, middle, low] = u32::try_from(host).expect("few hosts").to_be_bytes();
     Ipv4Addr::new(10 + high, middle, low, 1)
 }
 
 /// Where a host listens.
-pub fn endpoint(host: usize) -> Endpoint {
+pub(crate) fn endpoint(host: usize) -> Endpoint {
     Endpoint { ip: ip(host).into(), port: PORT }
 }
 
-pub fn random_bytes(rng: &mut Rng) -> [u8; 32] {
+pub(crate) fn random_bytes(rng: &mut Rng) -> [u8; 32] {
     let mut bytes = [0; 32];
     bytes.chunks_mut(8).for_each(|part| part.copy_from_slice(&rng.next_u64().to_be_bytes()));
     bytes
@@ -107,7 +108,7 @@ pub fn random_bytes(rng: &mut Rng) -> [u8; 32] {
 
 impl Participants {
     /// Draws keys and weights, and makes the network of them.
-    pub fn new(spec: &NetworkSpec, rng: &mut Rng) -> Participants {
+    pub(crate) fn new(spec: &NetworkSpec, rng: &mut Rng) -> Participants {
         let weights = spec.weights(rng);
         let hosts = 0..spec.nodes + spec.strangers;
         let keys: Vec<SecretKey> = hosts.map(|_| SecretKey::from_seed(random_bytes(rng))).collect();
@@ -127,28 +128,28 @@ impl Participants {
     }
 
     /// The rules that the hosts follow.
-    pub fn rules(&self) -> Rules<'_> {
+    pub(crate) fn rules(&self) -> Rules<'_> {
         Rules { network: &self.network, plans: &self.plans, verifier: &self.verifier }
     }
 
     /// The plan of a round whose anchor is genesis.
-    pub fn plan(&self, round: Round) -> Rc<Plan> {
+    pub(crate) fn plan(&self, round: Round) -> Rc<Plan> {
         self.plans.of(&self.anchor, round)
     }
 
     /// The member address of a host.
-    pub fn address(&self, host: usize) -> Address {
+    pub(crate) fn address(&self, host: usize) -> Address {
         self.network.address_of(&self.keys[host].public())
     }
 
     /// The secret key of the host with this member address.
-    pub fn key_of(&self, address: &Address) -> &SecretKey {
+    pub(crate) fn key_of(&self, address: &Address) -> &SecretKey {
         let host = (0..self.keys.len()).find(|host| self.address(*host) == *address);
         &self.keys[host.expect("members are participants")]
     }
 
     /// The host that has this key.
-    pub fn host_of(&self, key: &PublicKey) -> Option<usize> {
+    pub(crate) fn host_of(&self, key: &PublicKey) -> Option<usize> {
         self.keys.iter().position(|own| own.public() == *key)
     }
 }

@@ -23,13 +23,13 @@ use super::world::World;
 
 /// Hosts prune only in runs of at least this many rounds. Shorter runs have nothing to prune, since
 /// the last ten seals always stay.
-pub const PRUNING_ROUNDS: u32 = 24;
+pub(crate) const PRUNING_ROUNDS: u32 = 24;
 /// After an absence of this many rounds, the others have pruned blocks that the returning host
 /// lacks.
 const AWAY_ROUNDS: u64 = 15;
 
 /// Makes all hosts prune as early as they can. In a third of the runs, one host keeps more.
-pub fn draw_settings(world: &mut World, rng: &mut Rng) {
+pub(crate) fn draw_settings(world: &mut World, rng: &mut Rng) {
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     if rng.one_in(3) {
         let host = rng.index(world.hosts.len());
@@ -38,7 +38,7 @@ pub fn draw_settings(world: &mut World, rng: &mut Rng) {
 }
 
 /// Draws a fault in which a host starts late with an empty database, or is down for long.
-pub fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
+pub(crate) fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
     let away_ms = AWAY_ROUNDS * scope.round_ms;
     let at = scope.start + rng.below((scope.heal - scope.start).saturating_sub(away_ms).max(1));
     let (host, seed) = (rng.index(scope.nodes), rng.next_u64());
@@ -54,7 +54,7 @@ pub fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
 impl World {
     /// Checks that a host that has pruned still has the blocks it must keep, can prove every sealed
     /// record, and can be exported and imported.
-    pub fn check_pruned(&self, index: usize, chain: &[&CheckedBlock]) -> Result<(), String> {
+    pub(crate) fn check_pruned(&self, index: usize, chain: &[&CheckedBlock]) -> Result<(), String> {
         let host = &self.hosts[index];
         let network = host.network.as_ref().unwrap_or(&self.participants.network);
         let Some(sealed) = self.checks.seals.adopted(index) else { return Ok(()) };
@@ -122,7 +122,7 @@ impl World {
 }
 
 /// Exports a disk into a list of items.
-pub fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> {
+pub(crate) fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> {
     let (export, mut items) = (Export::new(disk, network)?, Vec::new());
     let mut sink = |item, _| {
         items.push(item);
@@ -134,7 +134,11 @@ pub fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> 
 }
 
 /// Imports the items of an export into a new disk.
-pub fn import(items: Vec<Item>, network: &Rc<Network>, now: Now) -> Result<Disk, ImportError> {
+pub(crate) fn import(
+    items: Vec<Item>,
+    network: &Rc<Network>,
+    now: Now,
+) -> Result<Disk, ImportError> {
     let mut disk = Disk::default();
     let mut import = Import::new(network.clone(), None, &disk);
     for item in items {

@@ -1,23 +1,23 @@
 //! The event queue: tasks ordered by virtual time and then by insertion, and one timer per host.
 //!
-//! Hosts wake once a second and move their timer with every event: a tree of timers is updated in place, so that no
-//! dead entries pile up in the heap.
+//! Hosts wake once a second and move their timer with every event: a tree of timers is updated in
+//! place, so that no dead entries pile up in the heap.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// The time of a timer that is not set.
-pub const NEVER: u64 = u64::MAX;
+pub(crate) const NEVER: u64 = u64::MAX;
 
 /// Tasks and timers of the world.
-pub struct Queue<T> {
+pub(crate) struct Queue<T> {
     tasks: BinaryHeap<Reverse<Entry<T>>>,
     sequence: u64,
     timers: Timers,
 }
 
 /// The earliest entry of the queue.
-pub enum Next<T> {
+pub(crate) enum Next<T> {
     Task(T),
     /// The timer of this host has fired.
     Wake(usize),
@@ -50,24 +50,24 @@ impl<T> Ord for Entry<T> {
 }
 
 impl<T> Queue<T> {
-    pub fn new(hosts: usize) -> Queue<T> {
+    pub(crate) fn new(hosts: usize) -> Queue<T> {
         Queue { tasks: BinaryHeap::new(), sequence: 0, timers: Timers::new(hosts) }
     }
 
     /// Adds a task. Tasks of one time happen in the order in which they were added.
-    pub fn add(&mut self, time: u64, task: T) {
+    pub(crate) fn add(&mut self, time: u64, task: T) {
         self.sequence += 1;
         self.tasks.push(Reverse(Entry { time, sequence: self.sequence, task }));
     }
 
     /// Sets the timer of a host.
-    pub fn arm(&mut self, host: usize, time: u64) {
+    pub(crate) fn arm(&mut self, host: usize, time: u64) {
         self.timers.set(host, time);
     }
 
     /// Removes the earliest task or timer, if it is not after `until`. Tasks come before timers of
     /// the same time. A timer fires once each time it is set.
-    pub fn pop(&mut self, until: u64) -> Option<(u64, Next<T>)> {
+    pub(crate) fn pop(&mut self, until: u64) -> Option<(u64, Next<T>)> {
         let (wake, host) = self.timers.first();
         let task = self.tasks.peek().map_or(NEVER, |Reverse(entry)| entry.time);
         let time = task.min(wake);

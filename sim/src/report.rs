@@ -266,8 +266,8 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     report(options, plan, &world)
 }
 
-/// Closes ports in one of three small networks that have faults of all kinds. These faults keep members apart that are up, so
-/// alarms are checked only from `heal` on.
+/// Closes ports in one of three small networks that have faults of all kinds. These faults keep
+/// members apart that are up, so alarms are checked only from `heal` on.
 fn close_ports(world: &mut World, options: &Options, heal: u64) {
     let mut rng = options.rng().fork("routers");
     let is_small = (2..=CLOSED_PORTS_NODES_MAX).contains(&options.nodes);
@@ -334,7 +334,7 @@ fn run_and_check(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: b
 }
 
 /// Builds the report of a finished run.
-pub fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
+pub(crate) fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
     let mut missed: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut forged = 0;
     for ((host, ..), why) in &world.checks.duties {

@@ -1,14 +1,16 @@
 //! The routers in front of the hosts, and the holes that dials open in them.
 //!
-//! A router with a closed port drops whatever it takes for a new connection from outside. But when its host dials from the port on
-//! which it listens, the router expects an answer at that port for a while, and a dial from that endpoint looks like one.
+//! A router with a closed port drops whatever it takes for a new connection from outside. But when
+//! its host dials from the port on which it listens, the router expects an answer at that port for
+//! a while, and a dial from that endpoint looks like one.
 
 use std::collections::BTreeMap;
 
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::rng::Rng;
 
-/// The most members of a network with closed ports. Up to this size, every two are expected to be connected.
+/// The most members of a network with closed ports. Up to this size, every two are expected to be
+/// connected.
 pub const CLOSED_PORTS_NODES_MAX: u32 = 9;
 /// How long a router keeps a hole open after a dial. Some real routers let only simultaneous dials
 /// through, which the system tests cover.
@@ -44,7 +46,7 @@ impl Router {
 
 /// The last dial from each listening endpoint to each other one.
 #[derive(Default)]
-pub struct Holes {
+pub(crate) struct Holes {
     dials: BTreeMap<(Endpoint, Endpoint), Hole>,
 }
 
@@ -56,18 +58,18 @@ struct Hole {
 
 impl Holes {
     /// Opens a hole for a dial from the listening port that has not been answered yet.
-    pub fn punch(&mut self, from: Endpoint, to: Endpoint, incarnation: u32, now: u64) {
+    pub(crate) fn punch(&mut self, from: Endpoint, to: Endpoint, incarnation: u32, now: u64) {
         self.dials.insert((from, to), Hole { dialled_at: now, waiting: Some(incarnation) });
     }
 
     /// Whether the router of `at` lets a dial from `from` in.
-    pub fn lets_in(&self, at: Endpoint, from: Endpoint, now: u64) -> bool {
+    pub(crate) fn lets_in(&self, at: Endpoint, from: Endpoint, now: u64) -> bool {
         self.dials.get(&(at, from)).is_some_and(|hole| now < hole.dialled_at + HOLE_MS)
     }
 
     /// Ends a dial, unless it began after `dialled_by`. Returns whether this incarnation was still
     /// waiting for it.
-    pub fn end_dial(
+    pub(crate) fn end_dial(
         &mut self,
         from: Endpoint,
         to: Endpoint,
@@ -79,13 +81,14 @@ impl Holes {
     }
 
     /// Closes all holes of the router at this endpoint, as a power cut does.
-    pub fn forget(&mut self, at: Endpoint) {
+    pub(crate) fn forget(&mut self, at: Endpoint) {
         self.dials.retain(|(from, _), _| *from != at);
     }
 }
 
-/// A router for each of two or more hosts. That of the host `open` forwards its port, and at least one other does not.
-pub fn draw_routers(hosts: usize, open: usize, rng: &mut Rng) -> Vec<Router> {
+/// A router for each of two or more hosts. That of the host `open` forwards its port, and at least
+/// one other does not.
+pub(crate) fn draw_routers(hosts: usize, open: usize, rng: &mut Rng) -> Vec<Router> {
     let kinds: &[Router] = match rng.below(4) {
         0 => &[Router::Ordinary],
         1 => &[Router::Random],

@@ -102,8 +102,9 @@ const FORKED: usize = 3;
 const DROPPER: usize = 4;
 const FULL: usize = 5;
 
-/// A newcomer 10,000 blocks behind with five peers: one stalls at one byte a second, one lies about its tip, one has a
-/// valid shorter fork, one drops the connection after each range of bodies, and one is as it should be.
+/// A newcomer 10,000 blocks behind with five peers: one stalls at one byte a second, one lies about
+/// its tip, one has a valid shorter fork, one drops the connection after each range of bodies, and
+/// one is as it should be.
 pub fn sync(seed: &str) -> Sync {
     const ROUNDS: u64 = 527;
     let mut rng = Rng::from_text(seed);
@@ -127,10 +128,12 @@ pub fn sync(seed: &str) -> Sync {
         // The prebuilt chain has blocks of these keys that their sign states do not know.
         host.disk.signed.protection = ProtectionState::Waiting;
     }
-    // The jurors of the fork have signed two blocks for their slots, and the newcomer may find that out.
+    // The jurors of the fork have signed two blocks for their slots, and the newcomer may find that
+    // out.
     participants.keys.iter().for_each(|key| world.checks.distrust(&key.public()));
     world.hosts[DROPPER].drops_after_bodies = true;
-    // The peers know of nobody but the newcomer, which relays for nobody: each keeps the chain that it has.
+    // The peers know of nobody but the newcomer, which relays for nobody: each keeps the chain that
+    // it has.
     world.hosts[NEWCOMER].is_metered = true;
     for one in STALLER..=FULL {
         for other in STALLER..=FULL {

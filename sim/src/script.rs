@@ -1,8 +1,8 @@
 //! What a scenario about one attack adds to a world: a scripted attacker, and an event observer.
 //!
-//! A script stands between a node of the shipped code and the network, like the wrapper of a Byzantine host, but does one
-//! thing, at the moment that the scenario is about. An event observer sees what every host receives and does, and changes
-//! nothing.
+//! A script stands between a node of the shipped code and the network, like the wrapper of a
+//! Byzantine host, but does one thing, at the moment that the scenario is about. An event observer
+//! sees what every host receives and does, and changes nothing.
 
 use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, Event, PeerId};
@@ -14,7 +14,7 @@ use super::oracle::Oracle;
 use super::participants::Participants;
 
 /// Changes what a host receives and sends, to play the attacker of a scenario.
-pub trait Script {
+pub(crate) trait Script {
     /// Whether to keep an event from the node. For example, a node that saw a signature made by its
     /// script would conclude that its key is in use elsewhere.
     fn hides(&mut self, _event: &Event, _scene: &ScriptContext) -> bool {
@@ -33,7 +33,7 @@ pub trait Script {
 }
 
 /// What a Byzantine wrapper or a script can read of its host and of the world.
-pub struct HostView<'a> {
+pub(crate) struct HostView<'a> {
     pub participants: &'a Participants,
     pub disk: &'a Disk,
     pub oracle: &'a Oracle,
@@ -44,14 +44,14 @@ pub struct HostView<'a> {
 }
 
 /// What a script sees.
-pub struct ScriptContext<'a> {
+pub(crate) struct ScriptContext<'a> {
     pub view: HostView<'a>,
     /// The peers that have proven who they are.
     pub ready: Vec<PeerId>,
 }
 
 /// What an event observer sees: an event of a host, and what the host is about to do.
-pub struct ObservedEvent<'a> {
+pub(crate) struct ObservedEvent<'a> {
     /// The true time, in virtual milliseconds.
     pub time: u64,
     pub host: usize,
@@ -63,4 +63,4 @@ pub struct ObservedEvent<'a> {
 }
 
 /// A callback that sees every event of every host.
-pub type EventObserver = Box<dyn FnMut(&ObservedEvent)>;
+pub(crate) type EventObserver = Box<dyn FnMut(&ObservedEvent)>;

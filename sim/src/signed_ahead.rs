@@ -1,11 +1,12 @@
 //! When a host may be silent although its clock is right again (`docs/protocol.md` §3).
 //!
-//! A host whose clock was hours ahead has signed slots that come only after the network has healed. When their time comes, it signs
-//! nothing: no block, no vote and no message. The same holds between two of them that are less than a round apart, because a sign state
-//! does not remember so short a gap.
+//! A host whose clock was hours ahead has signed slots that come only after the network has healed.
+//! When their time comes, it signs nothing: no block, no vote and no message. The same holds
+//! between two of them that are less than a round apart, because a sign state does not remember so
+//! short a gap.
 //!
-//! The checks must not ask for anything that needs such a host. They work out these times from what the host has signed, and do not ask
-//! the node. So a node that is silent for longer has no excuse.
+//! The checks must not ask for anything that needs such a host. They work out these times from what
+//! the host has signed, and do not ask the node. So a node that is silent for longer has no excuse.
 
 use std::ops::Range;
 
@@ -19,7 +20,7 @@ const SEALING_SLOTS: usize = 5;
 
 impl World {
     /// If a host has an excuse to sign nothing at `time`, returns when that excuse ends.
-    pub fn silent_until(&self, host: usize, time: u64) -> Option<u64> {
+    pub(crate) fn silent_until(&self, host: usize, time: u64) -> Option<u64> {
         let clock = self.participants.network.clock;
         let own = self.checks.signed_at.iter().filter(|((signer, ..), _)| *signer == host);
         let early = own.filter_map(|((_, round, slot), signed_at)| {
@@ -31,7 +32,7 @@ impl World {
     }
 
     /// Whether all honest hosts may be silent in all forging slots of a round.
-    pub fn is_silent_round(&self, round: Round) -> bool {
+    pub(crate) fn is_silent_round(&self, round: Round) -> bool {
         let clock = self.participants.network.clock;
         let start = self.start_of(round.0);
         let end = start + clock.slot_ms * u64::from(clock.slots);
@@ -39,12 +40,13 @@ impl World {
     }
 
     /// Whether a seal needs a host that may be silent at this time.
-    pub fn needs_silent_voter(&self, time: u64) -> bool {
+    pub(crate) fn needs_silent_voter(&self, time: u64) -> bool {
         self.needs_one_of(|host| self.silent_until(host, time).is_some())
     }
 
-    /// Whether the voters have had time to seal a round since it was finished. Slots in which they needed a silent one do not count.
-    pub fn had_time_to_seal(&self, round: Round) -> bool {
+    /// Whether the voters have had time to seal a round since it was finished. Slots in which they
+    /// needed a silent one do not count.
+    pub(crate) fn had_time_to_seal(&self, round: Round) -> bool {
         let clock = self.participants.network.clock;
         let start = self.start_of(round.0);
         let slots = (u64::from(clock.slots)..).map(|slot| start + slot * clock.slot_ms);
@@ -54,7 +56,7 @@ impl World {
 
     /// Whether the honest voters on the next seal form a quorum with the hosts that `is_one`
     /// selects, but not without them.
-    pub fn needs_one_of(&self, is_one: impl Fn(usize) -> bool) -> bool {
+    pub(crate) fn needs_one_of(&self, is_one: impl Fn(usize) -> bool) -> bool {
         let sealed = self.newest_honest_seal();
         let voters = sealed.map_or(&self.participants.anchor.state.voters, |it| &it.state.voters);
         let (mut total, mut with, mut without) = (0, 0, 0);
@@ -71,7 +73,8 @@ impl World {
     }
 }
 
-/// Joins slots that are less than a round apart. They are given by their starts, in ascending order.
+/// Joins slots that are less than a round apart. They are given by their starts, in ascending
+/// order.
 fn silences(starts: impl Iterator<Item = u64>, slot_ms: u64, round_ms: u64) -> Vec<Range<u64>> {
     let mut silences: Vec<Range<u64>> = Vec::new();
     for start in starts {

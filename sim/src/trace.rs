@@ -1,7 +1,9 @@
-//! The trace: every delivered event and every effect, in order, as one hash. The same seed gives the same hash.
+//! The trace: every delivered event and every effect, in order, as one hash. The same seed gives
+//! the same hash.
 //!
-//! What a message says is hashed once, where it is sent; its deliveries name it by number. No name of a type or field goes
-//! into the hash: a change that only renames things leaves all traces as they were, and this shows that it did.
+//! What a message says is hashed once, where it is sent; its deliveries name it by number. No name
+//! of a type or field goes into the hash: a change that only renames things leaves all traces as
+//! they were, and this shows that it did.
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
@@ -13,7 +15,7 @@ use hypernode_core::types::hash::{Hash, Hasher};
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// The hash of all that has happened.
-pub struct Trace {
+pub(crate) struct Trace {
     hasher: Hasher,
     buffer: Vec<u8>,
     events: u64,
@@ -31,12 +33,12 @@ impl Default for Trace {
 
 impl Trace {
     /// Events delivered so far.
-    pub fn events(&self) -> u64 {
+    pub(crate) fn events(&self) -> u64 {
         self.events
     }
 
     /// Adds an input of a node. `frame` is the number of the frame that it delivers, if any.
-    pub fn input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
+    pub(crate) fn input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
         self.events += 1;
         if let Input::Event(event) = input {
             return self.event(time, host, event, frame);
@@ -70,7 +72,7 @@ impl Trace {
     }
 
     /// Adds a frame that is about to be sent.
-    pub fn frame(&mut self, host: usize, peers: &[PeerId], number: u64, bytes: &[u8]) {
+    pub(crate) fn frame(&mut self, host: usize, peers: &[PeerId], number: u64, bytes: &[u8]) {
         self.push_header(18, 0, host);
         for peer in peers {
             self.push_number(peer.0);
@@ -81,7 +83,7 @@ impl Trace {
     }
 
     /// Adds an effect that is about to be carried out. Sent messages are added by `frame` instead.
-    pub fn effect(&mut self, host: usize, effect: &Effect) {
+    pub(crate) fn effect(&mut self, host: usize, effect: &Effect) {
         match effect {
             Effect::Guard(record) => {
                 self.push_header(16, 0, host);
@@ -126,20 +128,20 @@ impl Trace {
     }
 
     /// Adds the ticket with which a host opens or dials a relay.
-    pub fn ticket(&mut self, host: usize, ticket: Ticket) {
+    pub(crate) fn ticket(&mut self, host: usize, ticket: Ticket) {
         self.push_header(25, 0, host);
         self.push_bytes(&ticket.to_bytes());
     }
 
     /// Adds something that the world does to a host, such as a crash, a restart or the start of a
     /// fault.
-    pub fn mark(&mut self, time: u64, host: usize, what: &str) {
+    pub(crate) fn mark(&mut self, time: u64, host: usize, what: &str) {
         self.push_header(32, time, host);
         self.push_bytes(what.as_bytes());
     }
 
     /// The hash of all events and effects so far.
-    pub fn finish(&self) -> Hash {
+    pub(crate) fn finish(&self) -> Hash {
         let mut hasher = self.hasher.clone();
         hasher.update(&self.buffer);
         hasher.finish()

@@ -7,7 +7,7 @@ use hypernode_core::types::message::Message;
 use super::network::Frame;
 
 /// The kinds of frames that carry or request votes and proposals (`docs/protocol.md` §11).
-pub const VOTING_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
+pub(crate) const VOTING_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
 
 /// Frames and their bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

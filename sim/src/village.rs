@@ -1,5 +1,6 @@
-//! Members in different homes, with the default settings of `hypernode network new`. Each has a router of its own, and runs
-//! `hypernode watch`. A test causes outages, and looks at who is connected and who was told what. `alarms.rs` checks every message.
+//! Members in different homes, with the default settings of `hypernode network new`. Each has a
+//! router of its own, and runs `hypernode watch`. A test causes outages, and looks at who is
+//! connected and who was told what. `alarms.rs` checks every message.
 
 use hypernode_core::types::network::{Parameters, Profile};
 use hypernode_core::types::watch::Occasion;
@@ -11,7 +12,8 @@ use crate::participants::NetworkSpec;
 use crate::router::Router;
 use crate::world::World;
 
-/// A network with rounds of a minute. Host 0 is its founder: the others know only that address at first.
+/// A network with rounds of a minute. Host 0 is its founder: the others know only that address at
+/// first.
 pub struct Village {
     pub(crate) world: World,
 }

@@ -1,7 +1,9 @@
-//! What `hypernode watch` remembers on a simulated host, and when it sends. `world/watch.rs` runs it.
+//! What `hypernode watch` remembers on a simulated host, and when it sends. `world/watch.rs` runs
+//! it.
 //!
-//! It follows `src/services/watch/uplink.rs`: while its node reaches hardly anybody, it calls a member away only after its own line
-//! has worked for a while. Otherwise the message would leave in the moment in which a dead line comes back.
+//! It follows `src/services/watch/uplink.rs`: while its node reaches hardly anybody, it calls a
+//! member away only after its own line has worked for a while. Otherwise the message would leave in
+//! the moment in which a dead line comes back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +24,7 @@ const EARLY_POLLS: u32 = 36;
 
 /// The state of `hypernode watch` on one host.
 #[derive(Default)]
-pub struct WatchClient {
+pub(crate) struct WatchClient {
     /// The members that the client has reported to its own owner as away.
     pub called_away: BTreeSet<usize>,
     /// Whether the node was alone or cut off at the last poll, and at the one before.
@@ -37,7 +39,7 @@ pub struct WatchClient {
 
 impl WatchClient {
     /// Records whether a poll has found the node isolated.
-    pub fn on_poll(&mut self, is_isolated: bool, has_line: bool, now: u64) {
+    pub(crate) fn on_poll(&mut self, is_isolated: bool, has_line: bool, now: u64) {
         self.is_isolated = [is_isolated, self.is_isolated[0]];
         self.isolated_polls = if is_isolated { self.isolated_polls + 1 } else { 0 };
         if (1..=EARLY_POLLS).contains(&self.isolated_polls) {
@@ -47,7 +49,7 @@ impl WatchClient {
 
     /// Whether the client trusts its own internet connection enough to report a member as away.
     /// Probes it if necessary.
-    pub fn trusts_connection(&mut self, has_line: bool, now: u64) -> bool {
+    pub(crate) fn trusts_connection(&mut self, has_line: bool, now: u64) -> bool {
         if self.is_isolated == [false; 2] {
             return true;
         }
@@ -60,8 +62,9 @@ impl WatchClient {
         works_since.is_some_and(|since| tried_at >= since + STEADY_MS)
     }
 
-    /// Tries to write to the owner of a host, unless that has just failed. Returns whether the message has arrived.
-    pub fn send(&mut self, to: usize, occasion: Occasion, has_line: bool, now: u64) -> bool {
+    /// Tries to write to the owner of a host, unless that has just failed. Returns whether the
+    /// message has arrived.
+    pub(crate) fn send(&mut self, to: usize, occasion: Occasion, has_line: bool, now: u64) -> bool {
         let (due, wait) = self.retries.get(&(to, occasion)).copied().unwrap_or_default();
         if now < due || occasion == Occasion::Away && !self.trusts_connection(has_line, now) {
             return false;

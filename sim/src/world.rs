@@ -1,7 +1,8 @@
-//! The world: virtual time, the hosts in it, and the driver of each, which does what the shell does for a real node.
+//! The world: virtual time, the hosts in it, and the driver of each, which does what the shell does
+//! for a real node.
 //!
-//! One event goes in, its effects happen in order, then comes the next event. Times are virtual milliseconds from the
-//! start of the world.
+//! One event goes in, its effects happen in order, then comes the next event. Times are virtual
+//! milliseconds from the start of the world.
 
 mod controls;
 mod cut;
@@ -44,13 +45,13 @@ use super::trace::Trace;
 use super::traffic::Traffic;
 use super::watch_client::WatchClient;
 
-pub use controls::Loss;
+pub(crate) use controls::Loss;
 use cut::StepCut;
 use link::Origin;
 use relay::{OpenTicket, TicketHolder};
 
 /// Something that is scheduled to happen at a virtual time.
-pub enum Task {
+pub(crate) enum Task {
     /// A host's process starts, unless it was started or ended since this was scheduled.
     Start(Process),
     /// The dialling end of a connection finishes its handshake.
@@ -101,7 +102,7 @@ pub enum Task {
 }
 
 /// A simulated network: its hosts, their connections, and virtual time.
-pub struct World {
+pub(crate) struct World {
     pub participants: Rc<Participants>,
     pub hosts: Vec<Host>,
     pub net: Net,
@@ -148,7 +149,7 @@ pub struct World {
 impl World {
     /// Creates a world with this fault plan, in which no host runs yet. Virtual time 0 is the wall
     /// time `start`.
-    pub fn new(
+    pub(crate) fn new(
         participants: Rc<Participants>,
         plan: Vec<Fault>,
         start: Timestamp,
@@ -214,34 +215,34 @@ impl World {
     }
 
     /// The present round by the true time; nothing before the first.
-    pub fn round(&self) -> Option<Round> {
+    pub(crate) fn round(&self) -> Option<Round> {
         self.participants.network.clock.at(self.start.plus(self.now)).map(|(round, _)| round)
     }
 
-    pub fn honest_hosts(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn honest_hosts(&self) -> impl Iterator<Item = usize> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].honest)
     }
 
     /// Makes a host the attacker of a scenario. It follows `script`, and no longer counts as
     /// honest.
-    pub fn corrupt(&mut self, host: usize, script: Box<dyn Script>) {
+    pub(crate) fn corrupt(&mut self, host: usize, script: Box<dyn Script>) {
         self.hosts[host].honest = false;
         self.hosts[host].script = Some(script);
         self.checks.distrust(&self.hosts[host].public());
     }
 
     /// Starts a host's process at a time.
-    pub fn start_at(&mut self, host: usize, time: u64) {
+    pub(crate) fn start_at(&mut self, host: usize, time: u64) {
         self.hosts[host].should_run = true;
         self.queue.add(time, Task::Start(self.process(host)));
     }
 
-    pub fn add(&mut self, time: u64, task: Task) {
+    pub(crate) fn add(&mut self, time: u64, task: Task) {
         self.queue.add(time, task);
     }
 
     /// Runs all events up to and including `time`. Stops early if there are too many violations.
-    pub fn run_until(&mut self, time: u64) {
+    pub(crate) fn run_until(&mut self, time: u64) {
         while !self.checks.should_stop() {
             let Some((now, next)) = self.queue.pop(time) else { break };
             self.now = now;
@@ -256,18 +257,18 @@ impl World {
     }
 
     /// Virtual time of the start of a round, on a perfect clock.
-    pub fn start_of(&self, round: u64) -> u64 {
+    pub(crate) fn start_of(&self, round: u64) -> u64 {
         self.participants.network.clock.start_of(Round(round), Slot(0)).since(self.start)
     }
 
     /// Virtual time at which the last forging slot of a round is over.
-    pub fn end_of_forging(&self, round: u64) -> u64 {
+    pub(crate) fn end_of_forging(&self, round: u64) -> u64 {
         let clock = self.participants.network.clock;
         self.start_of(round) + clock.slot_ms * u64::from(clock.slots)
     }
 
     /// The status of a host's node, if it is running.
-    pub fn status(&self, host: usize) -> Option<Status> {
+    pub(crate) fn status(&self, host: usize) -> Option<Status> {
         let host = &self.hosts[host];
         host.node().map(|node| node.status(host.clock.now(self.now)))
     }

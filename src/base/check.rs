@@ -18,12 +18,12 @@ pub(crate) const MIB: u64 = 1 << 20;
 const DISK_LOW: u64 = 1024 * MIB;
 const DISK_OUT: u64 = 128 * MIB;
 /// Where sysfs is mounted.
-pub const SYS: &str = "/sys";
+pub(crate) const SYS: &str = "/sys";
 
 /// The severity of a finding, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Level {
+pub(crate) enum Level {
     /// Worth knowing, and no fault: it does not change the exit code.
     Note,
     Good,
@@ -33,7 +33,7 @@ pub enum Level {
 
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// What was checked. Scripts rely on these names.
     pub subject: &'static str,
     pub level: Level,
@@ -65,7 +65,7 @@ impl Finding {
     }
 
     /// Converts a failure into a critical finding.
-    pub fn from_failure(subject: &'static str, failure: &Failure) -> Finding {
+    pub(crate) fn from_failure(subject: &'static str, failure: &Failure) -> Finding {
         let action = failure.advice().map(ToOwned::to_owned);
         Finding { subject, level: Level::Critical, message: failure.message().to_owned(), action }
     }
@@ -73,7 +73,7 @@ impl Finding {
 
 /// The subject and text of each warning about disk, temperature and power supply. `config` is the
 /// node's configuration file.
-pub fn warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
+pub(crate) fn warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
     let disk = Layers::read(config).ok().map(|layers| disk(&layers.data_dir()));
     let findings = disk.into_iter().chain(sensors::check(Path::new(SYS)));
     let text = |finding: Finding| match finding.action {

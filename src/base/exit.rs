@@ -1,4 +1,5 @@
-//! Exit codes: the whole table, so that scripts and systemd (`RestartPreventExitStatus`) can rely on it.
+//! Exit codes: the whole table, so that scripts and systemd (`RestartPreventExitStatus`) can rely
+//! on it.
 //!
 //! May import: nothing else of this layer.
 
@@ -26,7 +27,8 @@ pub enum Exit {
     Bug = 70,
     /// The disk is full, or fails.
     Storage = 74,
-    /// Something is in use or not ready, such as a ledger that is being written or a devnet that starts: try later.
+    /// Something is in use or not ready, such as a ledger that is being written or a devnet that
+    /// starts: try later.
     Later = 75,
     /// Another machine signs with this node's key, so the node must not be restarted.
     Elsewhere = 76,

@@ -1,4 +1,5 @@
-//! Why a command failed, for a person and for a program: a stable code, one line, and what to do about it.
+//! Why a command failed, for a person and for a program: a stable code, one line, and what to do
+//! about it.
 //!
 //! May import: `exit`.
 
@@ -25,7 +26,7 @@ pub struct Failure {
 }
 
 /// The result of a command.
-pub type Outcome = Result<Exit, Failure>;
+pub(crate) type Outcome = Result<Exit, Failure>;
 
 impl Failure {
     pub(crate) fn new(
@@ -125,7 +126,8 @@ impl Failure {
     }
 }
 
-/// Errors of parsers may span lines; ours are one line each. Text from outside must not control a terminal.
+/// Errors of parsers may span lines; ours are one line each. Text from outside must not control a
+/// terminal.
 fn one_line(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     plain(&lines.collect::<Vec<_>>().join(" ")).into_owned()

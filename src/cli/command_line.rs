@@ -13,7 +13,7 @@ use argh::{CommandInfoWithArgs, FlagInfoKind};
 const GLOBAL_OPTIONS: [(&str, bool); 3] = [("--config", true), ("--api", true), ("--json", false)];
 
 /// The words of a command line, by the command that they belong to.
-pub struct CommandLine<'a> {
+pub(crate) struct CommandLine<'a> {
     /// The program itself, and each command word after it.
     levels: Vec<Level<'a>>,
     /// Whether `--json` is given, also to a command that is mistyped.
@@ -30,7 +30,7 @@ struct Level<'a> {
 
 impl<'a> CommandLine<'a> {
     /// Splits the words by command. Invalid words are kept, so that argh reports them.
-    pub fn read(program: CommandInfoWithArgs, words: &[&'a str]) -> CommandLine<'a> {
+    pub(crate) fn read(program: CommandInfoWithArgs, words: &[&'a str]) -> CommandLine<'a> {
         let mut levels = Vec::new();
         let mut level = Level::new(None, program);
         let mut movable = Vec::new();
@@ -72,7 +72,7 @@ impl<'a> CommandLine<'a> {
     }
 
     /// The words in the order in which argh takes them.
-    pub fn words(&self) -> Vec<&'a str> {
+    pub(crate) fn words(&self) -> Vec<&'a str> {
         let mut words = Vec::new();
         for level in &self.levels {
             words.extend(level.name);
@@ -91,33 +91,33 @@ impl<'a> CommandLine<'a> {
 
     /// Whether the word `help` is an ordinary argument here, which argh would take for a request
     /// for help.
-    pub fn has_help_as_argument(&self) -> bool {
+    pub(crate) fn has_help_as_argument(&self) -> bool {
         self.levels.last().is_some_and(Level::has_help_as_argument)
     }
 
     /// The command words, such as `["db", "stat"]`.
-    pub fn command(&self) -> Vec<&'a str> {
+    pub(crate) fn command(&self) -> Vec<&'a str> {
         self.levels.iter().filter_map(|level| level.name).collect()
     }
 
     /// Whether the command has this option, given or not.
-    pub fn declares(&self, option: &str) -> bool {
+    pub(crate) fn declares(&self, option: &str) -> bool {
         self.levels.iter().any(|level| level.declares(option))
     }
 
     /// Whether this option is given.
-    pub fn has(&self, option: &str) -> bool {
+    pub(crate) fn has(&self, option: &str) -> bool {
         self.levels.iter().flat_map(|level| &level.options).any(|(name, _)| *name == option)
     }
 
     /// The value that is given for an option.
-    pub fn value(&self, option: &str) -> Option<&'a str> {
+    pub(crate) fn value(&self, option: &str) -> Option<&'a str> {
         let mut options = self.levels.iter().flat_map(|level| &level.options);
         options.find(|(name, _)| *name == option).and_then(|(_, value)| *value)
     }
 
     /// The last word that is neither command nor option.
-    pub fn last_argument(&self) -> Option<&'a str> {
+    pub(crate) fn last_argument(&self) -> Option<&'a str> {
         self.levels.last()?.rest.last().copied()
     }
 }

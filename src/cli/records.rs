@@ -1,4 +1,5 @@
-//! The commands of the group "Records". They write and read texts, make and verify proofs, and use or serve the key-value store.
+//! The commands of the group "Records". They write and read texts, make and verify proofs, and use
+//! or serve the key-value store.
 //!
 //! May import: nothing else of the commands.
 

@@ -1,9 +1,10 @@
 //! Sets a board up from the file that its owner has put on the card.
 //!
-//! Most boards never see a screen or a keyboard. Raspberry Pi Imager asks whoever flashes a card for the name of the board, a user, an
-//! SSH key and the wifi, and writes the answers to `rpi-preseed.toml` on the boot partition. Every computer can read that partition, so
-//! the file can also be written by hand. It has two sections of our own: `[hypernode]` says what network to join, and `[update]` where
-//! new versions come from.
+//! Most boards never see a screen or a keyboard. Raspberry Pi Imager asks whoever flashes a card
+//! for the name of the board, a user, an SSH key and the wifi, and writes the answers to
+//! `rpi-preseed.toml` on the boot partition. Every computer can read that partition, so the file
+//! can also be written by hand. It has two sections of our own: `[hypernode]` says what network to
+//! join, and `[update]` where new versions come from.
 //!
 //! The board runs this command whenever it starts. If the file is there:
 //!
@@ -42,8 +43,8 @@ mod wlan;
 const FILE_MAX: u64 = 64 * 1024;
 /// The report for the owner, which is written beside the preseed file.
 const REPORT: &str = "hypernode-board.txt";
-/// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS. Nothing on our card reads them. The script
-/// `light` has this list too.
+/// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS.
+/// Nothing on our card reads them. The script `light` has this list too.
 const OLD_FILES: [&str; 3] = ["user-data", "network-config", "firstrun.sh"];
 
 /// The sections of the file, sorted by what became of them.
@@ -59,7 +60,7 @@ struct SectionResults {
 }
 
 /// The file with the owner's settings for a new board.
-pub struct Preseed {
+pub(crate) struct Preseed {
     pub file: PathBuf,
     /// Whether to only look for mistakes, and change nothing.
     pub is_dry_run: bool,
@@ -68,7 +69,7 @@ pub struct Preseed {
 impl Preseed {
     /// Applies the file, and writes the report beside it. Returns the mistakes that were found, or
     /// `None` if the board is already set up and there is nothing to do.
-    pub fn run(&self) -> Result<Option<Vec<String>>, Failure> {
+    pub(crate) fn run(&self) -> Result<Option<Vec<String>>, Failure> {
         let report = self.file.with_file_name(REPORT);
         // A card without a report is new, and its owner has to be told that the file is missing.
         let is_set_up = !self.is_dry_run && file::exists(&report)?;

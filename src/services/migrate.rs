@@ -115,7 +115,7 @@ fn detach_from_devnet(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// An old file or directory of a node, if it has one, and the node's configuration file.
-pub fn find_old_file(layers: &Layers) -> Option<(PathBuf, Option<PathBuf>)> {
+pub(crate) fn find_old_file(layers: &Layers) -> Option<(PathBuf, Option<PathBuf>)> {
     // The sign state is migrated last, so if it has the current format, the database does too.
     let of_state = || {
         let (sign_dir, data_dir) = (layers.sign_dir(), layers.data_dir());

@@ -1,10 +1,12 @@
 //! Installs new versions of hypernode from publishers whom the machine's owner trusts
 //! (`docs/internals/boards.md`).
 //!
-//! A release is a directory with packages for boards, `release.toml`, which describes them, and signatures of that file. Any web
-//! server, disk or USB stick can hold it, because nothing about the place is trusted. What counts is that most of the publishers
-//! whose keys are in the settings have signed. So we read in this order, and each step trusts only what the step before has
-//! proven: the signatures, then the description, then the package, whose size and hash the description gives.
+//! A release is a directory with packages for boards, `release.toml`, which describes them, and
+//! signatures of that file. Any web server, disk or USB stick can hold it, because nothing about
+//! the place is trusted. What counts is that most of the publishers whose keys are in the settings
+//! have signed. So we read in this order, and each step trusts only what the step before has
+//! proven: the signatures, then the description, then the package, whose size and hash the
+//! description gives.
 //!
 //! An unattended board installs a release (`apply`) when it is its turn among the members (`turn`),
 //! and keeps it only if the node is healthy with it (`trial`).
@@ -55,7 +57,7 @@ pub fn news() -> Vec<String> {
 }
 
 /// A release that the publishers have signed, and where its packages are.
-pub struct VerifiedRelease {
+pub(crate) struct VerifiedRelease {
     pub release: Release,
     /// The description and its signatures, as they came.
     texts: [String; 2],
@@ -82,12 +84,12 @@ impl VerifiedRelease {
     }
 
     /// The package for this machine, if the release is newer than this program.
-    pub fn package(&self) -> Result<Option<&Package>, Failure> {
+    pub(crate) fn package(&self) -> Result<Option<&Package>, Failure> {
         self.machine.package(&self.release).map_err(refused)
     }
 
     /// Copies the release into `dir`. Returns the path of its package, if the release is newer.
-    pub fn download(&self, dir: &Path) -> Result<Option<PathBuf>, Failure> {
+    pub(crate) fn download(&self, dir: &Path) -> Result<Option<PathBuf>, Failure> {
         let wanted = self.package();
         let path = match &wanted {
             Ok(Some(package)) => Some(package::download(package, &self.source, dir)?),
@@ -102,7 +104,7 @@ impl VerifiedRelease {
     }
 
     /// The message for a release that is not newer than this program.
-    pub fn nothing_newer(&self) -> String {
+    pub(crate) fn nothing_newer(&self) -> String {
         format!("this is hypernode {}, and there is no newer version", self.machine.version)
     }
 }

@@ -1,12 +1,14 @@
 //! Reports what an owner should know, as it happens: members that are away, problems of this node,
 //! open decisions.
 //!
-//! With `--on-change` it starts a program for each message, which sends it to the owner. Then it also does what other members ask of
-//! this node: it sends messages to their owners when they are away (`core/src/monitor/watchers.rs`).
+//! With `--on-change` it starts a program for each message, which sends it to the owner. Then it
+//! also does what other members ask of this node: it sends messages to their owners when they are
+//! away (`core/src/monitor/watchers.rs`).
 //!
-//! It polls the node every few seconds for the present situation, and compares that with what it has reported. So everything is reported
-//! once, also when the node restarts, and with `--remember` when this command restarts. A list of events in the node would be simpler. But a
-//! client that starts late would miss some of them, or report them twice.
+//! It polls the node every few seconds for the present situation, and compares that with what it
+//! has reported. So everything is reported once, also when the node restarts, and with `--remember`
+//! when this command restarts. A list of events in the node would be simpler. But a client that
+//! starts late would miss some of them, or report them twice.
 //!
 //! May import: `update`.
 
@@ -34,13 +36,13 @@ mod outbox;
 mod uplink;
 
 /// The time between two polls of the node.
-pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// For this many polls after the node has lost the other members, the uplink is probed even if no
 /// message is waiting.
 const EARLY_PROBE_POLLS: u32 = 36;
 
 /// The running watch service.
-pub struct Service {
+pub(crate) struct Service {
     api: Api,
     config: Option<PathBuf>,
     program: Option<Notifier>,
@@ -58,7 +60,7 @@ pub struct Service {
 
 impl Service {
     /// Loads the saved state, if there is a `state_file`. Without a `program` nothing is sent.
-    pub fn new(
+    pub(crate) fn new(
         api: Api,
         config: Option<PathBuf>,
         program: Option<Notifier>,
@@ -78,7 +80,7 @@ impl Service {
     }
 
     /// Takes the owner's contact from the configuration, in case the node is down from the start.
-    pub fn load_contact(&mut self) {
+    pub(crate) fn load_contact(&mut self) {
         if let Ok(Some(contact)) = Layers::read(self.config.as_deref()).and_then(|it| it.contact())
         {
             self.memory.contact = Some(contact);
@@ -86,7 +88,7 @@ impl Service {
     }
 
     /// Polls the node until an error occurs, and passes each new message to `print`.
-    pub fn run(mut self, mut print: impl FnMut(&Message) -> Result<(), Failure>) -> Outcome {
+    pub(crate) fn run(mut self, mut print: impl FnMut(&Message) -> Result<(), Failure>) -> Outcome {
         loop {
             self.poll(&mut print)?;
             smol::block_on(Timer::after(POLL_INTERVAL));
@@ -189,7 +191,8 @@ impl Service {
         if must_wait { kinds } else { &[] }
     }
 
-    /// Writes to the owners of other members, and reports each message at once: or another member would write as well.
+    /// Writes to the owners of other members, and reports each message at once: or another member
+    /// would write as well.
     fn notify_other_owners(&mut self, now: u64, notices: &[NoticeDocument], isolation: Isolation) {
         for notice in notices {
             let Some(program) = &mut self.program else { return };
@@ -221,6 +224,6 @@ fn ask(api: &Api, order: &WatchOrder) -> Result<WatchDocument, Failure> {
 }
 
 /// The current time in Unix seconds.
-pub fn now() -> u64 {
+pub(crate) fn now() -> u64 {
     SystemClock::start().now().wall.0 / 1000
 }

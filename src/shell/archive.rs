@@ -5,15 +5,15 @@
 //! May import: `host`, `disk`.
 
 mod compression;
-pub mod disks;
-pub mod error;
-pub mod file;
-pub mod loader;
-pub mod objects;
-pub mod place;
-pub mod s3;
+pub(crate) mod disks;
+pub(crate) mod error;
+pub(crate) mod file;
+pub(crate) mod loader;
+pub(crate) mod object_store;
+pub(crate) mod objects;
+pub(crate) mod s3;
 mod snapshots;
-pub mod source;
+pub(crate) mod source;
 mod spaces;
 pub(crate) mod state;
 mod stored_snapshots;

@@ -1,7 +1,8 @@
 //! The loop of a running node: one thread, one input at a time, then all that follows from it.
 //!
-//! Inputs are what the operator asks by a signal, messages that clients submit, the core's own wake-ups, and what connections bring, in
-//! this order: no peer can keep an operator or the clock waiting.
+//! Inputs are what the operator asks by a signal, messages that clients submit, the core's own
+//! wake-ups, and what connections bring, in this order: no peer can keep an operator or the clock
+//! waiting.
 //!
 //! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `memory`.
 
@@ -72,7 +73,8 @@ pub struct RunOptions {
     pub listen: Endpoint,
     /// Where other nodes listen.
     pub peers: Vec<HostPort>,
-    /// The name or address under which other members should dial this node, if the operator has configured one.
+    /// The name or address under which other members should dial this node, if the operator has
+    /// configured one.
     pub public: Option<HostPort>,
     pub discovery: DiscoveryOptions,
     /// Where the owner wants to be told when this node is away.
@@ -96,7 +98,7 @@ pub struct RunOptions {
 
 /// What a node can be started with beyond its `RunOptions`.
 #[derive(Default)]
-pub(crate) struct Extras {
+pub(crate) struct ExtraOptions {
     pub port: Option<HttpPort>,
     pub keep: Keep,
     /// The command that runs the key-value store, and whether to start it at once.
@@ -106,11 +108,14 @@ pub(crate) struct Extras {
 
 /// Runs a node until SIGTERM or SIGINT. On SIGHUP it calls `reload` and applies the result.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
-    run_with((options, Extras::default()), reload)
+    run_with((options, ExtraOptions::default()), reload)
 }
 
 /// Like [`run`], with the additional settings in [`Extras`].
-pub(crate) fn run_with(settings: (RunOptions, Extras), reload: Reload) -> Result<(), RunError> {
+pub(crate) fn run_with(
+    settings: (RunOptions, ExtraOptions),
+    reload: Reload,
+) -> Result<(), RunError> {
     let (options, extras) = settings;
     let tie = match options.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
@@ -142,12 +147,12 @@ pub async fn drive(
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    drive_with(options, Extras::default(), reload, executor, control).await
+    drive_with(options, ExtraOptions::default(), reload, executor, control).await
 }
 
 async fn drive_with(
     options: RunOptions,
-    Extras { port, keep, store, recorder }: Extras,
+    ExtraOptions { port, keep, store, recorder }: ExtraOptions,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
@@ -180,18 +185,18 @@ struct Driver {
     reporter: Reporter,
     submissions: Receiver<Submission>,
     ledger: Option<Watch>,
-    waiting: BTreeMap<RequestId, Sender<Answer>>,
+    pending_replies: BTreeMap<RequestId, Sender<Answer>>,
     last_request: u64,
     control: Receiver<Control>,
     reload: Reload,
     /// Whether the last input was a wake-up. If so, network input goes before the next wake-up, so
     /// that a busy core still hears its peers.
-    woke: bool,
+    last_was_wake: bool,
     /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_IN_A_ROW` at the
     /// start of each iteration.
-    in_a_row: u32,
+    inputs_since_yield: u32,
     /// Set when the core has asked for the process to stop.
-    ended: Option<StopReason>,
+    stop_reason: Option<StopReason>,
 }
 
 enum Work {
@@ -270,13 +275,13 @@ impl Driver {
             reporter: Reporter::default(),
             submissions,
             ledger,
-            waiting: BTreeMap::new(),
+            pending_replies: BTreeMap::new(),
             last_request: 0,
             control,
             reload,
-            woke: false,
-            in_a_row: 0,
-            ended: None,
+            last_was_wake: false,
+            inputs_since_yield: 0,
+            stop_reason: None,
         })
     }
 
@@ -296,7 +301,7 @@ impl Driver {
     /// Runs the main loop. Returns what asked the node to stop, such as "SIGTERM".
     async fn run_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
-            debug_assert!(self.in_a_row < INPUTS_IN_A_ROW);
+            debug_assert!(self.inputs_since_yield < INPUTS_IN_A_ROW);
             match self.next_input().await {
                 Work::Asked(Control::Stop(who)) => return Ok(who),
                 Work::Asked(Control::Reload) => self.reload(),
@@ -304,26 +309,26 @@ impl Driver {
                 Work::Submitted(submission) => self.submit(submission),
                 Work::Ledger => self.poll_ledger(),
                 Work::Input(input) => {
-                    self.woke = matches!(input, Input::Event(Event::Wake));
-                    self.give(input);
+                    self.last_was_wake = matches!(input, Input::Event(Event::Wake));
+                    self.handle_input(input);
                 }
             }
-            if let Some(reason) = self.ended {
+            if let Some(reason) = self.stop_reason {
                 return Err(RunError::Stopped(reason));
             }
-            if let Some(why) = self.tasks.fatal() {
+            if let Some(why) = self.tasks.fatal_failure() {
                 return Err(RunError::System(std::io::Error::other(why)));
             }
             let now = self.clock.now();
             logging::catch_up();
-            self.watch_jobs();
+            self.update_jobs();
             self.api.keep();
             let (reporter, engine) = (&mut self.reporter, &self.engine);
-            self.service.turn(now.mono, || reporter.line(&engine.borrow(), now));
-            self.in_a_row += 1;
-            if self.in_a_row >= INPUTS_IN_A_ROW {
+            self.service.turn(now.mono, || reporter.status_line(&engine.borrow(), now));
+            self.inputs_since_yield += 1;
+            if self.inputs_since_yield >= INPUTS_IN_A_ROW {
                 // Yield, so that connections and the API run even under constant load.
-                self.in_a_row = 0;
+                self.inputs_since_yield = 0;
                 yield_now().await;
             }
         }
@@ -332,7 +337,7 @@ impl Driver {
     async fn next_input(&mut self) -> Work {
         let now = self.clock.now().mono;
         let wait = Duration::from_millis(self.engine.borrow().next_wake().since(now));
-        let may_be_next = self.woke || !wait.is_zero();
+        let may_be_next = self.last_was_wake || !wait.is_zero();
         let is_asked = !self.control.is_empty() || !self.submissions.is_empty();
         if may_be_next && !is_asked && !self.discoverer.has_result() {
             // Fast path: an input that is already queued needs no timer.
@@ -366,7 +371,7 @@ impl Driver {
         let discovery =
             async { Work::Input(Event::Discovery(self.discoverer.next().await).into()) };
         let asked = control.or(submitted).or(discovery);
-        match self.woke {
+        match self.last_was_wake {
             true => asked.or(event).or(wake).or(ledger).await,
             false => asked.or(wake).or(event).or(ledger).await,
         }
@@ -377,34 +382,34 @@ impl Driver {
         let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
         let all: Vec<_> = std::iter::once(first).chain(waiting).collect();
         // Returning drops the reply channels, which clients see as a storage failure.
-        if self.engine.borrow().node().is_err() || self.waiting.len() >= WAITING_MAX {
+        if self.engine.borrow().node().is_err() || self.pending_replies.len() >= WAITING_MAX {
             return;
         }
         let mut requests = Vec::new();
         for Submission { request, answer } in all {
             self.last_request += 1;
-            self.waiting.insert(RequestId(self.last_request), answer);
+            self.pending_replies.insert(RequestId(self.last_request), answer);
             requests.push((RequestId(self.last_request), request));
         }
         self.handle_with_requests(Event::Wake.into(), requests);
     }
 
-    fn give(&mut self, input: impl Into<Input>) {
+    fn handle_input(&mut self, input: impl Into<Input>) {
         self.handle_with_requests(input.into(), Vec::new());
     }
 
     fn handle_with_requests(&mut self, input: Input, requests: Vec<(RequestId, Request)>) {
         let mut from = None;
         if let Input::Event(event) = &input {
-            self.watch_event(event);
+            self.update_jobs_from_event(event);
             if let Event::Received { peer, message, .. } = event {
-                self.api.saw(*peer, message, false);
+                self.api.record_traffic(*peer, message, false);
                 from = Some(*peer);
             }
         }
         let outcome = self.engine.borrow_mut().step(self.clock.now(), input, requests);
         let Outcome { outward, is_lost, stop } = outcome;
-        self.ended = self.ended.or(stop);
+        self.stop_reason = self.stop_reason.or(stop);
         for output in outward {
             match output {
                 Output::Send { peers, message } => self.tcp.send_extension(&peers, &message),
@@ -423,7 +428,7 @@ impl Driver {
         let members = self.engine.borrow().node().ok().map(|it| it.member_addresses().clone());
         match members {
             Some(members) if !is_lost => self.tcp.set_members(members),
-            Some(_) | None => self.forget(),
+            Some(_) | None => self.drop_connections_and_requests(),
         }
     }
 
@@ -431,11 +436,11 @@ impl Driver {
     fn perform(&mut self, effect: Effect) {
         match effect {
             Effect::Send { peers, message } => {
-                peers.iter().for_each(|peer| self.api.saw(*peer, &message, true));
+                peers.iter().for_each(|peer| self.api.record_traffic(*peer, &message, true));
                 self.tcp.send(&peers, &message);
                 // Yield now so that the message leaves: the next input may block on the disk.
                 if is_latency_critical(&message) {
-                    self.in_a_row = INPUTS_IN_A_ROW;
+                    self.inputs_since_yield = INPUTS_IN_A_ROW;
                 }
             }
             Effect::Dial { endpoint } => self.tcp.dial(endpoint),
@@ -443,7 +448,7 @@ impl Driver {
             Effect::Close { peer, reason: ByeReason::Timeout } => self.tcp.reset(peer),
             Effect::Close { peer, reason: _ } => self.tcp.close(peer),
             Effect::Reply { id, answer } => {
-                if let Some(waiting) = self.waiting.remove(&id) {
+                if let Some(waiting) = self.pending_replies.remove(&id) {
                     // The client may have gone.
                     let _ = waiting.try_send(answer);
                 }
@@ -455,14 +460,14 @@ impl Driver {
 
     /// Drops all connections and pending requests, because the core that knew them has failed or
     /// was replaced.
-    fn forget(&mut self) {
+    fn drop_connections_and_requests(&mut self) {
         self.tcp.clear();
-        self.waiting.clear();
+        self.pending_replies.clear();
     }
 
     async fn stop(mut self) {
         self.service.stopping();
-        self.give(Input::Stopping);
+        self.handle_input(Input::Stopping);
         let Driver { clock, engine, mut tcp, api, ledger, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger, engine.borrow().node()) {
             watch.keep_summary(node.ledger());

@@ -43,13 +43,13 @@ use super::disk::store::{Store, StoreError};
 use super::host::crash;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
-use recording::{Noting, Recorder};
-use room::RoomWatch;
+use disk_monitor::DiskMonitor;
+use recording::{Recorder, RecordingReader};
 use trace::Trace;
 
+mod disk_monitor;
 mod growth;
 pub(crate) mod recording;
-mod room;
 pub(crate) mod trace;
 
 /// How many recent blocks are remembered for the display of forks: a few rounds' worth.
@@ -66,7 +66,8 @@ pub struct Parts {
     pub limits: Limits,
     /// The endpoint at which the driver accepts connections.
     pub listen: Endpoint,
-    /// The name or address under which other members should dial this node, if the operator has configured one.
+    /// The name or address under which other members should dial this node, if the operator has
+    /// configured one.
     pub public: Option<HostPort>,
     /// Hosts of other nodes that the operator has named.
     pub entry_points: Vec<HostPort>,
@@ -84,7 +85,7 @@ pub struct Engine {
     refused_signature: u64,
     recent: VecDeque<RecentBlock>,
     log_throttle: LogThrottle,
-    room: RoomWatch,
+    disk_monitor: DiskMonitor,
     recorder: Option<Recorder>,
     trace: Trace,
     /// Health problems found outside the core.
@@ -178,7 +179,7 @@ impl Engine {
             refused_signature: 0,
             recent: VecDeque::new(),
             log_throttle: LogThrottle::default(),
-            room: RoomWatch::default(),
+            disk_monitor: DiskMonitor::default(),
             recorder,
             trace: Trace::default(),
             troubles: Vec::new(),
@@ -187,7 +188,7 @@ impl Engine {
 
     /// Says for how long blocks without records are kept, from the next event on.
     pub fn set_keep(&mut self, keep: Keep) {
-        self.room.set_keep(keep);
+        self.disk_monitor.set_keep(keep);
     }
 
     /// Passes an event to the core, performs its writes, and returns its effects for peers and
@@ -204,46 +205,52 @@ impl Engine {
         input: Input,
         requests: Vec<(RequestId, Request)>,
     ) -> Outcome {
-        let Some(level) = self.room.take_reserve_change() else {
-            return self.give(now, input, requests);
+        let Some(level) = self.disk_monitor.take_reserve_change() else {
+            return self.step_core(now, input, requests);
         };
-        let mut first = self.give(now, Input::DiskReserve(level), Vec::new());
+        let mut first = self.step_core(now, Input::DiskReserve(level), Vec::new());
         if first.is_lost || first.stop.is_some() {
             return first;
         }
-        let second = self.give(now, input, requests);
+        let second = self.step_core(now, input, requests);
         first.outward.extend(second.outward);
         if second.is_lost { Outcome::lost() } else { Outcome { stop: second.stop, ..first } }
     }
 
-    fn give(&mut self, now: Now, input: Input, requests: Vec<(RequestId, Request)>) -> Outcome {
+    fn step_core(
+        &mut self,
+        now: Now,
+        input: Input,
+        requests: Vec<(RequestId, Request)>,
+    ) -> Outcome {
         let Some(node) = self.supervisor.node_mut() else {
             self.reopen_if_due(now);
             return Outcome::lost();
         };
         let round_ms = self.parts.network.clock.round_ms();
-        let told = self.room.look(now, &mut self.parts.store, node, round_ms);
-        let mut recorder = self.recorder.as_mut().filter(|it| it.ended().is_none());
+        let told = self.disk_monitor.measure_if_due(now, &mut self.parts.store, node, round_ms);
+        let mut recorder = self.recorder.as_mut().filter(|it| it.stop_reason().is_none());
         if let Some(recorder) = &mut recorder {
-            told.into_iter().for_each(|it| recorder.retention(it));
-            recorder.input(now, &input, &requests);
+            told.into_iter().for_each(|it| recorder.record_retention(it));
+            recorder.record_input(now, &input, &requests);
             self.verifier.take_key_results(true);
         }
         let reader = self.parts.store.reader();
         let effects = match recorder {
             None => node.step(now, input, requests, &reader),
             Some(recorder) => {
-                let noting = Noting(&reader, Default::default());
+                let noting = RecordingReader(&reader, Default::default());
                 let effects = node.step(now, input, requests, &noting);
                 let results = self.verifier.take_key_results(false);
                 if !reader.has_failed() {
-                    recorder.outcome(results, noting, &effects);
+                    recorder.record_outcome(results, noting, &effects);
                 }
                 effects
             }
         };
-        self.trace.seal(now.wall, node.sealed_height());
-        // When a read failed, the core saw nothing there and decided by that: these effects must not happen.
+        self.trace.record_sealed_height(now.wall, node.sealed_height());
+        // When a read failed, the core saw nothing there and decided by that: these effects must
+        // not happen.
         if let Err(error) = reader.finish() {
             self.fail(now, &error, error.action());
             return Outcome::lost();
@@ -280,18 +287,18 @@ impl Engine {
                 continue;
             };
             match effect {
-                Effect::Guard(record) => self.guard(now, record),
+                Effect::Guard(record) => self.record_signature(now, record),
                 Effect::Persist(batch) => match self.parts.store.persist(&batch) {
                     Ok(()) => crash::point(),
                     Err(error) => self.fail(now, &error, error.action()),
                 },
                 Effect::Note(note) => {
-                    self.trace.note(now.wall, &note);
-                    self.note(now.mono, &note);
+                    self.trace.record_note(now.wall, &note);
+                    self.handle_note(now.mono, &note);
                 }
                 Effect::Send { ref message, .. } => {
                     if let Message::Have(ids) = &**message {
-                        self.trace.announce(now.wall, ids);
+                        self.trace.record_announced(now.wall, ids);
                     }
                     outcome.outward.push(effect.into());
                 }
@@ -315,7 +322,7 @@ impl Engine {
         let mut status = self.node()?.status(now);
         // The core's counter restarts when it is reopened. Ours covers the life of the process.
         status.refused_signature = self.refused_signature;
-        status.disk = self.room.status(now, status.round_ms);
+        status.disk = self.disk_monitor.status(now, status.round_ms);
         Ok(status)
     }
 
@@ -356,7 +363,7 @@ impl Engine {
         }
         match open_node(&self.parts, &self.verifier, now, &mut self.recorder) {
             Ok(node) => {
-                self.run(node);
+                self.install_core(node);
                 Ok(Outcome::lost().into())
             }
             Err(error) => {
@@ -371,12 +378,12 @@ impl Engine {
         self.parts.store.close()
     }
 
-    fn run(&mut self, node: Node) {
+    fn install_core(&mut self, node: Node) {
         self.supervisor.run(node);
-        self.room.start_over();
+        self.disk_monitor.reset_reported();
     }
 
-    fn note(&mut self, now: Monotonic, note: &Note) {
+    fn handle_note(&mut self, now: Monotonic, note: &Note) {
         if let Note::SignatureRefused { .. } = note {
             self.refused_signature += 1;
         }
@@ -401,7 +408,7 @@ impl Engine {
         self.recent.push_back(block);
     }
 
-    fn guard(&mut self, now: Now, record: SignRecord) {
+    fn record_signature(&mut self, now: Now, record: SignRecord) {
         match self.parts.guard.record(record) {
             Ok(()) => {
                 crash::point();
@@ -439,7 +446,7 @@ impl Engine {
         {
             Ok(node) => {
                 log::info!("the node goes on");
-                self.run(node);
+                self.install_core(node);
             }
             Err(error) => self.fail(now, &error, error.action()),
         }
@@ -501,9 +508,9 @@ fn open_node(
         contact: parts.contact.clone(),
         is_metered: parts.is_metered,
     };
-    if let Some(recorder) = recorder.as_mut().filter(|it| it.ended().is_none()) {
+    if let Some(recorder) = recorder.as_mut().filter(|it| it.stop_reason().is_none()) {
         let bytes = parts.store.usage().map_or(0, |it| it.used_bytes);
-        recorder.open(now, &setup, &parts.store.reader(), bytes);
+        recorder.record_open(now, &setup, &parts.store.reader(), bytes);
     }
     let reader = parts.store.reader();
     let node = Node::open(setup, now, &reader);

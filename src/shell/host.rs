@@ -1,5 +1,5 @@
-//! The machine and the process. It owns the clocks, signals, what systemd is told, the supervisor of
-//! tasks, the bounds on memory, and the points at which tests crash a node.
+//! The machine and the process. It owns the clocks, signals, what systemd is told, the supervisor
+//! of tasks, the bounds on memory, and the points at which tests crash a node.
 //!
 //! May import: nothing else of the program.
 

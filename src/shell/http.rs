@@ -1,5 +1,5 @@
-//! The API. It owns the server with its routes, the JSON documents that they answer with, the page, and the
-//! client that commands use.
+//! The API. It owns the server with its routes, the JSON documents that they answer with, the page,
+//! and the client that commands use.
 //!
 //! May import: `host`, `disk`, `net`, `engine`, `archive`.
 

@@ -1,4 +1,5 @@
-//! Memory classes: how much a node may hold on the machine it runs on (`docs/internals/architecture.md`).
+//! Memory classes: how much a node may hold on the machine it runs on
+//! (`docs/internals/architecture.md`).
 //!
 //! Every buffer that peers or clients can fill has a limit. This module chooses the limits by the
 //! machine's memory, and adds them up.

@@ -1,4 +1,5 @@
-//! Pruning and archives beside other programs: MinIO, and the last release. `tests/system/interop` provides them, and runs this.
+//! Pruning and archives beside other programs: MinIO, and the last release. `tests/system/interop`
+//! provides them, and runs this.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(

@@ -1,4 +1,5 @@
-//! What only watches a node must never hold it up: a reader of its log that stands still, a terminal under Ctrl-S, a service manager that hangs. The same for a devnet and for `follow`.
+//! What only watches a node must never hold it up: a reader of its log that stands still, a
+//! terminal under Ctrl-S, a service manager that hangs. The same for a devnet and for `follow`.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 #![allow(clippy::disallowed_methods, reason = "processes are waited for")]

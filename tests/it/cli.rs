@@ -1,4 +1,5 @@
-//! The commands as processes: what they print, where, and how they end. Everything that needs no running node.
+//! The commands as processes: what they print, where, and how they end. Everything that needs no
+//! running node.
 
 use std::fs;
 use std::io::Write;

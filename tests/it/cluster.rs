@@ -1,6 +1,6 @@
-//! Real processes on loopback: a devnet from its start to its end, nodes that die and stop, and the commands that ask a
-//! running node. No test here depends on how fast the machine is: what must come is waited for, and how many slots are
-//! filled is not asserted.
+//! Real processes on loopback: a devnet from its start to its end, nodes that die and stop, and the
+//! commands that ask a running node. No test here depends on how fast the machine is: what must
+//! come is waited for, and how many slots are filled is not asserted.
 
 #![allow(clippy::disallowed_methods, reason = "processes are waited for")]
 #![allow(clippy::panic, reason = "a test that cannot go on says so")]

@@ -1,4 +1,5 @@
-//! What an operator and a service manager ask of a running node: SIGHUP, SIGUSR1, SIGTERM, and what it tells systemd.
+//! What an operator and a service manager ask of a running node: SIGHUP, SIGUSR1, SIGTERM, and what
+//! it tells systemd.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 

@@ -1,9 +1,11 @@
-//! A node never signs two blocks for one slot, wherever it crashes. Here whole processes crash: one at each write of a slot in
-//! which it forges, each in a network of its own. Then it is started again in the same slot, with other messages.
-//! `core/src/node/tests/crash_while_forging.rs` has the same for the core alone.
+//! A node never signs two blocks for one slot, wherever it crashes. Here whole processes crash: one
+//! at each write of a slot in which it forges, each in a network of its own. Then it is started
+//! again in the same slot, with other messages. `core/src/node/tests/crash_while_forging.rs` has
+//! the same for the core alone.
 //!
-//! All networks keep the same time, so that the whole takes little more than two slots. Their blocks need two messages,
-//! which come from founders that do not run: so it is the test that says when a node forges.
+//! All networks keep the same time, so that the whole takes little more than two slots. Their
+//! blocks need two messages, which come from founders that do not run: so it is the test that says
+//! when a node forges.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(clippy::disallowed_methods, reason = "real nodes keep real time")]
@@ -31,7 +33,8 @@ use crate::test_node::{TestNode, copy, duty};
 
 /// A node has seven tenths of a slot to crash, start again and try again. A slow machine gets more.
 const SLOT_SECONDS_MIN: u64 = 10;
-/// One more than a slot has points to crash at: four for a message on disk, four for a signature, four for a block.
+/// One more than a slot has points to crash at: four for a message on disk, four for a signature,
+/// four for a block.
 const CRASH_POINTS: u64 = 13;
 /// The founders' weights: the node under test, which has the most tickets, its peer, one that
 /// starts late, and four that only sign messages.
@@ -110,7 +113,8 @@ impl TestNetwork {
         hash
     }
 
-    /// Gives the node what it needs to forge in the slot in which it crashes. Returns what it has signed by then, if it crashes.
+    /// Gives the node what it needs to forge in the slot in which it crashes. Returns what it has
+    /// signed by then, if it crashes.
     fn forge_until_crash(&mut self) -> Option<Option<BlockHash>> {
         if self.node.submit(&self.messages(&SENDERS_BEFORE)) {
             return None;
@@ -170,7 +174,8 @@ impl TestNetwork {
 
 /// A name with which the node under test is the juror of all slots of round 0.
 ///
-/// The search can take seconds. Ports do not change the draw, so one name serves all networks of this timing.
+/// The search can take seconds. Ports do not change the draw, so one name serves all networks of
+/// this timing.
 fn name_with_one_juror(timing: Timing) -> String {
     let is_ours = |name: &String| {
         let sample = network(name, 0, timing);
@@ -179,8 +184,8 @@ fn name_with_one_juror(timing: Timing) -> String {
     (0..).map(|attempt: u32| format!("crash-{attempt}")).find(is_ours).unwrap()
 }
 
-/// A clock that leaves this machine the time that it needs just now, and the name that goes with it.
-/// What it needs is measured, by starting as many networks once before.
+/// A clock that leaves this machine the time that it needs just now, and the name that goes with
+/// it. What it needs is measured, by starting as many networks once before.
 fn timing_for_this_machine() -> (Timing, String) {
     let (folder, began) = (tempfile::tempdir().unwrap(), Timing::now());
     let start = |number| TestNetwork::start(folder.path(), "rehearsal", number, began);
@@ -319,8 +324,8 @@ fn restore_old_database(network: &mut TestNetwork, database: &Path) -> (BlockHas
     (only, late)
 }
 
-/// Only its sign state keeps the node from showing another block to who is there now. Then the peer goes on, and all have
-/// the first one.
+/// Only its sign state keeps the node from showing another block to who is there now. Then the peer
+/// goes on, and all have the first one.
 fn check_restored_node(network: &mut TestNetwork, only: BlockHash, late: &mut TestNode) {
     let (outcome, _) = network.forge_after_restart(Some(only));
     assert_eq!(outcome, Outcome::NoBlock);

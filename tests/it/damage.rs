@@ -1,7 +1,7 @@
 //! A database that lost bits: `db check` finds each that matters, and nothing ends a process.
 //!
-//! What does not matter is what the node reads as before. Whether it does, a process of its own says: LMDB follows
-//! what a page says, and a page that is damaged may end it by a signal.
+//! What does not matter is what the node reads as before. Whether it does, a process of its own
+//! says: LMDB follows what a page says, and a page that is damaged may end it by a signal.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 

@@ -1,7 +1,7 @@
 //! What several tests of the disk need.
 //!
-//! Tests that must end in a process of their own run this same program again, with one of its tests and a variable set.
-//! Without the variable such a test does nothing: its parent runs it.
+//! Tests that must end in a process of their own run this same program again, with one of its tests
+//! and a variable set. Without the variable such a test does nothing: its parent runs it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,8 @@ pub fn quick() -> tempfile::TempDir {
     tempfile::tempdir_in(memory).or_else(|_| tempfile::tempdir()).expect("a place for files")
 }
 
-/// Puts a new file in the place of one, thousands of times if need be: ext4 flushes a file that is written over.
+/// Puts a new file in the place of one, thousands of times if need be: ext4 flushes a file that is
+/// written over.
 pub fn put_file(path: &Path, bytes: &[u8]) {
     if path.exists() {
         std::fs::remove_file(path).expect("it is ours");

@@ -1,7 +1,8 @@
-//! The draw of jurors is fair: 20,000 beacons, 19 slots, counts beside those of the Python hypernode.
+//! The draw of jurors is fair: 20,000 beacons, 19 slots, counts beside those of the Python
+//! hypernode.
 //!
-//! The beacons are fixed, so the figures are the same in every run. `cargo test --test it draw -- --nocapture` shows
-//! them.
+//! The beacons are fixed, so the figures are the same in every run.
+//! `cargo test --test it draw -- --nocapture` shows them.
 
 use std::collections::BTreeMap;
 

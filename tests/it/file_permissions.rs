@@ -38,8 +38,8 @@ impl Home {
         node.stop();
         // Other users must be able to reach the binary.
         let binary = folder.path().join("hypernode");
-        // Not by this process: while another test starts a program, that holds the new file open for writing for a moment, and a file
-        // that somebody writes cannot be run.
+        // Not by this process: while another test starts a program, that holds the new file open
+        // for writing for a moment, and a file that somebody writes cannot be run.
         let copied = Command::new("cp").arg(env!("CARGO_BIN_EXE_hypernode")).arg(&binary).status();
         assert!(copied.unwrap().success());
         fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();

@@ -1,4 +1,5 @@
-//! `halt` on the directory of a node that does not run; `shell/http/api/tests.rs` has it of one that does.
+//! `halt` on the directory of a node that does not run; `shell/http/api/tests.rs` has it of one
+//! that does.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 

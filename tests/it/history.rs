@@ -1,5 +1,5 @@
-//! Chains with seals, made with the rules alone: each block by its juror, with the reveal that is due, naming the newest
-//! seal that is known.
+//! Chains with seals, made with the rules alone: each block by its juror, with the reveal that is
+//! due, naming the newest seal that is known.
 
 use std::rc::Rc;
 

@@ -1,5 +1,6 @@
-//! Nodes with real databases that run in virtual time, to make a long past quickly. Their directories are those of real nodes, and the
-//! past ends at the present. So the program can go on from there.
+//! Nodes with real databases that run in virtual time, to make a long past quickly. Their
+//! directories are those of real nodes, and the past ends at the present. So the program can go on
+//! from there.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 #![allow(clippy::disallowed_methods, reason = "the past ends at the real time")]
@@ -208,8 +209,9 @@ impl Mesh {
         self.ask(node, Request::Write(Box::new(order)));
     }
 
-    /// The only founder writes its call number `calls` of a program that is not there, and then holds these bytes as its snapshot.
-    /// Three rounds pass, and then it is agreed. Returns the file, relative to a node's directory.
+    /// The only founder writes its call number `calls` of a program that is not there, and then
+    /// holds these bytes as its snapshot. Three rounds pass, and then it is agreed. Returns the
+    /// file, relative to a node's directory.
     pub fn call_and_hold_snapshot(&mut self, calls: u64, bytes: &[u8]) -> PathBuf {
         self.write_into(0, PROGRAM_TOPIC, format!("call {calls}"));
         self.pass(1);

@@ -1,5 +1,6 @@
-//! Power cuts replayed: a child works on a store and a sign state, each write and flush of it is recorded, and what a
-//! card could hold at any moment is built and opened. Nothing is damaged, and nothing acknowledged is lost.
+//! Power cuts replayed: a child works on a store and a sign state, each write and flush of it is
+//! recorded, and what a card could hold at any moment is built and opened. Nothing is damaged, and
+//! nothing acknowledged is lost.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 // The recorder is preloaded, and knows the calls of this C library.

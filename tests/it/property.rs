@@ -1,5 +1,6 @@
-//! What holds for all values: drawn at random from a fixed seed, so that a failure is there again the next time.
-//! `PROPTEST_RNG_SEED=n cargo test --test it property` tries others, `PROPTEST_CASES=n` more.
+//! What holds for all values: drawn at random from a fixed seed, so that a failure is there again
+//! the next time. `PROPTEST_RNG_SEED=n cargo test --test it property` tries others,
+//! `PROPTEST_CASES=n` more.
 
 mod arbitrary;
 mod beacon;
@@ -13,7 +14,8 @@ mod voters;
 
 use proptest::test_runner::{Config, RngSeed};
 
-/// The configuration of a test with this many cases, unless the environment asks for another number or seed.
+/// The configuration of a test with this many cases, unless the environment asks for another number
+/// or seed.
 #[allow(clippy::disallowed_methods, reason = "the environment sets how long a test runs")]
 fn cases(number: u32) -> Config {
     let mut config = Config { failure_persistence: None, ..Config::default() };

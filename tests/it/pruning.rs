@@ -1,4 +1,5 @@
-//! Pruning, the jump, exports and archives, with the program and real databases. The past is made in virtual time.
+//! Pruning, the jump, exports and archives, with the program and real databases. The past is made
+//! in virtual time.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 #![cfg(debug_assertions)]

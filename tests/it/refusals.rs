@@ -1,4 +1,5 @@
-//! What a node says when its directories, sockets or clock are not what they should be: what is wrong, and what to do.
+//! What a node says when its directories, sockets or clock are not what they should be: what is
+//! wrong, and what to do.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 

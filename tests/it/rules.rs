@@ -1,6 +1,7 @@
 //! What is refused, and with which code: every code that a header, a body or a message can get.
 //!
-//! Each case changes one thing of what is valid and signs it again, so that nothing else can be the reason.
+//! Each case changes one thing of what is valid and signs it again, so that nothing else can be the
+//! reason.
 
 mod decisions;
 mod records;

@@ -1,5 +1,5 @@
-//! Networks, keys and messages that tests are made of. Everything follows from fixed names, so that its bytes can be
-//! pinned.
+//! Networks, keys and messages that tests are made of. Everything follows from fixed names, so that
+//! its bytes can be pinned.
 
 use std::rc::Rc;
 
@@ -49,7 +49,8 @@ pub fn any_hash(name: &str) -> Hash {
     hash("sample", &[name.as_bytes()])
 }
 
-/// The file of a network of founders with these weights; each edit replaces a text that must be there.
+/// The file of a network of founders with these weights; each edit replaces a text that must be
+/// there.
 pub fn network_text(weights: &[u8], edits: &[(&str, &str)]) -> String {
     let mut text = HEAD.to_owned();
     for (number, weight) in (0..).zip(weights) {
@@ -94,7 +95,8 @@ impl Sample {
         Sample { network, anchor, plans, verifier: Verifier::default(), keys }
     }
 
-    /// With the keys of more HNs, which are no founders. Their numbers follow those of the founders.
+    /// With the keys of more HNs, which are no founders. Their numbers follow those of the
+    /// founders.
     pub fn with_others(mut self, count: u32) -> Sample {
         let founders = u32::try_from(self.keys.len()).expect("few founders");
         self.keys.extend((founders..founders + count).map(key));

@@ -56,7 +56,8 @@ fn open(dir: &Path) -> Result<SignStateFile, SignStateError> {
     SignStateFile::begin(dir, NETWORK, KEY)
 }
 
-/// What a node would start with, the file being `bytes`: the vote where there is one, or else the block.
+/// What a node would start with, the file being `bytes`: the vote where there is one, or else the
+/// block.
 fn load_from(dir: &Path, bytes: &[u8]) -> Result<Option<SignRecord>, SignStateError> {
     disk::put_file(&dir.join("sign-state"), bytes);
     open(dir).map(|guard| newest(&guard))
@@ -87,7 +88,8 @@ fn signed_records_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let mut guard = open(dir.path()).unwrap();
     assert_eq!(guard.state().block, None);
-    // Less than a round before the next one, or the slots between them would be remembered as unsigned.
+    // Less than a round before the next one, or the slots between them would be remembered as
+    // unsigned.
     let before = BlockRecord { round: Round(299), slot: Slot(6), hash: BlockHash(Hash([1; 32])) };
     guard.record(SignRecord::Block(before)).unwrap();
     guard.record(record(5, 1)).unwrap();

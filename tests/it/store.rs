@@ -1,4 +1,5 @@
-//! The database over LMDB: what was acknowledged is there, errors are told apart, and none of them is a panic.
+//! The database over LMDB: what was acknowledged is there, errors are told apart, and none of them
+//! is a panic.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
@@ -279,7 +280,8 @@ fn child_writes_up_to_a_file_size_limit() {
 fn store_goes_on_after_a_refused_write() {
     let dir = tempfile::tempdir().unwrap();
     let child = disk::command("store::child_writes_up_to_a_file_size_limit", dir.path());
-    // Past the limit a process gets a signal, unless it ignores it; only a shell can say so without unsafe code.
+    // Past the limit a process gets a signal, unless it ignores it; only a shell can say so without
+    // unsafe code.
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", "trap '' XFSZ; exec \"$@\"", "sh"]).arg(child.get_program());
     shell.args(child.get_args());

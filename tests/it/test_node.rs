@@ -144,7 +144,8 @@ impl TestNode {
         let run = format!("exec {} run --config hypernode.toml", env!("CARGO_BIN_EXE_hypernode"));
         command.args(["--quiet", "--flush", "--command", &run, "/dev/null"]);
         let path = std::env::var_os("PATH").unwrap();
-        // It is the child of `script`: the environment ties a node to its parent only, the configuration to any process.
+        // It is the child of `script`: the environment ties a node to its parent only, the
+        // configuration to any process.
         self.edit(
             "hypernode.toml",
             "log = ",
@@ -253,7 +254,8 @@ impl TestNode {
         fs::read_to_string(self.dir.join("log")).unwrap()
     }
 
-    /// Prints its status, its peers and the end of its log. It must not panic, because it runs during a panic.
+    /// Prints its status, its peers and the end of its log. It must not panic, because it runs
+    /// during a panic.
     #[allow(clippy::print_stdout, reason = "the test harness shows it with the failure")]
     fn print_last_state(&self) {
         println!("--- {}", self.dir.display());
@@ -302,7 +304,8 @@ pub fn copy(from: &Path, to: &Path) {
 
 impl Drop for TestNode {
     fn drop(&mut self) {
-        // The directory is about to be deleted, and a failure that happens once in a hundred runs cannot be repeated at will.
+        // The directory is about to be deleted, and a failure that happens once in a hundred runs
+        // cannot be repeated at will.
         if std::thread::panicking() {
             self.print_last_state();
         }

@@ -1,5 +1,6 @@
-//! The rules of the house that no compiler knows (`docs/internals/architecture.md`): layers, sizes, names, heads of files,
-//! exhaustive matches, and that the documents keep up with the code. Each rule is shown to fail on a bad sample.
+//! The rules of the house that no compiler knows (`docs/internals/architecture.md`): layers, sizes,
+//! names, heads of files, exhaustive matches, and that the documents keep up with the code. Each
+//! rule is shown to fail on a bad sample.
 
 mod circle;
 mod closed;
@@ -81,8 +82,8 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
         (
             "closed_matches",
             "core/src/node/x.rs",
-            "match m {\n Message::Bye(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
-            "match k { 1 => Message::Bye(r), _ => h() }",
+            "match m {\n Extension::Join(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
+            "match k { 1 => Extension::Join(r), _ => h() }",
         ),
         (
             "closed_matches",

@@ -1,4 +1,5 @@
-//! `update`: what a publisher signs is found and downloaded, and everything else is refused in words of its own.
+//! `update`: what a publisher signs is found and downloaded, and everything else is refused in
+//! words of its own.
 
 use std::fs::{self, Permissions};
 use std::io::{Read, Write};

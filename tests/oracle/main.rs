@@ -1,6 +1,7 @@
-//! Our agreement against malachite's, on random schedules: what each answers to every input, and the state it is in after.
-//! `ORACLE_SCHEDULES=100000 cargo test --release --test oracle -- --nocapture` runs many and shows which lines of the
-//! algorithm they took; `ORACLE_FIRST` is the number of the first, to see one again.
+//! Our agreement against malachite's, on random schedules: what each answers to every input, and
+//! the state it is in after. `ORACLE_SCHEDULES=100000 cargo test --release --test oracle --
+//! --nocapture` runs many and shows which lines of the algorithm they took; `ORACLE_FIRST` is the
+//! number of the first, to see one again.
 
 mod malachite;
 mod reference;

@@ -1,17 +1,23 @@
 //! The reference implementation: malachite's state machine and vote keeper, fed with the same
 //! inputs as ours.
 //!
-//! Theirs are the transitions, the lock, the valid value, the thresholds and the equivocations. Ours is what stands between
-//! the two, written the slow way: after each input all that is kept is offered to the state machine again, until it no
-//! longer moves. Where the protocol differs from the paper on purpose, it is here:
-//! - Votes and proposals that the protocol lets go of (`docs/protocol.md` §10) are taken from the keeper too.
-//! - Line 55 counts who has reached or passed a view, proposals included; the keeper would count votes of that view.
-//! - Lines 34 and 47 count who has done that step or passed it; the keeper would count votes of that step.
-//! - A proposal is offered as valid or not by our three verdicts, and not at all while it is unknown.
-//! - Line 49 needs the value to be named by anything, in any verdict; malachite wants a valid proposal of that view.
+//! Theirs are the transitions, the lock, the valid value, the thresholds and the equivocations.
+//! Ours is what stands between the two, written the slow way: after each input all that is kept is
+//! offered to the state machine again, until it no longer moves. Where the protocol differs from
+//! the paper on purpose, it is here:
+//! - Votes and proposals that the protocol lets go of (`docs/protocol.md` §10) are taken from the
+//!   keeper too.
+//! - Line 55 counts who has reached or passed a view, proposals included; the keeper would count
+//!   votes of that view.
+//! - Lines 34 and 47 count who has done that step or passed it; the keeper would count votes of
+//!   that step.
+//! - A proposal is offered as valid or not by our three verdicts, and not at all while it is
+//!   unknown.
+//! - Line 49 needs the value to be named by anything, in any verdict; malachite wants a valid
+//!   proposal of that view.
 //! - A prepare quorum that comes as a whole becomes `valid`, and counts as one in its own view.
-//! - The proposer waits for its own proposal as others do: line 21 is taken without being proposer, and lines 14 to 19 when
-//!   the schedule says so.
+//! - The proposer waits for its own proposal as others do: line 21 is taken without being proposer,
+//!   and lines 14 to 19 when the schedule says so.
 
 use std::rc::Rc;
 
@@ -304,7 +310,8 @@ impl Reference {
         self.keeper.is_threshold_met(&Round::new(view), kind, threshold)
     }
 
-    /// All inputs of the state machine whose condition holds, in the order in which our instance asks.
+    /// All inputs of the state machine whose condition holds, in the order in which our instance
+    /// asks.
     #[allow(clippy::too_many_lines, reason = "one list of all that may happen, in one order")]
     fn offers(&self) -> Vec<(Round, Event<Ctx>)> {
         let params = ThresholdParams::default();
@@ -384,7 +391,8 @@ impl Reference {
         all
     }
 
-    /// The first view and value, in their order, that a quorum committed to, if anything has named it.
+    /// The first view and value, in their order, that a quorum committed to, if anything has named
+    /// it.
     fn committed(&self) -> Option<(u32, Hash)> {
         let now = self.view();
         // A later view is entered before its commits decide.

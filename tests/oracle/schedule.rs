@@ -1,8 +1,9 @@
-//! What may happen to one voter, drawn from a seed: votes and proposals of others in any order, twice or never, time-outs,
-//! restarts, and its own votes coming back.
+//! What may happen to one voter, drawn from a seed: votes and proposals of others in any order,
+//! twice or never, time-outs, restarts, and its own votes coming back.
 //!
-//! Others are honest (one vote for each view and step) except for up to a third by weight, so that no view has two
-//! quorums. Every view has a favourite, which most vote for: without, nothing would ever be agreed on.
+//! Others are honest (one vote for each view and step) except for up to a third by weight, so that
+//! no view has two quorums. Every view has a favourite, which most vote for: without, nothing would
+//! ever be agreed on.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -168,7 +169,8 @@ impl Schedule {
         }
     }
 
-    /// A view as it goes when nearly all goes well up to the commits, which often fail: so locks come about and last.
+    /// A view as it goes when nearly all goes well up to the commits, which often fail: so locks
+    /// come about and last.
     fn whole_view(&mut self, now: u32) -> Input {
         let proposal = self.proposal(now);
         if let Input::Proposal { vote, .. } = &proposal {
@@ -223,7 +225,8 @@ impl Schedule {
         Input::Vote(vote(view, step, self.settle(view, step, voter, value), voter))
     }
 
-    /// What this voter votes there, when it would like to vote for `value`: honest ones have one vote.
+    /// What this voter votes there, when it would like to vote for `value`: honest ones have one
+    /// vote.
     fn settle(&mut self, view: u32, step: Step, voter: u16, value: Option<Hash>) -> Option<Hash> {
         if self.is_byzantine[usize::from(voter)] {
             return value;

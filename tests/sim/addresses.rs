@@ -1,4 +1,5 @@
-//! Members find each other after their addresses have changed, and liars cannot abuse that. `tests/system/homes` does the same with real routers.
+//! Members find each other after their addresses have changed, and liars cannot abuse that.
+//! `tests/system/homes` does the same with real routers.
 
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -158,7 +159,8 @@ fn thousand_addresses_of_a_victim_cause_few_connections() {
     let frame = Message::Addresses(AddressMessage::Records(vec![all_at_once])).to_frame();
     assert!(Message::from_body(frame[0], &frame[FRAME_HEAD..]).is_err());
 
-    // Host 4 stays away, so that the others dial it. Host 3 brings its records, and asks for probes of the victim.
+    // Host 4 stays away, so that the others dial it. Host 3 brings its records, and asks for probes
+    // of the victim.
     homes.switch_off(4);
     let (before, probed) = (homes.status(0), [98; 4].into());
     for port in 1..=1_000 {
@@ -195,7 +197,8 @@ fn replayed_record_does_not_replace_a_newer_one() {
     assert_eq!(homes.take_dials(old.ip), 0);
 }
 
-/// Each member gets a new address once a day. `NODES=500 cargo test --test sim traffic_about -- --nocapture` takes minutes.
+/// Each member gets a new address once a day. `NODES=500 cargo test --test sim traffic_about --
+/// --nocapture` takes minutes.
 #[test]
 fn traffic_about_addresses_is_small() {
     let nodes = crate::env_or("NODES", 5);

@@ -1,4 +1,5 @@
-//! Simulated networks in which the network itself, or the power, is against agreement: each a scenario of its own.
+//! Simulated networks in which the network itself, or the power, is against agreement: each a
+//! scenario of its own.
 
 use std::collections::BTreeSet;
 
@@ -143,7 +144,8 @@ fn every_round_is_sealed_whatever_share_of_voters_has_the_new_registry() {
 
 #[test]
 fn unregistered_voters_keep_sealing_until_replaced() {
-    // More than a third: without them the first seal that takes in the registry would be the last one.
+    // More than a third: without them the first seal that takes in the registry would be the last
+    // one.
     let run = late_registry("dropped", 0, 8);
     println!("{run:?}");
     assert_eq!(run.violations, []);
@@ -160,7 +162,8 @@ fn silenced_members_keep_their_votes() {
             println!("seed {seed}, {attackers} silence {victims}: {it:?}");
             assert_eq!(it.violations, []);
             assert_eq!(it.votes[0], it.votes[1], "the attackers' share of the votes");
-            // Tickets go within hours, and only while two thirds are heard: a fifth of them becomes three tenths.
+            // Tickets go within hours, and only while two thirds are heard: a fifth of them becomes
+            // three tenths.
             assert!(2 * it.tickets[1] <= 3 * it.tickets[0], "their share of the tickets");
             assert!(it.sealed >= rounds, "rounds are sealed as ever");
         }
@@ -200,7 +203,8 @@ fn every_round_is_sealed_while_the_registry_changes_and_one_member_is_away() {
 #[test]
 fn silenced_members_regain_their_votes_when_heard_again() {
     let mut silenced = 0;
-    // With some seeds the victims forge in that time, and so are heard. With this one none of them does.
+    // With some seeds the victims forge in that time, and so are heard. With this one none of them
+    // does.
     for seed in 8..8 + env_or("SEEDS", 1) {
         let it = unheard(&seed.to_string(), 10, 2, 3, 24);
         println!("seed {seed}: {it:?}");
@@ -254,7 +258,8 @@ fn every_round_is_sealed_while_members_drop_and_admit_each_other() {
         electorates += run.electorates;
         parameters += run.parameters;
     }
-    // Dropped members forge until their round is over. In one network of some hundreds a block of theirs still comes too late.
+    // Dropped members forge until their round is over. In one network of some hundreds a block of
+    // theirs still comes too late.
     assert!(100 * incomplete <= seeds, "{incomplete} networks with empty slots");
     println!("{incomplete} of {seeds} networks with empty slots");
     let changes = [registries, electorates, parameters];

@@ -23,7 +23,8 @@ fn private_block_proposed_by_its_forger_is_not_sealed() {
     }
 }
 
-/// A seal closes its round, or whoever forges last could wait, and have blocks leave the chain with everybody blamed.
+/// A seal closes its round, or whoever forges last could wait, and have blocks leave the chain with
+/// everybody blamed.
 #[test]
 fn block_withheld_until_after_the_seal_is_ignored_and_nobody_is_charged() {
     use scenario::Moment;
@@ -61,7 +62,8 @@ fn private_chain_of_a_fifth_is_never_followed() {
     }
 }
 
-/// A third of the jurors show headers whose bodies never come: the others forge all the same, and the round is sealed.
+/// A third of the jurors show headers whose bodies never come: the others forge all the same, and
+/// the round is sealed.
 #[test]
 fn headers_without_bodies_at_every_slot_do_not_stop_a_round() {
     use scenario::Bait;
@@ -141,8 +143,8 @@ fn node_with_restored_sign_state_signs_nothing_twice() {
     }
 }
 
-/// Whoever is not heard loses its vote in the end, so a few members must not be able to silence the others.
-/// `SEEDS=50 ROUNDS=20 NODES=25 ATTACKERS=8` tries it for longer.
+/// Whoever is not heard loses its vote in the end, so a few members must not be able to silence the
+/// others. `SEEDS=50 ROUNDS=20 NODES=25 ATTACKERS=8` tries it for longer.
 #[test]
 fn heartbeats_reach_everybody_while_a_third_withholds_announced_messages() {
     let nodes = usize::try_from(env_or("NODES", 16)).expect("small");

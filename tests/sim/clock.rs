@@ -19,7 +19,8 @@ fn host_with_clock_hours_ahead_of_its_peers_signs_nothing() {
     }
 }
 
-/// A block of a slot that is hours away must not keep its forger, nor a small network, from going on.
+/// A block of a slot that is hours away must not keep its forger, nor a small network, from going
+/// on.
 #[test]
 fn host_that_signed_hours_ahead_forges_again_once_its_clock_is_right() {
     for nodes in [1, 2, 3, 5] {
@@ -29,8 +30,9 @@ fn host_that_signed_hours_ahead_forges_again_once_its_clock_is_right() {
     }
 }
 
-/// One follows the other ahead of time and leaves those blocks again when its clock is set right. When their time comes it has
-/// to take them in once more: the other one shows no new tip, because neither forges while their tips differ.
+/// One follows the other ahead of time and leaves those blocks again when its clock is set right.
+/// When their time comes it has to take them in once more: the other one shows no new tip, because
+/// neither forges while their tips differ.
 #[test]
 fn two_members_whose_clocks_were_both_ahead_meet_on_one_chain() {
     let options = Options { seed: "15".to_owned(), nodes: 2, rounds: 16, faults: Mix::None };

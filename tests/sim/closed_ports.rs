@@ -1,5 +1,6 @@
-//! Members behind closed ports are connected with each other, and their owners are told the truth. The simulator holds every
-//! message against what has really happened, so each test here also ends without a false alarm and without an untold outage.
+//! Members behind closed ports are connected with each other, and their owners are told the truth.
+//! The simulator holds every message against what has really happened, so each test here also ends
+//! without a false alarm and without an untold outage.
 
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::watch::Occasion::{Away, Back};

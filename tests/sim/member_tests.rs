@@ -1,4 +1,5 @@
-//! Tests between members: what the figures show when somebody is broken or lies. `--nocapture` prints them.
+//! Tests between members: what the figures show when somebody is broken or lies. `--nocapture`
+//! prints them.
 
 use std::collections::BTreeMap;
 
@@ -121,7 +122,8 @@ fn only_members_without_a_ledger_fail_ledger_samples() {
     assert!(with_ledger == 0 && without > 0, "{run:?}");
 }
 
-/// A round of three slots gets as many tests as an hour of the main network has in 19. `NODES=500` is the long form.
+/// A round of three slots gets as many tests as an hour of the main network has in 19. `NODES=500`
+/// is the long form.
 #[test]
 fn tests_delay_no_seal() {
     const LINK_MS: u64 = 100;

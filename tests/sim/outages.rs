@@ -16,7 +16,8 @@ const FOUNDER: usize = 0;
 /// Who is down and why, from when and until when, in seconds after the beginning of a story.
 type Outage = (usize, Cause, u64, u64);
 
-/// Four friends, three of them behind such a router, live through these outages. Then each must list just them.
+/// Four friends, three of them behind such a router, live through these outages. Then each must
+/// list just them.
 fn assert_listed_everywhere(router: Router, story: &[Outage]) {
     for seed in 1..=env_or("SEEDS", 1) {
         let routers = [Open, router, router, router];

@@ -20,7 +20,8 @@ const HOSTILE: usize = 3;
 fn everybody_notices_a_member_that_vanishes_and_nobody_is_alarmed_for_nothing() {
     // The long form: SEEDS=50.
     for seed in 1..=env_or("SEEDS", 2) {
-        // In a network of 25 most members are not connected with each other. Some lines lose a tenth of their packets.
+        // In a network of 25 most members are not connected with each other. Some lines lose a
+        // tenth of their packets.
         for (nodes, loss) in [(5, 0), (5, 100), (25, 20)] {
             let it = vanish(&seed.to_string(), nodes, loss);
             println!("{nodes} nodes, loss {loss}: {it:?}");
@@ -93,12 +94,14 @@ fn hostile_member_cannot_have_a_member_called_away_that_is_there() {
     assert_eq!(friends.called_away(VICTIM, start), []);
 }
 
-/// The search is less than a minute ahead of the others' clocks, so they take it. But it is more than a minute ahead of the victim's.
+/// The search is less than a minute ahead of the others' clocks, so they take it. But it is more
+/// than a minute ahead of the victim's.
 #[test]
 fn member_whose_clock_is_behind_answers_a_search_that_is_dated_ahead() {
     let mut friends = Friends::new("searches", 25, &[]);
     let (start, member) = (friends.now(), friends.key(VICTIM).public());
-    // In the end the clock is 25 s behind. Then the victim's first answers look older than the loss.
+    // In the end the clock is 25 s behind. Then the victim's first answers look older than the
+    // loss.
     for step_ms in [-5_000, -20_000] {
         friends.step_clock(VICTIM, step_ms);
         let lost_at = friends.wall(HOSTILE).plus(58_000);

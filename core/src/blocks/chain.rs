@@ -1,17 +1,20 @@
-//! The tree of blocks above the last seal, which of its chains is the best, and the state at the end of that one
-//! (`docs/protocol.md` §8, §9).
+//! The tree of blocks above the last seal, which of its chains is the best, and the state at the
+//! end of that one (`docs/protocol.md` §8, §9).
 //!
-//! Jurors forge on what they have seen, so forks are normal. Headers and bodies come from any peer, in any order, and some of
-//! them are made to cost us time. What a block goes through, in this order:
+//! Jurors forge on what they have seen, so forks are normal. Headers and bodies come from any peer,
+//! in any order, and some of them are made to cost us time. What a block goes through, in this
+//! order:
 //!
-//! 1. `add_header` checks what can be checked without its messages: parent, slot, juror, signature. The header joins the
-//!    tree (`tree.rs`), and the weight of its chain is known.
-//! 2. `add_body` stores its messages, if they are those that the header names. A block is *full* when it has its messages
-//!    and so have all blocks below it. Only then is its header written to the database. So a header in the database always
-//!    has its body there, and all its ancestors.
-//! 3. If the full block ends a better chain than ours, it becomes the target, and `advance` (`advance.rs`) goes there step
-//!    by step. Only now are the messages checked, because the state that decides whether they are valid exists only now.
-//! 4. When voters have sealed a block, the best chain must go through it, and what conflicts with it leaves (`finality.rs`).
+//! 1. `add_header` checks what can be checked without its messages: parent, slot, juror, signature.
+//!    The header joins the tree (`tree.rs`), and the weight of its chain is known.
+//! 2. `add_body` stores its messages, if they are those that the header names. A block is *full*
+//!    when it has its messages and so have all blocks below it. Only then is its header written to
+//!    the database. So a header in the database always has its body there, and all its ancestors.
+//! 3. If the full block ends a better chain than ours, it becomes the target, and `advance`
+//!    (`advance.rs`) goes there step by step. Only now are the messages checked, because the state
+//!    that decides whether they are valid exists only now.
+//! 4. When voters have sealed a block, the best chain must go through it, and what conflicts with
+//!    it leaves (`finality.rs`).
 //!
 //! The other files: `path.rs` compares chains and walks between blocks; `sealed.rs` computes sealed
 //! states; `early.rs` takes back blocks from the future; `surplus.rs` limits the blocks of one
@@ -43,7 +46,7 @@ use crate::rules::chain::ChainWeight;
 use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
-use crate::rules::validity::{FUTURE_MS, Parent, Rules, check_size};
+use crate::rules::validity::{CLOCK_SKEW_MS_MAX, Parent, Rules, check_size};
 use crate::types::block::BlockBody;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
@@ -96,7 +99,8 @@ pub enum HeaderVerdict {
     Orphan,
     /// The header's slot has not begun by our clock.
     Future,
-    /// We have taken two other blocks of this forger for this slot; or the chain is too long without a seal (§19).
+    /// We have taken two other blocks of this forger for this slot; or the chain is too long
+    /// without a seal (§19).
     Surplus,
     /// We have rejected this block before, because it or an ancestor has an invalid message.
     Invalid,
@@ -137,16 +141,18 @@ pub struct Chain {
     finality: Finality,
     /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
     cached_builder: RefCell<CachedBuilder>,
-    /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes it.
+    /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes
+    /// it.
     equivocations: Vec<Evidence>,
     first_headers: FirstHeaders,
     /// Counts the headers and bodies added, so that cached results can be invalidated.
     revision: u64,
     pins: Pins,
-    /// Bodies to be deleted from the database: they came before the blocks below them, and then their headers, which were in
-    /// memory only, left the tree.
+    /// Bodies to be deleted from the database: they came before the blocks below them, and then
+    /// their headers, which were in memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
-    /// Blocks that we hold although their slots have not begun. They are in the database only, and come back in time (`early.rs`).
+    /// Blocks that we hold although their slots have not begun. They are in the database only, and
+    /// come back in time (`early.rs`).
     early: Option<EarlyBlocks>,
     declined: DeclinedBlocks,
 }
@@ -220,14 +226,15 @@ impl Chain {
             .max_by_key(|entry| (entry.chain_weight(), std::cmp::Reverse(entry.point.hash)))
     }
 
-    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below it, so questions that come
-    /// with every event look only here. A peer can fill the tree with thousands of headers, but with few tips.
+    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below
+    /// it, so questions that come with every event look only here. A peer can fill the tree with
+    /// thousands of headers, but with few tips.
     pub(crate) fn incomplete_tips(&self) -> impl Iterator<Item = &Entry> {
         self.tree.tips().filter(|entry| !entry.full)
     }
 
-    /// How many blocks up to this one are still to be fetched or applied. Full blocks count only while we are going over to a better
-    /// chain: those of a lighter one may never be applied.
+    /// How many blocks up to this one are still to be fetched or applied. Full blocks count only
+    /// while we are going over to a better chain: those of a lighter one may never be applied.
     pub fn ahead(&self, point: &Point) -> usize {
         let is_to_apply =
             |entry: &Entry| self.target.is_some() && entry.point.height > self.tip.point.height;
@@ -240,15 +247,17 @@ impl Chain {
         count
     }
 
-    /// Whether a seal is not adopted yet, or we hold a better chain that we have not gone over to. Unsealed headers without
-    /// their bodies do not count: see `expects_bodies`.
+    /// Whether a seal is not adopted yet, or we hold a better chain that we have not gone over to.
+    /// Unsealed headers without their bodies do not count: see `expects_bodies`.
     pub fn is_behind(&self) -> bool {
         self.has_work() || self.awaits_seal()
     }
 
-    /// Whether a header that entered the tree less than a slot ago promises a better chain, whose bodies are still missing.
+    /// Whether a header that entered the tree less than a slot ago promises a better chain, whose
+    /// bodies are still missing.
     ///
-    /// Never wait for this without a deadline. A juror can keep the bodies back, and show a new header in every slot.
+    /// Never wait for this without a deadline. A juror can keep the bodies back, and show a new
+    /// header in every slot.
     pub fn expects_bodies(&self, now: Monotonic) -> bool {
         let weight = self.tip.chain_weight();
         self.incomplete_tips().any(|entry| {
@@ -261,8 +270,9 @@ impl Chain {
         std::mem::take(&mut self.equivocations)
     }
 
-    /// Checks a header and takes it into the tree. A third block of one juror for one slot is taken only if it `is_wanted`: when a
-    /// chain goes on through it (`surplus.rs`), or voters agree on it.
+    /// Checks a header and takes it into the tree. A third block of one juror for one slot is taken
+    /// only if it `is_wanted`: when a chain goes on through it (`surplus.rs`), or voters agree on
+    /// it.
     pub fn add_header(
         &mut self,
         now: Now,
@@ -278,7 +288,8 @@ impl Chain {
             return HeaderVerdict::Invalid;
         }
         let fields = &header.header;
-        if self.network.clock.start_of(fields.round, fields.slot) > now.wall.plus(FUTURE_MS) {
+        if self.network.clock.start_of(fields.round, fields.slot) > now.wall.plus(CLOCK_SKEW_MS_MAX)
+        {
             return HeaderVerdict::Future;
         }
         let Some(parent) = self.parent_of(fields, db) else {
@@ -287,7 +298,7 @@ impl Chain {
         if let Some(verdict) = self.check_against_seals(&point, fields, &parent.point, db) {
             return verdict;
         }
-        if self.is_beyond_bound(point.height) && !self.pins.is_last_ancestor(point.hash) {
+        if self.exceeds_unsealed_limit(point.height) && !self.pins.is_last_ancestor(point.hash) {
             return HeaderVerdict::Surplus;
         }
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
@@ -314,7 +325,8 @@ impl Chain {
         HeaderVerdict::Added
     }
 
-    /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or that block itself.
+    /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or
+    /// that block itself.
     fn insert(
         &mut self,
         point: Point,
@@ -336,7 +348,8 @@ impl Chain {
         self.trim();
     }
 
-    /// Drops headers when the tree holds too many. The wanted block and the chains that are being fetched stay, however light they are.
+    /// Drops headers when the tree holds too many. The wanted block and the chains that are being
+    /// fetched stay, however light they are.
     fn trim(&mut self) {
         let gone = self.pins.trim(&mut self.tree, self.tip.point.hash, self.seals.certified());
         self.note_orphan_bodies(gone);
@@ -361,8 +374,8 @@ impl Chain {
         self.invalid.iter().find(|(other, _)| other == hash).map(|(_, why)| *why)
     }
 
-    /// Stores the messages of a block whose header is in the tree. An error means that they are not those of the header, or
-    /// more than any block may have: whoever sent them is to blame.
+    /// Stores the messages of a block whose header is in the tree. An error means that they are not
+    /// those of the header, or more than any block may have: whoever sent them is to blame.
     pub fn add_body(
         &mut self,
         hash: &BlockHash,
@@ -370,7 +383,8 @@ impl Chain {
         db: &mut Overlay,
     ) -> Result<(), Refusal> {
         if let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) {
-            // Other faults show only when the block joins the best chain, and until then it takes room on the disk.
+            // Other faults show only when the block joins the best chain, and until then it takes
+            // room on the disk.
             check_size(messages)?;
             let body = BlockBody::from(messages.to_vec());
             self.rules().check_root(&entry.header.header, &body)?;
@@ -388,7 +402,8 @@ impl Chain {
         self.orphan_bodies.remove(&point);
         self.revision += 1;
         for entry in self.tree.store(hash, parent_is_full) {
-            // The header is written only now, because a header in the database promises that all blocks below it are there.
+            // The header is written only now, because a header in the database promises that all
+            // blocks below it are there.
             let Entry { header, weight, anchor, .. } = &entry;
             let (header, weight, anchor) = ((**header).clone(), *weight, *anchor);
             let stored = tables::StoredHeader { header, weight, anchor };

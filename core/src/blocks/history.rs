@@ -10,7 +10,7 @@ use crate::contract::pruned;
 use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
-use crate::types::merkle::{GrowingTree, Inclusion, join, left_part};
+use crate::types::merkle::{GrowingTree, Inclusion, join, left_subtree_size};
 use crate::types::point::Point;
 
 /// Stores the roots of all subtrees that end with a block which has just joined the best chain.
@@ -29,7 +29,8 @@ pub fn remove(db: &mut Overlay, height: Height) {
     }
 }
 
-/// The path from a block to the root over the first `size` blocks. `None` when the chain is not so long.
+/// The path from a block to the root over the first `size` blocks. `None` when the chain is not so
+/// long.
 pub fn inclusion(db: &dyn Reader, height: Height, size: u64) -> Option<Inclusion> {
     Inclusion::find(height.0.checked_sub(1)?, size, |from, size| subtree_root(db, from, size))
 }
@@ -67,7 +68,10 @@ pub(crate) fn prune_around(db: &mut Overlay, height: Height, limit: Height) {
 
 /// Stores the complete subtrees of a verified path. The others can be computed from the peaks.
 pub(crate) fn store_path(db: &mut Overlay, path: &Inclusion) {
-    store_subtrees(db, path.parts().into_iter().filter(|(_, size, _)| size.is_power_of_two()));
+    store_subtrees(
+        db,
+        path.sibling_subtrees().into_iter().filter(|(_, size, _)| size.is_power_of_two()),
+    );
 }
 
 /// Stores the roots of the largest complete subtrees, which are needed to append more blocks.
@@ -109,7 +113,7 @@ fn subtree_root(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
 }
 
 fn root_from_children(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
-    let left = left_part(size);
+    let left = left_subtree_size(size);
     Some(join(&subtree_root(db, from, left)?, &subtree_root(db, from + left, size - left)?))
 }
 

@@ -1,13 +1,16 @@
 //! The mempool: all valid messages of the last two rounds that we know (`docs/protocol.md` §7).
 //!
-//! A usual mempool drops a message when a block has taken it in. This one keeps it until no block can hold it any more, and
-//! only marks it as *in the chain*. It is still needed: peers ask for it to complete the same block, and after a
-//! reorganisation it may wait for a block again (`docs/protocol/07-messages.md`).
+//! A usual mempool drops a message when a block has taken it in. This one keeps it until no block
+//! can hold it any more, and only marks it as *in the chain*. It is still needed: peers ask for it
+//! to complete the same block, and after a reorganisation it may wait for a block again
+//! (`docs/protocol/07-messages.md`).
 //!
-//! There is at most one message per key, and the first one seen stays. Number and bytes are bounded. When there is no room,
-//! messages in the chain are dropped first, because the database has them, then records, and heartbeats last. A few members that
-//! sign twice on purpose can make thousands of pieces of evidence at once, and whoever is not heard in blocks loses its tickets.
-//! So a heartbeat finds room as long as heartbeats alone do not fill the mempool, and a block takes heartbeats first.
+//! There is at most one message per key, and the first one seen stays. Number and bytes are
+//! bounded. When there is no room, messages in the chain are dropped first, because the database
+//! has them, then records, and heartbeats last. A few members that sign twice on purpose can make
+//! thousands of pieces of evidence at once, and whoever is not heard in blocks loses its tickets.
+//! So a heartbeat finds room as long as heartbeats alone do not fill the mempool, and a block takes
+//! heartbeats first.
 
 #[cfg(test)]
 mod tests;
@@ -21,7 +24,7 @@ use crate::contract::status::{PoolEntry, PoolStatus};
 use crate::rules::names::Names;
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
-use crate::rules::validity::{BlockContext, FUTURE_MS, IdentifiedTx, Rules};
+use crate::rules::validity::{BlockContext, CLOCK_SKEW_MS_MAX, IdentifiedTx, Rules};
 use crate::types::block::BlockBody;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
@@ -44,7 +47,8 @@ struct Waiting {
     bytes: usize,
 }
 
-/// Groups of messages, the most important first. When there is no room, messages of a later group are dropped for those of an earlier one.
+/// Groups of messages, the most important first. When there is no room, messages of a later group
+/// are dropped for those of an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Priority {
     Heartbeats,
@@ -126,7 +130,7 @@ impl Mempool {
     }
 
     /// Whether a message of this key is here, in the chain or not.
-    pub(crate) fn holds(&self, key: &TxKey) -> bool {
+    pub(crate) fn contains_key(&self, key: &TxKey) -> bool {
         self.keys.contains_key(key)
     }
 
@@ -149,7 +153,7 @@ impl Mempool {
         }
         let clock = &rules.network.clock;
         let (now, _) = clock.at(wall).ok_or(Refusal::TooEarly)?;
-        let (soon, _) = clock.at(wall.plus(FUTURE_MS)).ok_or(Refusal::TooEarly)?;
+        let (soon, _) = clock.at(wall.plus(CLOCK_SKEW_MS_MAX)).ok_or(Refusal::TooEarly)?;
         if tx.first_round() > soon {
             return Err(Refusal::TooEarly);
         }
@@ -187,8 +191,8 @@ impl Mempool {
     /// Marks the messages of a block that has joined the best chain as in the chain.
     pub fn joined(&mut self, body: &BlockBody) {
         for (at, tx) in body.messages.iter().enumerate() {
-            // We hold this message, or another one with the same key. The chain can hold only one of them, so the other will
-            // never get into a block.
+            // We hold this message, or another one with the same key. The chain can hold only one
+            // of them, so the other will never get into a block.
             if let Some(id) = self.keys.get(&tx.key()).copied() {
                 self.remove(&id);
             }
@@ -244,8 +248,9 @@ impl Mempool {
         });
         let in_chain = self.in_chain.iter().copied().take_while(|(round, _)| *round < first);
         let over = waiting.chain(in_chain).map(|(_, id)| id);
-        // Records that were signed for later rounds have to go, too: our clock was ahead then. They would keep the same records from being
-        // sent now, because a record has its number whatever the round.
+        // Records that were signed for later rounds have to go, too: our clock was ahead then. They
+        // would keep the same records from being sent now, because a record has its number whatever
+        // the round.
         let over: Vec<TxId> = over.chain(self.records.expired_or_early(round)).collect();
         for id in over {
             self.remove(&id);
@@ -281,7 +286,7 @@ impl Mempool {
     }
 
     /// From now on the records of these writers do not count as waiting for a block.
-    pub(crate) fn refuse(&mut self, writers: BTreeSet<Refused>) {
+    pub(crate) fn set_refused_writers(&mut self, writers: BTreeSet<Refused>) {
         self.records.refused = writers;
     }
 
@@ -324,8 +329,8 @@ impl Mempool {
         self.held.insert(id, PooledTx { tx: Rc::new(tx), bytes, in_chain });
     }
 
-    /// Drops messages until the bounds are kept: first those in the chain, then records, then others than heartbeats, those that have
-    /// waited longest first, and heartbeats last.
+    /// Drops messages until the bounds are kept: first those in the chain, then records, then
+    /// others than heartbeats, those that have waited longest first, and heartbeats last.
     fn make_room(&mut self) {
         debug_assert_eq!(self.keys.len(), self.held.len(), "one message for each key");
         while self.held.len() > self.limits.messages || self.bytes > self.limits.message_bytes {

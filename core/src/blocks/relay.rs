@@ -1,16 +1,18 @@
 //! Spreads messages and new blocks among peers (`docs/protocol.md` §11).
 //!
-//! If every node sent each new message to all its peers, everybody would receive it a dozen times. So only the id is
-//! announced, and a peer that lacks the message asks for it:
+//! If every node sent each new message to all its peers, everybody would receive it a dozen times.
+//! So only the id is announced, and a peer that lacks the message asks for it:
 //!
-//! 1. A message comes into our mempool. Its id waits a moment for others, and then goes to all peers that do not have it
-//!    (`Have`).
+//! 1. A message comes into our mempool. Its id waits a moment for others, and then goes to all
+//!    peers that do not have it (`Have`).
 //! 2. A peer asks for the messages that it lacks (`Want`), and we send them (`Messages`).
-//! 3. The other way round, we ask one peer at a time for a message, and another one only if the first does not deliver. That
-//!    is the harder half, because peers can lie: see `relay/inbound.rs`.
+//! 3. The other way round, we ask one peer at a time for a message, and another one only if the
+//!    first does not deliver. That is the harder half, because peers can lie: see
+//!    `relay/inbound.rs`.
 //!
-//! A new block travels as its header and the ids of its messages. Most of them are in the mempool of the receiver already,
-//! and it asks for the rest. If they do not come in time, `sync` fetches the whole body.
+//! A new block travels as its header and the ids of its messages. Most of them are in the mempool
+//! of the receiver already, and it asks for the rest. If they do not come in time, `sync` fetches
+//! the whole body.
 
 mod inbound;
 #[cfg(test)]
@@ -36,16 +38,17 @@ use crate::types::tx::{Body, TX_BYTES_MAX, Tx};
 use inbound::Inbound;
 
 /// The most requests to one peer that may be unanswered at a time (§11).
-pub const UNANSWERED_MAX: usize = 10;
+pub(crate) const UNANSWERED_MAX: usize = 10;
 /// The most messages in one request (§11). One event verifies at most 64 signatures, some of them
 /// reserved for blocks and votes. That is enough for 32 messages with one signature each. Evidence
 /// has three, so a part of an answer may have to be requested again (`request_again`).
-pub const WANT_IDS_MAX: usize = 32;
-/// How many announcements of missing messages are remembered, from all peers together. That is enough for a hundred peers
-/// with as many messages as each may be asked for at once. An announcement takes up to 200 bytes.
+pub(crate) const WANT_IDS_MAX: usize = 32;
+/// How many announcements of missing messages are remembered, from all peers together. That is
+/// enough for a hundred peers with as many messages as each may be asked for at once. An
+/// announcement takes up to 200 bytes.
 const ANNOUNCEMENTS_MAX: usize = 32_768;
-/// Announced blocks that may wait for their messages at the same time. There can be several, because the next juror may
-/// announce its block before the last one is complete here.
+/// Announced blocks that may wait for their messages at the same time. There can be several,
+/// because the next juror may announce its block before the last one is complete here.
 const PENDING_MAX: usize = 16;
 /// Refused messages that are remembered, so that we do not ask every peer that announces them.
 const REFUSED_MAX: usize = 1_024;
@@ -54,7 +57,7 @@ const HOLDERS_MAX: usize = 64;
 
 /// An announced block whose messages are not all here yet.
 #[derive(Debug)]
-pub struct PendingBlock {
+pub(crate) struct PendingBlock {
     pub point: Point,
     pub ids: Vec<TxId>,
     missing: BTreeSet<TxId>,
@@ -67,7 +70,7 @@ pub struct PendingBlock {
 
 /// The announcements to send, the messages to ask for, and the blocks that wait for messages.
 #[derive(Default)]
-pub struct Relay {
+pub(crate) struct Relay {
     /// How long the id of a new message waits for others, so that they go out together.
     batch_ms: u64,
     /// How long a peer may take to answer before another one is asked.
@@ -84,40 +87,47 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Announcements wait for a hundredth of a slot. In the first seconds of a round all masternodes send their heartbeats,
-    /// and many ids fit into one frame.
-    pub fn new(slot_ms: u64) -> Relay {
+    /// Announcements wait for a hundredth of a slot. In the first seconds of a round all
+    /// masternodes send their heartbeats, and many ids fit into one frame.
+    pub(crate) fn new(slot_ms: u64) -> Relay {
         let answer_ms = (slot_ms / 4).clamp(500, 2_000);
         let batch_ms = (slot_ms / 100).clamp(20, 1_000);
         Relay { batch_ms, answer_ms, inbound: Inbound::new(answer_ms), ..Relay::default() }
     }
 
     /// A message has come into the mempool. It will be announced to all peers that do not have it.
-    pub fn accepted(&mut self, now: Monotonic, id: TxId) {
+    pub(crate) fn on_accepted(&mut self, now: Monotonic, id: TxId) {
         self.inbound.forget(&id);
         self.unannounced.push(id);
         self.flush_at.get_or_insert(now.plus(self.batch_ms));
     }
 
     /// Announces new messages at the end of this event, without waiting for a batch.
-    pub(crate) fn hurry(&mut self, now: Monotonic) {
+    pub(crate) fn announce_now(&mut self, now: Monotonic) {
         self.flush_at = Some(now);
     }
 
-    /// Tells a peer the ids of all messages in the mempool that are in no block yet, for example when it has just connected.
-    pub fn greet(&mut self, ctx: &mut EventContext, peer: PeerId, mempool: &Mempool) {
+    /// Tells a peer the ids of all messages in the mempool that are in no block yet, for example
+    /// when it has just connected.
+    pub(crate) fn announce_mempool(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: PeerId,
+        mempool: &Mempool,
+    ) {
         let ids: Vec<TxId> = mempool.waiting().collect();
         for batch in ids.chunks(IDS_MAX) {
             ctx.out.send(peer, Message::Have(batch.to_vec()));
         }
     }
 
-    pub fn disconnected(&mut self, now: Monotonic, peer: PeerId) {
-        self.inbound.disconnected(now, peer);
+    pub(crate) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) {
+        self.inbound.on_disconnected(now, peer);
     }
 
-    /// A peer announces messages. We ask it for those that we lack, unless another peer has been asked for them.
-    pub fn announced(
+    /// A peer announces messages. We ask it for those that we lack, unless another peer has been
+    /// asked for them.
+    pub(crate) fn on_announced(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -128,41 +138,42 @@ impl Relay {
         let mut unknown = Vec::new();
         for id in ids {
             if mempool.contains(id) {
-                self.holds(*id, from);
+                self.mark_holder(*id, from);
             } else if !self.refused.contains(id) {
                 unknown.push(*id);
             }
         }
-        self.inbound.announced(ctx, from, &unknown, peers);
+        self.inbound.on_announced(ctx, from, &unknown, peers);
     }
 
     /// Handles a peer's answer to our request for messages. False if we did not ask for them.
-    pub fn delivered(
+    pub(crate) fn on_delivered(
         &mut self,
         ctx: &EventContext,
         from: PeerId,
         ids: &[TxId],
         peers: &mut Peers,
     ) -> bool {
-        self.inbound.answered(ctx.now.mono, from, ids, peers)
+        self.inbound.on_answer(ctx.now.mono, from, ids, peers)
     }
 
     /// A message that this peer has delivered was valid, and is in the mempool now.
-    pub fn accepted_from(&mut self, id: TxId, peer: PeerId) {
+    pub(crate) fn on_accepted_from(&mut self, id: TxId, peer: PeerId) {
         self.inbound.credit(peer);
-        self.holds(id, peer);
+        self.mark_holder(id, peer);
     }
 
-    /// These messages have come, but the node may not verify any more signatures during this event. They are not kept, and
-    /// will be asked for again.
-    pub fn put_off(&mut self, ctx: &EventContext, ids: &[TxId]) {
-        self.inbound.put_off(ctx.now.mono, ids);
+    /// These messages have come, but the node may not verify any more signatures during this event.
+    /// They are not kept, and will be asked for again.
+    pub(crate) fn request_again(&mut self, ctx: &EventContext, ids: &[TxId]) {
+        self.inbound.request_again(ctx.now.mono, ids);
     }
 
-    /// A delivered message is not for the mempool, but blocks that wait here may hold it all the same. A member can sign two messages for
-    /// one key and show each to half of the others. If we did not keep the one in the block, half of them would have to fetch the whole
-    /// block each time, and meanwhile the next juror forges on the block before.
-    pub fn keep_for_blocks(&mut self, id: TxId, tx: &Tx) {
+    /// A delivered message is not for the mempool, but blocks that wait here may hold it all the
+    /// same. A member can sign two messages for one key and show each to half of the others. If we
+    /// did not keep the one in the block, half of them would have to fetch the whole block each
+    /// time, and meanwhile the next juror forges on the block before.
+    pub(crate) fn keep_for_blocks(&mut self, id: TxId, tx: &Tx) {
         let bytes = codec::encode(tx).len();
         if bytes > TX_BYTES_MAX + LONG_CONTENT_MAX {
             return;
@@ -175,13 +186,13 @@ impl Relay {
         }
     }
 
-    /// A delivered message was refused. From now on we ignore announcements of it, unless it was only too early or the mempool
-    /// was full.
-    pub fn refused(&mut self, id: &TxId, why: Refusal) {
+    /// A delivered message was refused. From now on we ignore announcements of it, unless it was
+    /// only too early or the mempool was full.
+    pub(crate) fn on_refused(&mut self, id: &TxId, why: Refusal) {
         self.inbound.forget(id);
-        // Blocks with this message cannot be completed from the mempool any more, so they stop waiting here and are left to
-        // `sync`. They are not refused: the mempool has judged the message by our chain, and they may belong to another fork, on
-        // which the message is valid.
+        // Blocks with this message cannot be completed from the mempool any more, so they stop
+        // waiting here and are left to `sync`. They are not refused: the mempool has judged the
+        // message by our chain, and they may belong to another fork, on which the message is valid.
         self.pending.retain(|_, pending| !pending.missing.contains(id));
         let is_transient = matches!(why, Refusal::TooEarly | Refusal::PoolFull);
         if is_transient || self.refused.contains(id) {
@@ -194,12 +205,12 @@ impl Relay {
     }
 
     /// Forgets who has messages that are no longer in the mempool.
-    pub fn retain(&mut self, mempool: &Mempool) {
+    pub(crate) fn retain(&mut self, mempool: &Mempool) {
         self.holders.retain(|id, _| mempool.contains(id));
     }
 
     /// Sends announcements that are due, and asks other peers where answers are late.
-    pub fn tick(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &mut Peers) {
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &mut Peers) {
         if self.flush_at.is_some_and(|at| ctx.now.mono >= at) {
             self.flush(ctx, mempool, peers);
         }
@@ -207,21 +218,24 @@ impl Relay {
         self.pending.retain(|_, pending| pending.deadline > ctx.now.mono);
     }
 
-    /// When `tick` has to send announcements, or to ask another peer because an answer is late. Blocks whose time runs out are
-    /// not counted: while `sync` holds back for such a block, it wakes the node every second, and `tick` runs, too.
-    pub fn due(&self) -> Option<Monotonic> {
+    /// When `tick` has to send announcements, or to ask another peer because an answer is late.
+    /// Blocks whose time runs out are not counted: while `sync` holds back for such a block, it
+    /// wakes the node every second, and `tick` runs, too.
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         [self.flush_at, self.inbound.due()].into_iter().flatten().min()
     }
 
-    /// Whether a block waits here for missing messages, so that `sync` need not fetch its body yet. A block can also stop waiting
-    /// without being complete: because its time is over, or because a message was refused or dropped. Then `sync` fetches the
-    /// whole body, once we have had the header for a second.
-    pub fn is_pending(&self, hash: &BlockHash) -> bool {
+    /// Whether a block waits here for missing messages, so that `sync` need not fetch its body yet.
+    /// A block can also stop waiting without being complete: because its time is over, or because a
+    /// message was refused or dropped. Then `sync` fetches the whole body, once we have had the
+    /// header for a second.
+    pub(crate) fn is_pending(&self, hash: &BlockHash) -> bool {
         self.pending.contains_key(hash)
     }
 
-    /// Announces our new tip, which is one block further, to the peers that do not have this block. Returns these peers.
-    pub fn announce_block(
+    /// Announces our new tip, which is one block further, to the peers that do not have this block.
+    /// Returns these peers.
+    pub(crate) fn announce_block(
         &mut self,
         ctx: &mut EventContext,
         hash: BlockHash,
@@ -240,9 +254,10 @@ impl Relay {
         to
     }
 
-    /// A peer announces a block. Returns its messages when the mempool has them all; otherwise asks for those that are missing,
-    /// even for those that we have refused before: they may be valid by now.
-    pub fn block_announced(
+    /// A peer announces a block. Returns its messages when the mempool has them all; otherwise asks
+    /// for those that are missing, even for those that we have refused before: they may be valid by
+    /// now.
+    pub(crate) fn on_block_announced(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -251,7 +266,8 @@ impl Relay {
         mempool: &Mempool,
         peers: &mut Peers,
     ) -> Option<Vec<Tx>> {
-        // The ids of a valid block ascend. Without this check a block could name one long message a thousand times.
+        // The ids of a valid block ascend. Without this check a block could name one long message a
+        // thousand times.
         if !ids.is_sorted_by(|one, next| one < next) {
             return None;
         }
@@ -267,21 +283,21 @@ impl Relay {
             let pending =
                 PendingBlock { point, ids, missing, outside_pool, outside_pool_bytes, deadline };
             self.pending.insert(point.hash, pending);
-            self.inbound.announced(ctx, from, &unknown, peers);
+            self.inbound.on_announced(ctx, from, &unknown, peers);
         }
         None
     }
 
     /// Announced blocks whose messages are all here now.
-    pub fn completed(&mut self, mempool: &Mempool) -> Vec<(Point, Vec<Tx>)> {
+    pub(crate) fn take_completed(&mut self, mempool: &Mempool) -> Vec<(Point, Vec<Tx>)> {
         let mut blocks = Vec::new();
         self.pending.retain(|_, pending| {
             pending.missing.retain(|id| !mempool.contains(id));
             if !pending.missing.is_empty() {
                 return true;
             }
-            // The mempool may have dropped a message that was here when the block was announced. Then this finds nothing, and
-            // the block is left to `sync`.
+            // The mempool may have dropped a message that was here when the block was announced.
+            // Then this finds nothing, and the block is left to `sync`.
             let list = collect_messages(&pending.ids, mempool, &pending.outside_pool);
             blocks.extend(list.map(|list| (pending.point, list)));
             false
@@ -289,19 +305,25 @@ impl Relay {
         blocks
     }
 
-    pub fn has_pending(&self) -> bool {
+    pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
     /// Answers a peer's request with those of the messages that are in the mempool.
-    pub fn answer(&mut self, ctx: &mut EventContext, to: PeerId, ids: &[TxId], mempool: &Mempool) {
+    pub(crate) fn answer(
+        &mut self,
+        ctx: &mut EventContext,
+        to: PeerId,
+        ids: &[TxId],
+        mempool: &Mempool,
+    ) {
         // Only `WANT_IDS_MAX` records of the maximum length fit into a frame.
         let is_long = |tx: &Tx| matches!(&tx.body, Body::Record(it) if !it.is_valid());
         let held = || ids.iter().filter_map(|id| mempool.get(id));
         let most = if held().any(|tx| is_long(tx)) { WANT_IDS_MAX } else { IDS_MAX };
         let list: Vec<Tx> = held().take(most).map(|tx| (**tx).clone()).collect();
         for id in ids.iter().filter(|id| mempool.contains(id)) {
-            self.holds(*id, to);
+            self.mark_holder(*id, to);
         }
         ctx.out.send(to, Message::Messages(list));
     }
@@ -313,8 +335,8 @@ impl Relay {
         unannounced.retain(|id| mempool.contains(id));
         for batch in unannounced.chunks(IDS_MAX) {
             let holders: Vec<_> = batch.iter().map(|id| self.holders.get(id)).collect();
-            // Most peers lack the same messages, and can be sent the same frame. So peers are grouped by what they lack: one bit
-            // for each message of the batch.
+            // Most peers lack the same messages, and can be sent the same frame. So peers are
+            // grouped by what they lack: one bit for each message of the batch.
             let mut groups: BTreeMap<u64, Vec<PeerId>> = BTreeMap::new();
             for peer in peers.ready() {
                 let lacks = holders.iter().enumerate().fold(0_u64, |lacks, (bit, holders)| {
@@ -332,7 +354,7 @@ impl Relay {
     }
 
     /// Remembers that a peer has a message of the mempool.
-    pub fn holds(&mut self, id: TxId, peer: PeerId) {
+    pub(crate) fn mark_holder(&mut self, id: TxId, peer: PeerId) {
         let holders = self.holders.entry(id).or_default();
         if holders.len() < HOLDERS_MAX && !holders.contains(&peer) {
             holders.push(peer);

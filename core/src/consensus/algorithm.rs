@@ -1,9 +1,12 @@
-//! The consensus algorithm, and nothing around it: algorithm 1 of "The latest gossip on BFT consensus" (Buchman, Kwon,
-//! Milosevic 2018). Keep the paper beside you. All numbers in this file are lines of that algorithm.
+//! The consensus algorithm, and nothing around it: algorithm 1 of "The latest gossip on BFT
+//! consensus" (Buchman, Kwon, Milosevic 2018). Keep the paper beside you. All numbers in this file
+//! are lines of that algorithm.
 //!
-//! The paper is a list of rules: "upon this condition, while in this step, do that". Here [`Condition`] has the conditions,
-//! [`Action`] has what is to be done, and [`Variables::match_rule`] has the rules. Whether a condition holds is found out in
-//! `conditions.rs`. The acts are carried out in `instance.rs`, which also says where we differ from the paper, and why.
+//! The paper is a list of rules: "upon this condition, while in this step, do that". Here
+//! [`Condition`] has the conditions, [`Action`] has what is to be done, and
+//! [`Variables::match_rule`] has the rules. Whether a condition holds is found out in
+//! `conditions.rs`. The acts are carried out in `instance.rs`, which also says where we differ from
+//! the paper, and why.
 //!
 //! Some words of the paper have another name here (`docs/protocol.md` §10):
 //!
@@ -28,13 +31,16 @@ pub(crate) struct Variables {
     pub view: Option<u32>,
     /// The last step that we did in this view, or `Propose` at its beginning.
     pub step: Step,
-    /// `lockedValue` and `lockedRound`: we prepare another value only if more than two thirds have prepared that one since.
+    /// `lockedValue` and `lockedRound`: we prepare another value only if more than two thirds have
+    /// prepared that one since.
     pub lock: Option<Lock>,
-    /// `validValue` and `validRound`, with the votes that prove them: what we propose when it is our turn.
+    /// `validValue` and `validRound`, with the votes that prove them: what we propose when it is
+    /// our turn.
     pub valid: Option<Rc<Agreement>>,
     /// The decided view and value (line 51). Once set, they never change.
     pub decision: Option<(u32, Hash)>,
-    /// Set when we are the proposer of the present view. The inner value is what we would seal, once we know it.
+    /// Set when we are the proposer of the present view. The inner value is what we would seal,
+    /// once we know it.
     pub candidate: Option<Option<Hash>>,
     /// Whether we have proposed in the current view. Like the time-outs, that happens only once.
     pub has_proposed: bool,
@@ -42,7 +48,8 @@ pub(crate) struct Variables {
     pub has_scheduled_commit: bool,
 }
 
-/// The condition of a rule: something that is true of the votes and proposals that we hold, or has just happened.
+/// The condition of a rule: something that is true of the votes and proposals that we hold, or has
+/// just happened.
 #[derive(Debug, Clone)]
 pub(crate) enum Condition {
     /// There is something to agree on (line 10).
@@ -51,13 +58,14 @@ pub(crate) enum Condition {
     ProposeValid(Rc<Agreement>),
     /// We are the proposer, there is no valid value, and this is our own (line 17).
     ProposeOwn(Hash),
-    /// There is a proposal in this view, made for the first time, and we accept its value or do not (line 22).
+    /// There is a proposal in this view, made for the first time, and we accept its value or do not
+    /// (line 22).
     NewProposal(Hash, bool),
-    /// There is a proposal in this view that repeats a value of an earlier view, with the prepares of more than two thirds in
-    /// that view. We accept the value or do not (line 28).
+    /// There is a proposal in this view that repeats a value of an earlier view, with the prepares
+    /// of more than two thirds in that view. We accept the value or do not (line 28).
     Reproposal(Hash, u32, bool),
-    /// More than two thirds have prepared this value in the present view, and we do not object to it (line 36). Or they have
-    /// prepared nil (line 44).
+    /// More than two thirds have prepared this value in the present view, and we do not object to
+    /// it (line 36). Or they have prepared nil (line 44).
     Prepares(Option<Hash>),
     /// More than two thirds have prepared in the present view, whatever they voted for (line 34).
     PreparesAny,
@@ -92,8 +100,9 @@ pub(crate) enum Action {
     Decide(u32, Hash),
 }
 
-/// The lines of the paper that do something. Each name says what the line does, and its number. Where a line can be reached for
-/// different reasons, each reason has a name, so that tests can tell whether all of them were tried.
+/// The lines of the paper that do something. Each name says what the line does, and its number.
+/// Where a line can be reached for different reasons, each reason has a name, so that tests can
+/// tell whether all of them were tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Line {
     Start11,
@@ -167,8 +176,9 @@ impl Default for Variables {
 }
 
 impl Variables {
-    /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present step.
-    pub fn match_rule(&self, condition: &Condition) -> Option<(Line, Action)> {
+    /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present
+    /// step.
+    pub(crate) fn match_rule(&self, condition: &Condition) -> Option<(Line, Action)> {
         let now = |view: &u32| self.view == Some(*view);
         let locked = self.lock.map(|lock| lock.value);
         let locked_view = self.lock.map(|lock| lock.view);
@@ -198,7 +208,8 @@ impl Variables {
             (Step::Propose, Condition::NewProposal(_, false)) => {
                 (Line::Nil26Judged, Action::Prepare(None))
             }
-            // Lines 28 to 30: we have locked nothing, or something no later than the view of the prepares, or this very value.
+            // Lines 28 to 30: we have locked nothing, or something no later than the view of the
+            // prepares, or this very value.
             (Step::Propose, Condition::Reproposal(value, _, true)) if locked.is_none() => {
                 (Line::Prepare30, Action::Prepare(Some(*value)))
             }

@@ -1,5 +1,5 @@
-//! Which conditions of the algorithm's rules hold now, according to the votes and proposals that we hold. What is to be done
-//! upon each of them is in `algorithm.rs`.
+//! Which conditions of the algorithm's rules hold now, according to the votes and proposals that we
+//! hold. What is to be done upon each of them is in `algorithm.rs`.
 
 use std::rc::Rc;
 
@@ -10,9 +10,10 @@ use crate::types::hash::Hash;
 use crate::types::seal::Step;
 
 impl Condition {
-    /// All conditions that hold now; none after the decision. Their order matters, because the caller follows the first one that
-    /// has a rule: a decision goes before a later view, and a later view before anything in the present one.
-    pub fn all(state: &Variables, votes: &Votes, proposals: &Proposals) -> Vec<Condition> {
+    /// All conditions that hold now; none after the decision. Their order matters, because the
+    /// caller follows the first one that has a rule: a decision goes before a later view, and a
+    /// later view before anything in the present one.
+    pub(crate) fn all(state: &Variables, votes: &Votes, proposals: &Proposals) -> Vec<Condition> {
         let mut all = Vec::new();
         if state.decision.is_some() {
             return all;
@@ -26,8 +27,8 @@ impl Condition {
         let judged = proposals.of_view(view).filter_map(|Proposed { value, prepared, verdict }| {
             match (prepared, verdict) {
                 (_, Verdict::Unknown) => None,
-                // A new value must be exactly what we would seal. If more than two thirds have prepared it before, it is enough
-                // that nothing is wrong with it.
+                // A new value must be exactly what we would seal. If more than two thirds have
+                // prepared it before, it is enough that nothing is wrong with it.
                 (None, _) => Some(Condition::NewProposal(value, verdict == Verdict::Acceptable)),
                 (Some(view), _) => {
                     Some(Condition::Reproposal(value, view, verdict != Verdict::Wrong))
@@ -53,16 +54,16 @@ impl Condition {
     }
 }
 
-/// What more than two thirds have prepared in the present view: a value (line 36) or nil (line 44). A value counts only when it
-/// is proposed in this view and not wrong.
+/// What more than two thirds have prepared in the present view: a value (line 36) or nil (line 44).
+/// A value counts only when it is proposed in this view and not wrong.
 fn prepared_value(
     state: &Variables,
     votes: &Votes,
     proposals: &Proposals,
     view: u32,
 ) -> Option<Option<Hash>> {
-    // A peer may have sent us these prepares as a whole. They count even if we hold other prepares of some of these voters, who
-    // have signed twice.
+    // A peer may have sent us these prepares as a whole. They count even if we hold other prepares
+    // of some of these voters, who have signed twice.
     let whole = state.valid.as_ref().filter(|valid| valid.view == view);
     let quorum = votes.quorum(Step::Prepare).or(whole.map(|valid| Some(valid.value)))?;
     let is_sound = |value| {
@@ -75,7 +76,8 @@ fn prepared_value(
     quorum.is_none_or(is_sound).then_some(quorum)
 }
 
-/// Whether we have seen the checkpoint of a value. Votes name only its hash, and without the checkpoint there is no certificate.
+/// Whether we have seen the checkpoint of a value. Votes name only its hash, and without the
+/// checkpoint there is no certificate.
 fn has_checkpoint(state: &Variables, proposals: &Proposals, value: Hash) -> bool {
     let is_valid = state.valid.as_ref().is_some_and(|valid| valid.value == value);
     is_valid || proposals.all().any(|(_, proposed)| proposed.value == value)

@@ -4,7 +4,8 @@
 //! from every peer. So they forward it to a few random peers. That leaves out some nodes for each
 //! vote, and those request it without waiting for a time-out.
 //!
-//! A node that is connected with all voters passes votes on only to peers that have asked it for some: the others get them first hand.
+//! A node that is connected with all voters passes votes on only to peers that have asked it for
+//! some: the others get them first hand.
 
 use crate::contract::event::PeerId;
 use crate::p2p::peers::Peers;
@@ -19,7 +20,7 @@ const FANOUT: usize = 3;
 const FIRST_REQUEST_DIVISOR: u64 = 32;
 
 /// The state of forwarding and requesting votes in one instance.
-pub struct Gossip {
+pub(crate) struct Gossip {
     rng: Rng,
     /// The peer that we asked last.
     last_asked: Option<PeerId>,
@@ -29,14 +30,14 @@ pub struct Gossip {
 
 impl Gossip {
     /// The seed need not be secret: an attacker who predicts our choices can only delay a vote.
-    pub fn new(index: u64, own: Option<PublicKey>) -> Gossip {
+    pub(crate) fn new(index: u64, own: Option<PublicKey>) -> Gossip {
         let seed =
             hash("gossip", &[&index.to_be_bytes(), &own.map(|key| key.0).unwrap_or_default()]);
         Gossip { rng: Rng::new(&seed), last_asked: None, next_request: None }
     }
 
     /// Picks the members to which we forward a vote that we got from the peer `from`.
-    pub fn pick_recipients(
+    pub(crate) fn pick_recipients(
         &mut self,
         peers: &Peers,
         from: PeerId,
@@ -56,19 +57,24 @@ impl Gossip {
     }
 
     /// Schedules requests for missing votes if some voters reach us only through other nodes.
-    pub fn record_vote(&mut self, now: Monotonic, base_timeout_ms: u64, is_relayed: bool) {
+    pub(crate) fn record_vote(&mut self, now: Monotonic, base_timeout_ms: u64, is_relayed: bool) {
         self.next_request =
             is_relayed.then(|| (now, base_timeout_ms.div_ceil(FIRST_REQUEST_DIVISOR)));
     }
 
     /// When to request missing votes next, ahead of the regular resending.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.next_request.map(|(voted, after_ms)| voted.plus(after_ms))
     }
 
     /// Picks the next peer to ask for votes, round-robin, and doubles the delay of the next
-    /// request. Once that reaches `base_timeout_ms`, requests go out only when our votes are resent.
-    pub fn next_peer_to_ask(&mut self, members: &[PeerId], base_timeout_ms: u64) -> Option<PeerId> {
+    /// request. Once that reaches `base_timeout_ms`, requests go out only when our votes are
+    /// resent.
+    pub(crate) fn next_peer_to_ask(
+        &mut self,
+        members: &[PeerId],
+        base_timeout_ms: u64,
+    ) -> Option<PeerId> {
         self.next_request = self
             .next_request
             .map(|(voted, ms)| (voted, 2 * ms))

@@ -1,32 +1,40 @@
 //! One run of the consensus algorithm, for the seal of one index, as one voter or observer sees it.
 //!
-//! The rules of the algorithm are in `algorithm.rs`; read that file first. This one applies them. [`Instance::step`] takes an
-//! input, such as a vote or a time-out. It keeps the vote, follows every rule whose condition now holds, and returns what the
-//! caller has to do, such as to sign a vote or to start a time-out.
+//! The rules of the algorithm are in `algorithm.rs`; read that file first. This one applies them.
+//! [`Instance::step`] takes an input, such as a vote or a time-out. It keeps the vote, follows
+//! every rule whose condition now holds, and returns what the caller has to do, such as to sign a
+//! vote or to start a time-out.
 //!
-//! An instance is a value in memory. It checks no signature, reads no clock and knows no block: `open_instance.rs` does all that.
-//! A value to vote for is only a hash here, and the caller says whether it is acceptable (`Verdict`). That is why `tests/oracle`
-//! can compare an instance with another implementation, step by step.
+//! An instance is a value in memory. It checks no signature, reads no clock and knows no block:
+//! `open_instance.rs` does all that. A value to vote for is only a hash here, and the caller says
+//! whether it is acceptable (`Verdict`). That is why `tests/oracle` can compare an instance with
+//! another implementation, step by step.
 //!
-//! The paper assumes that every message arrives in the end, and that all of them are kept. Here, votes get lost when
-//! connections break and boards lose power, and a Byzantine voter may sign votes without end. So we differ from the paper:
+//! The paper assumes that every message arrives in the end, and that all of them are kept. Here,
+//! votes get lost when connections break and boards lose power, and a Byzantine voter may sign
+//! votes without end. So we differ from the paper:
 //!
-//! - Of each voter only a few votes and proposals are kept (`voter_votes.rs`, `proposals.rs`). One of them is of the latest
-//!   view in which we have heard of it. Therefore line 55, by which we follow the others into a later view, counts the voters
-//!   that have reached that view *or passed it*.
-//! - The caller may not know yet whether a value is acceptable, because the block is still on its way. It can say so later.
-//! - Line 21, the time-out for a proposal, holds for the proposer, too. It may have to repeat a value whose block it lacks, and
-//!   would otherwise wait for ever.
-//! - Line 34 starts the time-out for prepares when more than two thirds have prepared, and line 47 the one for commits when more
-//!   than two thirds have committed. But a voter does not repeat all its votes: after a restart it sends only the last one. If it
-//!   has committed, and its prepare got lost, the others would wait for that prepare for ever. So a voter that has committed
+//! - Of each voter only a few votes and proposals are kept (`voter_votes.rs`, `proposals.rs`). One
+//!   of them is of the latest view in which we have heard of it. Therefore line 55, by which we
+//!   follow the others into a later view, counts the voters that have reached that view *or passed
+//!   it*.
+//! - The caller may not know yet whether a value is acceptable, because the block is still on its
+//!   way. It can say so later.
+//! - Line 21, the time-out for a proposal, holds for the proposer, too. It may have to repeat a
+//!   value whose block it lacks, and would otherwise wait for ever.
+//! - Line 34 starts the time-out for prepares when more than two thirds have prepared, and line 47
+//!   the one for commits when more than two thirds have committed. But a voter does not repeat all
+//!   its votes: after a restart it sends only the last one. If it has committed, and its prepare
+//!   got lost, the others would wait for that prepare for ever. So a voter that has committed
 //!   counts as having prepared, too, and a voter in a later view as having done both.
-//! - The prepares of more than two thirds make a value `valid` in whatever view they were cast, and not only in the present one,
-//!   even if we lack the proposal. This is harmless: `valid` says what we propose when it is our turn. To prepare a value or to
-//!   lock it, we still need a proposal of it in the present view.
+//! - The prepares of more than two thirds make a value `valid` in whatever view they were cast, and
+//!   not only in the present one, even if we lack the proposal. This is harmless: `valid` says what
+//!   we propose when it is our turn. To prepare a value or to lock it, we still need a proposal of
+//!   it in the present view.
 //!
-//! Invariant: an instance asks for votes in ascending order of (view, step), and for one vote at most in each. After a restart it
-//! asks for the vote that was signed last once more, because that may never have left the node, and then only for later ones.
+//! Invariant: an instance asks for votes in ascending order of (view, step), and for one vote at
+//! most in each. After a restart it asks for the vote that was signed last once more, because that
+//! may never have left the node, and then only for later ones.
 
 use std::rc::Rc;
 
@@ -45,10 +53,11 @@ use crate::types::sign::{Lock, VoteRecord};
 pub enum Input {
     /// There is something to seal (line 10).
     Start,
-    /// We are the proposer of this view. `value` is what we would seal, or `None` while we do not know it yet. If there is a valid
-    /// value of an earlier view, that is proposed instead.
+    /// We are the proposer of this view. `value` is what we would seal, or `None` while we do not
+    /// know it yet. If there is a valid value of an earlier view, that is proposed instead.
     Candidate { view: u32, value: Option<Hash> },
-    /// A proposal. If it repeats a value of an earlier view, `prepared` has the prepares of that view.
+    /// A proposal. If it repeats a value of an earlier view, `prepared` has the prepares of that
+    /// view.
     Proposal { vote: IndexedVote, prepared: Option<Rc<Agreement>>, verdict: Verdict },
     /// Our verdict on a proposed value has changed.
     Judged { value: Hash, verdict: Verdict },
@@ -67,12 +76,14 @@ pub enum Output {
     Entered { view: u32 },
     /// Answer with `Input::TimeOut` after `timeout_ms`.
     Schedule { view: u32, step: Step },
-    /// Sign this vote and send it; for step `Propose`, send it as a proposal. Then give it back as an input, because our own
-    /// votes count like those of others. `prepared` is what the vote rests on: the prepares that a proposal carries, or that
-    /// allow a commit. The record and these prepares must be on disk before the vote leaves.
+    /// Sign this vote and send it; for step `Propose`, send it as a proposal. Then give it back as
+    /// an input, because our own votes count like those of others. `prepared` is what the vote
+    /// rests on: the prepares that a proposal carries, or that allow a commit. The record and these
+    /// prepares must be on disk before the vote leaves.
     Sign { record: VoteRecord, prepared: Option<Rc<Agreement>> },
-    /// A voter signed two values for one view and step. Of two proposals both are kept. Of two votes only the first is kept and
-    /// counts. But when a prepare quorum arrives as a whole, all prepares in it count (`conditions.rs`).
+    /// A voter signed two values for one view and step. Of two proposals both are kept. Of two
+    /// votes only the first is kept and counts. But when a prepare quorum arrives as a whole, all
+    /// prepares in it count (`conditions.rs`).
     Equivocation { first: IndexedVote, second: IndexedVote },
     /// The instance has decided on this value. [`Instance::certificate`] returns the commits.
     Decided { view: u32, value: Hash },
@@ -99,7 +110,8 @@ pub fn timeout_ms(slot_ms: u64, view: u32) -> u64 {
 }
 
 impl Instance {
-    /// An instance before its start, in which we have signed nothing; `own` is our position, or `None` for observers.
+    /// An instance before its start, in which we have signed nothing; `own` is our position, or
+    /// `None` for observers.
     pub fn new(index: u64, electorate: Rc<Electorate>, own: Option<u16>) -> Instance {
         Instance {
             index,
@@ -112,8 +124,8 @@ impl Instance {
         }
     }
 
-    /// Resumes an instance after a restart, from the last vote that we signed in it. That vote is sent once more. `prepared` is
-    /// the highest prepare quorum on disk.
+    /// Resumes an instance after a restart, from the last vote that we signed in it. That vote is
+    /// sent once more. `prepared` is the highest prepare quorum on disk.
     pub fn restore(
         record: &VoteRecord,
         prepared: Option<Rc<Agreement>>,
@@ -140,16 +152,16 @@ impl Instance {
         (instance, outputs)
     }
 
-    /// Takes an input, and then follows the rules of the algorithm until none of them applies any more. After the decision all
-    /// inputs are ignored.
+    /// Takes an input, and then follows the rules of the algorithm until none of them applies any
+    /// more. After the decision all inputs are ignored.
     ///
-    /// One rule can make another one apply. For example, the prepares of the others may be here before the proposal. When the
-    /// proposal comes, we prepare its value, and now these prepares let us commit to it. Nothing else may come that would remind
-    /// us of them.
+    /// One rule can make another one apply. For example, the prepares of the others may be here
+    /// before the proposal. When the proposal comes, we prepare its value, and now these prepares
+    /// let us commit to it. Nothing else may come that would remind us of them.
     ///
-    /// When several rules apply, the first of this order is followed, and then all are looked at again: decide, go to a later
-    /// view, commit, prepare, propose, start the time-out for prepares or commits. So that time-out starts only when we cannot go
-    /// on at once.
+    /// When several rules apply, the first of this order is followed, and then all are looked at
+    /// again: decide, go to a later view, commit, prepare, propose, start the time-out for prepares
+    /// or commits. So that time-out starts only when we cannot go on at once.
     pub fn step(&mut self, input: Input) -> Vec<Output> {
         let mut outputs = Vec::new();
         if self.state.decision.is_some() {
@@ -172,7 +184,8 @@ impl Instance {
         }
     }
 
-    /// Whether we hold two other proposals of this view already. Two prove that the proposer cheats, and a third adds nothing.
+    /// Whether we hold two other proposals of this view already. Two prove that the proposer
+    /// cheats, and a third adds nothing.
     pub fn is_full(&self, vote: &IndexedVote) -> bool {
         !self.holds(vote) && self.proposals.of_view(vote.view).count() >= VALUES_MAX
     }
@@ -229,8 +242,9 @@ impl Instance {
         self.line_counts[line as usize]
     }
 
-    /// Keeps the vote or proposal of an input, because it may matter only later, together with others. The start and time-outs
-    /// are not kept. They mean something only at the moment when they happen, so they are returned to be followed at once.
+    /// Keeps the vote or proposal of an input, because it may matter only later, together with
+    /// others. The start and time-outs are not kept. They mean something only at the moment when
+    /// they happen, so they are returned to be followed at once.
     fn store_input(&mut self, input: Input, outputs: &mut Vec<Output>) -> Option<Condition> {
         match input {
             Input::Start => return Some(Condition::Start),
@@ -353,7 +367,8 @@ impl Instance {
         self.proposals.enter(view);
     }
 
-    /// Makes a value the valid one, now that more than two thirds have prepared it in the present view.
+    /// Makes a value the valid one, now that more than two thirds have prepared it in the present
+    /// view.
     fn set_valid(&mut self, value: Hash) -> Rc<Agreement> {
         let view = self.state.view.unwrap_or(0);
         let held =
@@ -366,7 +381,8 @@ impl Instance {
         prepared
     }
 
-    /// Asks the caller to sign and send a vote, unless we are not a voter, or have asked for this step or a later one before.
+    /// Asks the caller to sign and send a vote, unless we are not a voter, or have asked for this
+    /// step or a later one before.
     fn ask_to_sign(
         &mut self,
         step: Step,

@@ -1,15 +1,17 @@
 //! The open instance: connects the consensus algorithm with this node (`docs/protocol.md` §10).
 //!
-//! The algorithm (`instance.rs`) knows only numbers of voters and views, and hashes to vote for. Here these get their meaning:
-//! keys, blocks, timers, messages. After each event `Consensus::tick` calls, in this order:
+//! The algorithm (`instance.rs`) knows only numbers of voters and views, and hashes to vote for.
+//! Here these get their meaning: keys, blocks, timers, messages. After each event `Consensus::tick`
+//! calls, in this order:
 //!
 //! 1. `handle_checked` for each vote or proposal that was verified;
-//! 2. `advance`, which starts the instance when there is something to seal, judges proposals again, and notices time-outs;
+//! 2. `advance`, which starts the instance when there is something to seal, judges proposals again,
+//!    and notices time-outs;
 //! 3. `sign_one`, which signs and sends one of our own votes (`open_instance/broadcast.rs`);
 //! 4. `decided` and `resend_if_stalled`.
 //!
-//! All of them tell the algorithm through `input` what has happened, and `perform` does what it answers. Which votes are worth
-//! verifying at all is in `open_instance/admission.rs`.
+//! All of them tell the algorithm through `input` what has happened, and `perform` does what it
+//! answers. Which votes are worth verifying at all is in `open_instance/admission.rs`.
 
 mod admission;
 mod broadcast;
@@ -20,7 +22,6 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use crate::types::network::RuleSet;
 use super::gossip::Gossip;
 use super::instance::{Input, Instance, Output, timeout_ms};
 use super::outgoing_votes::{OutgoingVotes, UnsignedVote};
@@ -45,6 +46,7 @@ use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Network;
+use crate::types::network::RuleSet;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::VoteRecord;
 
@@ -57,11 +59,12 @@ const CHECKPOINTS_MAX: usize = 256;
 const DECISION_RETRY_MS: u64 = 50;
 /// The most silent voters that the status lists.
 const MISSING_MAX: usize = 16;
-/// The voting stands still when nothing has happened in it for this many slots. No time-out of a step is longer than one slot.
+/// The voting stands still when nothing has happened in it for this many slots. No time-out of a
+/// step is longer than one slot.
 const STANDSTILL_SLOTS: u64 = 2;
 
 /// One instance, from the adoption of the seal before until it is decided.
-pub struct OpenInstance {
+pub(crate) struct OpenInstance {
     pub index: u64,
     /// The last vote in our sign state. If a correction changes it, the instance is reopened.
     pub signed: Option<VoteRecord>,
@@ -77,7 +80,8 @@ pub struct OpenInstance {
     instance: Instance,
     /// When this node entered the first view of the instance.
     started: Option<Monotonic>,
-    /// When the algorithm last told us to do something. Only the status reads it, to see whether the voting stands still.
+    /// When the algorithm last told us to do something. Only the status reads it, to see whether
+    /// the voting stands still.
     last_output: Monotonic,
     /// The quorum of commits that decided the instance, or `None` while it is undecided.
     certificate: Option<Quorum>,
@@ -100,7 +104,7 @@ pub struct OpenInstance {
 impl OpenInstance {
     /// Opens the instance after the adopted seal, and resumes it where we were before a restart. If
     /// `own` is `None`, we only observe.
-    pub fn new(
+    pub(crate) fn new(
         chain: &Chain,
         electorate: Rc<Electorate>,
         own: Option<PublicKey>,
@@ -153,13 +157,13 @@ impl OpenInstance {
     }
 
     /// Whether a prepare quorum is later than the one that we hold.
-    pub fn is_quorum_newer(&self, quorum: &Quorum) -> bool {
+    pub(crate) fn is_quorum_newer(&self, quorum: &Quorum) -> bool {
         quorum.checkpoint.index == self.index
             && self.prepared.as_ref().is_none_or(|held| quorum.view > held.view)
     }
 
     /// The votes that a peer in this view lacks. The bitmaps say which ones it has.
-    pub fn votes_lacking(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<Vote> {
+    pub(crate) fn votes_lacking(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<Vote> {
         let votes = self.instance.votes().lacking(view, prepares, commits);
         votes
             .into_iter()
@@ -167,17 +171,17 @@ impl OpenInstance {
             .collect()
     }
 
-    pub fn prepared(&self) -> Option<&Quorum> {
+    pub(crate) fn prepared(&self) -> Option<&Quorum> {
         self.prepared.as_ref()
     }
 
-    pub fn proposal(&self) -> Option<&Proposal> {
+    pub(crate) fn proposal(&self) -> Option<&Proposal> {
         self.proposals.get(&self.instance.view()?)
     }
 
     /// Handles a peer's message after its signatures were checked. New votes and proposals are
     /// forwarded at once, a new prepare quorum only when we resend our own votes.
-    pub fn handle_checked(
+    pub(crate) fn handle_checked(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
@@ -244,15 +248,17 @@ impl OpenInstance {
             self.verdict_on(ctx, inputs, &proposal.checkpoint, indexed.view, prepared.is_some());
         self.input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
         if !self.instance.holds(&indexed) {
-            // The algorithm has not kept the proposal: the instance is decided, or we hold two others of this view, or one of the
-            // same proposer for a later view. A Byzantine voter can sign such proposals without end. So we do not pass them on, and forget
-            // their checkpoints again, before any other has to make room for them.
+            // The algorithm has not kept the proposal: the instance is decided, or we hold two
+            // others of this view, or one of the same proposer for a later view. A Byzantine voter
+            // can sign such proposals without end. So we do not pass them on, and forget their
+            // checkpoints again, before any other has to make room for them.
             self.checkpoints.truncate(known);
             return;
         }
         let before = self.proposals.get(&indexed.view);
-        // The proposer does not sign the prepare quorum in its proposal, so a peer that passes it on can remove the quorum. If we
-        // get the whole proposal later, it takes the place of the other.
+        // The proposer does not sign the prepare quorum in its proposal, so a peer that passes it
+        // on can remove the quorum. If we get the whole proposal later, it takes the place of the
+        // other.
         let is_fuller = before.is_some_and(|before| {
             let same = before.checkpoint == proposal.checkpoint;
             same && before.prepared.is_none() && proposal.prepared.is_some()
@@ -273,7 +279,7 @@ impl OpenInstance {
 
     /// Starts the instance when there is something to seal, judges proposals again if our chain has
     /// changed, fires time-outs, and proposes if it is our turn.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
@@ -283,14 +289,16 @@ impl OpenInstance {
             self.checkpoints.pop_front();
         }
         if self.certificate.is_some() {
-            // The voting is over, and the algorithm ignores all further votes. Only `decided` has something left to do.
+            // The voting is over, and the algorithm ignores all further votes. Only `decided` has
+            // something left to do.
             return;
         }
         let cache_key = CacheKey::new(ctx.now, inputs.chain, inputs.ledger);
         let cache_key = cache_key.with_waiting_record(inputs.has_waiting_record, inputs.chain);
         let cache_key = cache_key.in_view(self.instance.view(), inputs.chain);
-        // What we think of a proposal can change with our chain, a finished round or the PoW ledger (`CacheKey`). It can also change
-        // while the state of our own candidate is being computed. That takes several events, and goes on only when we ask.
+        // What we think of a proposal can change with our chain, a finished round or the PoW ledger
+        // (`CacheKey`). It can also change while the state of our own candidate is being computed.
+        // That takes several events, and goes on only when we ask.
         if self.cache_key.replace(cache_key) != Some(cache_key)
             || self.proposal_check.is_computing()
         {
@@ -312,10 +320,11 @@ impl OpenInstance {
         self.offer_candidate(ctx, inputs, outcomes);
     }
 
-    /// The decision, if there is one. To make a seal of it, the node may need the state after its block, which says who votes
-    /// next. If we do not have that state, `node/votes.rs` lets the chain compute it, a part in each event. So the decision is
-    /// returned after each event until it has become a seal.
-    pub fn decided(&self) -> Option<Outcome> {
+    /// The decision, if there is one. To make a seal of it, the node may need the state after its
+    /// block, which says who votes next. If we do not have that state, `node/votes.rs` lets the
+    /// chain compute it, a part in each event. So the decision is returned after each event until
+    /// it has become a seal.
+    pub(crate) fn decided(&self) -> Option<Outcome> {
         let certificate = self.certificate.clone()?;
         let state = self.proposal_check.state_of(&certificate.checkpoint);
         Some(Outcome::Decided(certificate, state))
@@ -340,7 +349,7 @@ impl OpenInstance {
     }
 
     /// When there is something to do next.
-    pub fn due(&self, now: Now, inputs: &VoterInputs) -> Monotonic {
+    pub(crate) fn due(&self, now: Now, inputs: &VoterInputs) -> Monotonic {
         if self.is_decided() {
             return now.mono.plus(DECISION_RETRY_MS);
         }
@@ -352,7 +361,7 @@ impl OpenInstance {
         due.unwrap_or(Monotonic(u64::MAX))
     }
 
-    pub fn registry_mismatch(&self) -> Option<RegistryMismatch> {
+    pub(crate) fn registry_mismatch(&self) -> Option<RegistryMismatch> {
         self.proposal_check.mismatch()
     }
 
@@ -360,7 +369,8 @@ impl OpenInstance {
     fn input(&mut self, now: Now, input: Input, outcomes: &mut Vec<Outcome>) {
         let outputs = self.instance.step(input);
         self.perform(now, outputs, outcomes);
-        // We keep the highest prepare quorum that the algorithm knows. Our lock rests on it, and we repeat it to our peers.
+        // We keep the highest prepare quorum that the algorithm knows. Our lock rests on it, and we
+        // repeat it to our peers.
         let newer = |it: &Agreement| self.prepared.as_ref().is_none_or(|held| held.view < it.view);
         if let Some(agreement) = self.instance.prepared().filter(|it| newer(it)).cloned() {
             self.prepared = self.quorum_of(&agreement).or(self.prepared.take());
@@ -438,7 +448,8 @@ impl OpenInstance {
         self.proposal_check.candidate(&self.cache_key?, check_inputs(ctx, inputs))
     }
 
-    /// What we think of a checkpoint proposed in a view. `has_quorum` says whether the proposal itself has a prepare quorum.
+    /// What we think of a checkpoint proposed in a view. `has_quorum` says whether the proposal
+    /// itself has a prepare quorum.
     fn verdict_on(
         &mut self,
         ctx: &EventContext,
@@ -450,9 +461,11 @@ impl OpenInstance {
         let Some(cache_key) = self.cache_key else { return Verdict::Unknown };
         let verdict =
             self.proposal_check.verdict(checkpoint, &cache_key, check_inputs(ctx, inputs));
-        // `Sound` means that nothing is wrong with the block, but that it is not what we would seal. Then the algorithm votes for
-        // the proposal only if it has a prepare quorum, and otherwise against it. But in every view after the first, a peer may
-        // have removed the quorum on the way. So we wait for the whole proposal, and vote against this one at the time-out.
+        // `Sound` means that nothing is wrong with the block, but that it is not what we would
+        // seal. Then the algorithm votes for the proposal only if it has a prepare quorum, and
+        // otherwise against it. But in every view after the first, a peer may have removed the
+        // quorum on the way. So we wait for the whole proposal, and vote against this one at the
+        // time-out.
         let may_lack = !has_quorum && view > 0;
         if may_lack && verdict == Verdict::Sound { Verdict::Unknown } else { verdict }
     }
@@ -496,8 +509,11 @@ impl OpenInstance {
     /// Under rules 2, expires a time-out now if the proposer is away or a quorum has committed to
     /// nil, so that a dead proposer costs writers little (§19). Time-outs never affect safety, and
     /// late views keep their full length, so liveness does not depend on this either.
-    pub fn expire_useless_timers(&mut self, now: Monotonic, inputs: &VoterInputs) {
-        let view = self.instance.view().filter(|it| *it < LATE_VIEW && inputs.chain.rule_set().has_late_views());
+    pub(crate) fn expire_useless_timers(&mut self, now: Monotonic, inputs: &VoterInputs) {
+        let view = self
+            .instance
+            .view()
+            .filter(|it| *it < LATE_VIEW && inputs.chain.rule_set().has_late_views());
         let Some(view) = view else { return };
         let proposer = self.proposer(inputs.chain.network(), view);
         let proposer = proposer.and_then(|at| self.electorate.voter(at));
@@ -511,11 +527,17 @@ impl OpenInstance {
     }
 
     /// Reports how far the voting is, and who has not voted.
-    pub fn status(&self, now: Monotonic, names: Names<'_>, rules: RuleSet) -> Option<OpenSeal> {
+    pub(crate) fn status(
+        &self,
+        now: Monotonic,
+        names: Names<'_>,
+        rules: RuleSet,
+    ) -> Option<OpenSeal> {
         let view = self.instance.view()?;
         let open_ms = now.since(self.started?);
-        // While the voting goes on, some votes are always on their way, so we name only voters that have been silent for a whole
-        // view. But when too many have left in the middle of a view, that view never ends. Then we name those whose vote it lacks.
+        // While the voting goes on, some votes are always on their way, so we name only voters that
+        // have been silent for a whole view. But when too many have left in the middle of a view,
+        // that view never ends. Then we name those whose vote it lacks.
         let votes = self.instance.votes();
         let stands_still = now.since(self.last_output) >= STANDSTILL_SLOTS * self.slot_ms;
         let turnout = if stands_still { votes.turnout_of_step() } else { votes.turnout() };

@@ -1,7 +1,9 @@
-//! Our own votes in an instance: those that wait to be signed, and the last ones that were sent (`docs/protocol.md` §10).
+//! Our own votes in an instance: those that wait to be signed, and the last ones that were sent
+//! (`docs/protocol.md` §10).
 //!
-//! The algorithm can ask for several votes at once, but one event makes one signature. So the votes wait here and leave one by
-//! one, in their order. The last ones are remembered, because they may get lost on the way and have to be sent again.
+//! The algorithm can ask for several votes at once, but one event makes one signature. So the votes
+//! wait here and leave one by one, in their order. The last ones are remembered, because they may
+//! get lost on the way and have to be sent again.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -14,16 +16,17 @@ use crate::types::sign::VoteRecord;
 /// The most votes that wait to be signed. An instance produces at most three in a view.
 const WAITING_MAX: usize = 16;
 
-/// A vote or proposal that is not signed yet, and the prepare quorum that it rests on (`Output::Sign`).
+/// A vote or proposal that is not signed yet, and the prepare quorum that it rests on
+/// (`Output::Sign`).
 #[derive(Debug, Clone)]
-pub struct UnsignedVote {
+pub(crate) struct UnsignedVote {
     pub record: VoteRecord,
     pub prepared: Option<Rc<Agreement>>,
 }
 
 /// Our votes that wait to be signed, and the signed ones that we may have to resend.
 #[derive(Debug, Default)]
-pub struct OutgoingVotes {
+pub(crate) struct OutgoingVotes {
     unsigned: VecDeque<UnsignedVote>,
     proposal: Option<Proposal>,
     /// Our signed votes of the last view in which we voted, at most one for each step.
@@ -32,7 +35,7 @@ pub struct OutgoingVotes {
 }
 
 impl OutgoingVotes {
-    pub fn add(&mut self, vote: UnsignedVote) {
+    pub(crate) fn add(&mut self, vote: UnsignedVote) {
         // Votes of earlier views that still wait have come too late.
         self.unsigned.retain(|other| other.record.view >= vote.record.view);
         if self.unsigned.len() < WAITING_MAX {
@@ -40,27 +43,27 @@ impl OutgoingVotes {
         }
     }
 
-    pub fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         !self.unsigned.is_empty()
     }
 
-    pub fn next(&mut self) -> Option<UnsignedVote> {
+    pub(crate) fn next(&mut self) -> Option<UnsignedVote> {
         self.unsigned.pop_front()
     }
 
     /// Puts a vote back to the front, because it cannot be signed yet.
-    pub fn put_back(&mut self, vote: UnsignedVote) {
+    pub(crate) fn put_back(&mut self, vote: UnsignedVote) {
         self.unsigned.push_front(vote);
     }
 
     /// Remembers a proposal that we have just signed.
-    pub fn record_proposal(&mut self, proposal: Proposal) {
+    pub(crate) fn record_proposal(&mut self, proposal: Proposal) {
         self.forget_before(proposal.vote.view);
         self.proposal = Some(proposal);
     }
 
     /// Remembers a vote that we have just signed.
-    pub fn record_vote(&mut self, vote: Vote) {
+    pub(crate) fn record_vote(&mut self, vote: Vote) {
         self.forget_before(vote.view);
         self.votes.retain(|other| other.step != vote.step);
         self.votes.push(vote);
@@ -68,16 +71,16 @@ impl OutgoingVotes {
     }
 
     /// Our last proposal, and our votes of the last view in which we voted.
-    pub fn sent(&self) -> (Option<&Proposal>, &[Vote]) {
+    pub(crate) fn sent(&self) -> (Option<&Proposal>, &[Vote]) {
         (self.proposal.as_ref(), &self.votes)
     }
 
-    pub fn schedule_resend(&mut self, at: Monotonic) {
+    pub(crate) fn schedule_resend(&mut self, at: Monotonic) {
         self.resend_at = Some(at);
     }
 
     /// When our votes are to be sent again, or `None` before the first step.
-    pub fn resend_at(&self) -> Option<Monotonic> {
+    pub(crate) fn resend_at(&self) -> Option<Monotonic> {
         self.resend_at
     }
 

@@ -1,21 +1,27 @@
-//! What we would seal ourselves, and what we think of the checkpoint that another voter proposes (`docs/protocol.md` §10).
+//! What we would seal ourselves, and what we think of the checkpoint that another voter proposes
+//! (`docs/protocol.md` §10).
 //!
-//! It is not enough that a proposed block is valid and that its round is over. Otherwise a proposer could keep a chain of its own
-//! secret, show it when it is its turn, and have it sealed. So we compare the proposal with our *candidate*: the last block that
-//! our best chain has in the finished rounds, with the state after it. The answer is a [`Verdict`], by which the algorithm votes:
+//! It is not enough that a proposed block is valid and that its round is over. Otherwise a proposer
+//! could keep a chain of its own secret, show it when it is its turn, and have it sealed. So we
+//! compare the proposal with our *candidate*: the last block that our best chain has in the
+//! finished rounds, with the state after it. The answer is a [`Verdict`], by which the algorithm
+//! votes:
 //!
 //! - `Acceptable`: the proposal is exactly our candidate. We prepare it, if our lock allows that.
-//! - `Sound`: nothing is wrong with the block, but it is not our candidate. We prepare nil. But if the proposal comes with the
-//!   prepares of more than two thirds from an earlier view, the voters have compared it with their candidates already. Then we
-//!   prepare it, too, if our lock allows that.
+//! - `Sound`: nothing is wrong with the block, but it is not our candidate. We prepare nil. But if
+//!   the proposal comes with the prepares of more than two thirds from an earlier view, the voters
+//!   have compared it with their candidates already. Then we prepare it, too, if our lock allows
+//!   that.
 //! - `Unknown`: we cannot say yet. We wait, and prepare nil only at the time-out.
 //! - `Wrong`: the checkpoint cannot be right. We prepare nil at once.
 //!
-//! Under rules 2 there are quick seals, too, and other candidates in late views (`proposal_check/quick.rs`).
+//! Under rules 2 there are quick seals, too, and other candidates in late views
+//! (`proposal_check/quick.rs`).
 //!
-//! The state after a block takes milliseconds to compute, and after a long pause several events. So we remember our candidate as
-//! long as nothing has changed on which it depends (`CacheKey`). When something has changed, the caller (`open_instance.rs`) asks
-//! again what we think of each proposal.
+//! The state after a block takes milliseconds to compute, and after a long pause several events. So
+//! we remember our candidate as long as nothing has changed on which it depends (`CacheKey`). When
+//! something has changed, the caller (`open_instance.rs`) asks again what we think of each
+//! proposal.
 
 mod quick;
 
@@ -29,7 +35,7 @@ use crate::contract::tables::Reader;
 use crate::membership::ledger::{LedgerFollower, RegistryLookup};
 use crate::rules::pace::LATE_VIEW;
 use crate::rules::sealed::SealedState;
-use crate::rules::validity::FUTURE_MS;
+use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Now, Round};
 use crate::types::point::Point;
@@ -37,13 +43,14 @@ use crate::types::point::Point;
 /// The most computed states that are cached. Each takes up to 2 MiB.
 const COMPUTED_MAX: usize = 6;
 
-/// What our candidate and our verdicts depend on. The caller asks for the verdicts again when this has changed, and also in each
-/// event while the state of our candidate is still being computed (`ProposalCheck::is_computing`).
+/// What our candidate and our verdicts depend on. The caller asks for the verdicts again when this
+/// has changed, and also in each event while the state of our candidate is still being computed
+/// (`ProposalCheck::is_computing`).
 ///
-/// The time is not in here, only the last finished round. So a verdict on a block of a round that still runs may be out of date,
-/// until the round is over or something else changes.
+/// The time is not in here, only the last finished round. So a verdict on a block of a round that
+/// still runs may be out of date, until the round is over or something else changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CacheKey {
+pub(crate) struct CacheKey {
     tip: Point,
     /// Changes when blocks arrive: one that we lacked may be here now.
     chain_revision: u64,
@@ -59,7 +66,7 @@ pub struct CacheKey {
 
 /// The time and the parts of the node against which a proposal is checked.
 #[derive(Clone, Copy)]
-pub struct CheckInputs<'a> {
+pub(crate) struct CheckInputs<'a> {
     pub now: Now,
     pub chain: &'a Chain,
     pub ledger: &'a LedgerFollower,
@@ -68,7 +75,7 @@ pub struct CheckInputs<'a> {
 
 /// What we would propose: the same block, with one of two registries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Candidate {
+pub(crate) struct Candidate {
     /// The checkpoint that does not take in a new registry from the PoW ledger.
     pub present: Checkpoint,
     /// The checkpoint with the PoW ledger's registry for the next round, if that differs (§5).
@@ -77,10 +84,10 @@ pub struct Candidate {
 
 /// Finds our candidate and remembers it, and compares proposals with it.
 #[derive(Debug, Default)]
-pub struct ProposalCheck {
+pub(crate) struct ProposalCheck {
     candidate: Option<(CacheKey, Option<Candidate>)>,
-    /// The last checkpoints that we have computed, newest last. When one of them is decided, its state says who votes next. We
-    /// need it even if our best chain has left its block since.
+    /// The last checkpoints that we have computed, newest last. When one of them is decided, its
+    /// state says who votes next. We need it even if our best chain has left its block since.
     computed: VecDeque<CachedCheckpoint>,
     /// Whether the state of our candidate is still being computed, over several events.
     is_computing: bool,
@@ -100,7 +107,7 @@ struct CachedCheckpoint {
 }
 
 impl CacheKey {
-    pub fn new(now: Now, chain: &Chain, ledger: &LedgerFollower) -> CacheKey {
+    pub(crate) fn new(now: Now, chain: &Chain, ledger: &LedgerFollower) -> CacheKey {
         CacheKey {
             tip: chain.tip().point,
             chain_revision: chain.revision(),
@@ -112,7 +119,7 @@ impl CacheKey {
     }
 
     /// Returns a copy that takes into account whether the mempool holds a record.
-    pub fn with_waiting_record(self, has_record: bool, chain: &Chain) -> CacheKey {
+    pub(crate) fn with_waiting_record(self, has_record: bool, chain: &Chain) -> CacheKey {
         CacheKey {
             record_waits: has_record && chain.is_paced() && self.tip != chain.adopted().point(),
             ..self
@@ -120,27 +127,34 @@ impl CacheKey {
     }
 
     /// Returns a copy that takes into account whether `view` is a late view.
-    pub fn in_view(self, view: Option<u32>, chain: &Chain) -> CacheKey {
+    pub(crate) fn in_view(self, view: Option<u32>, chain: &Chain) -> CacheKey {
         CacheKey { is_late: view >= Some(LATE_VIEW) && chain.rule_set().has_late_views(), ..self }
     }
 }
 
 impl Candidate {
-    /// What we propose in a view: the renewed registry in views 0, 2, 4 and so on, and the present one in the others.
+    /// What we propose in a view: the renewed registry in views 0, 2, 4 and so on, and the present
+    /// one in the others.
     ///
-    /// A voter whose PoW ledger is late or missing cannot accept another registry than the present one. If a third of the voters
-    /// are like that, view 0 fails. View 1 then seals the same block with the present registry, so that no ledger can hold up
-    /// the sealing. The renewed registry is proposed again for the next seal.
-    pub fn in_view(&self, view: u32) -> Checkpoint {
+    /// A voter whose PoW ledger is late or missing cannot accept another registry than the present
+    /// one. If a third of the voters are like that, view 0 fails. View 1 then seals the same block
+    /// with the present registry, so that no ledger can hold up the sealing. The renewed registry
+    /// is proposed again for the next seal.
+    pub(crate) fn in_view(&self, view: u32) -> Checkpoint {
         self.renewed.filter(|_| view % 2 == 0).unwrap_or(self.present)
     }
 }
 
 impl ProposalCheck {
-    /// What we would propose: to seal the last block that our best chain has in the finished rounds after the newest seal.
-    /// `None` when there is no such block, or while its state is still being computed (`is_computing`). Our chain goes through
-    /// the newest seal here: as long as it does not, `Consensus::reopen` keeps the instance closed, and nobody asks.
-    pub fn candidate(&mut self, cache_key: &CacheKey, inputs: CheckInputs) -> Option<Candidate> {
+    /// What we would propose: to seal the last block that our best chain has in the finished rounds
+    /// after the newest seal. `None` when there is no such block, or while its state is still being
+    /// computed (`is_computing`). Our chain goes through the newest seal here: as long as it does
+    /// not, `Consensus::reopen` keeps the instance closed, and nobody asks.
+    pub(crate) fn candidate(
+        &mut self,
+        cache_key: &CacheKey,
+        inputs: CheckInputs,
+    ) -> Option<Candidate> {
         let CheckInputs { chain, db, .. } = inputs;
         if let Some((held, candidate)) = &self.candidate {
             if held == cache_key && !self.is_computing {
@@ -175,8 +189,9 @@ impl ProposalCheck {
         let present = self.checkpoint_of(&point, None, chain, db);
         self.is_computing = present.is_none();
         let present = present?;
-        // The state with another registry comes from the same builder. As a rule it has just reached this block, and there
-        // is nothing to wait for. If not, we do without the renewed registry until the cache key changes.
+        // The state with another registry comes from the same builder. As a rule it has just
+        // reached this block, and there is nothing to wait for. If not, we do without the renewed
+        // registry until the cache key changes.
         let renewed = match ledger.registry_of(round.next()) {
             RegistryLookup::Found(registry) if *registry != *chain.sealed().state.registry => {
                 self.checkpoint_of(&point, Some(&registry), chain, db)
@@ -186,8 +201,8 @@ impl ProposalCheck {
         Some(Candidate { present, renewed })
     }
 
-    /// The checkpoint of a block that takes in this registry of the PoW ledger or none, computed now if we do not remember it.
-    /// `None` while its state takes more events.
+    /// The checkpoint of a block that takes in this registry of the PoW ledger or none, computed
+    /// now if we do not remember it. `None` while its state takes more events.
     fn checkpoint_of(
         &mut self,
         point: &Point,
@@ -213,25 +228,27 @@ impl ProposalCheck {
         Some(checkpoint)
     }
 
-    /// Whether the state of our candidate is still being computed. Then ask for the candidate again in the next event.
-    pub fn is_computing(&self) -> bool {
+    /// Whether the state of our candidate is still being computed. Then ask for the candidate again
+    /// in the next event.
+    pub(crate) fn is_computing(&self) -> bool {
         self.is_computing
     }
 
-    /// The state of a checkpoint that was our candidate lately. If we do not remember it any more, the chain can compute it again
-    /// from the blocks (`node/votes.rs`).
-    pub fn state_of(&self, checkpoint: &Checkpoint) -> Option<Rc<SealedState>> {
+    /// The state of a checkpoint that was our candidate lately. If we do not remember it any more,
+    /// the chain can compute it again from the blocks (`node/votes.rs`).
+    pub(crate) fn state_of(&self, checkpoint: &Checkpoint) -> Option<Rc<SealedState>> {
         let known = self.computed.iter().find(|known| known.checkpoint == *checkpoint);
         known.map(|known| known.state.clone())
     }
 
-    /// Why we did not accept the registry that was proposed last, or `None` if we did, or if it was the present one.
-    pub fn mismatch(&self) -> Option<RegistryMismatch> {
+    /// Why we did not accept the registry that was proposed last, or `None` if we did, or if it was
+    /// the present one.
+    pub(crate) fn mismatch(&self) -> Option<RegistryMismatch> {
         self.mismatch
     }
 
     /// What we think of a checkpoint that is proposed as the next seal.
-    pub fn verdict(
+    pub(crate) fn verdict(
         &mut self,
         checkpoint: &Checkpoint,
         cache_key: &CacheKey,
@@ -239,14 +256,17 @@ impl ProposalCheck {
     ) -> Verdict {
         let CheckInputs { now, chain, ledger, db } = inputs;
         let is_quick = checkpoint.is_quick();
-        if !chain.adopted().may_precede(checkpoint) || is_quick && !chain.rule_set().has_quick_seals() {
+        if !chain.adopted().may_precede(checkpoint)
+            || is_quick && !chain.rule_set().has_quick_seals()
+        {
             return Verdict::Wrong;
         }
         if !is_quick && cache_key.finished.is_none_or(|finished| checkpoint.round > finished) {
-            // The proposer's clock may be a little ahead of ours, so that the round is over there and not here. Then we wait
-            // until it is over here, too, and do not vote against an honest proposer. No honest clock is more than 2 s ahead.
-            let end = chain.finish_of(checkpoint.round);
-            let soon = end <= now.wall.plus(FUTURE_MS);
+            // The proposer's clock may be a little ahead of ours, so that the round is over there
+            // and not here. Then we wait until it is over here, too, and do not vote against an
+            // honest proposer. No honest clock is more than 2 s ahead.
+            let end = chain.sealable_at(checkpoint.round);
+            let soon = end <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             return if soon { Verdict::Unknown } else { Verdict::Wrong };
         }
         let point = checkpoint.point();
@@ -261,8 +281,9 @@ impl ProposalCheck {
         if is_quick {
             return self.quick_verdict(checkpoint, cache_key, inputs);
         }
-        // Nothing is wrong with the block. Whether the proposal is right we can say only by our own candidate. If that is still
-        // being computed, it may turn out to be the same, so we wait. If we have none, there is nothing to wait for.
+        // Nothing is wrong with the block. Whether the proposal is right we can say only by our own
+        // candidate. If that is still being computed, it may turn out to be the same, so we wait.
+        // If we have none, there is nothing to wait for.
         let ours = match cache_key.is_late {
             true => self.round_end_candidate(cache_key, inputs),
             false => self.candidate(cache_key, inputs),
@@ -273,7 +294,7 @@ impl ProposalCheck {
         let is_ours = ours.present == *checkpoint || ours.renewed == Some(*checkpoint);
         let of_our_block = ours.present.point() == point;
         if of_our_block {
-            let is_known = ledger.height_of(checkpoint.round.next()).is_some();
+            let is_known = ledger.cutoff_height(checkpoint.round.next()).is_some();
             let mismatch =
                 if is_known { RegistryMismatch::Differs } else { RegistryMismatch::NotYetKnown };
             let is_other = !is_ours && ours.present.registry != checkpoint.registry;
@@ -286,7 +307,7 @@ impl ProposalCheck {
 /// The last round whose forging slots are all over.
 fn last_finished_round(now: Now, chain: &Chain) -> Option<Round> {
     let (round, _) = chain.network().clock.at(now.wall)?;
-    if now.wall >= chain.finish_of(round) {
+    if now.wall >= chain.sealable_at(round) {
         return Some(round);
     }
     round.0.checked_sub(1).map(Round)

@@ -1,7 +1,7 @@
 //! The proposals of one instance, and what we think of them (`docs/protocol.md` §10).
 //!
-//! A proposer may sign as many proposals as it likes. We keep two for a view, those of the last `PAST_VIEWS` views, and of the
-//! views to come one for each proposer.
+//! A proposer may sign as many proposals as it likes. We keep two for a view, those of the last
+//! `PAST_VIEWS` views, and of the views to come one for each proposer.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +9,21 @@ use super::voter_votes::IndexedVote;
 use super::votes::Added;
 use crate::types::hash::Hash;
 
-/// Views up to the present one whose proposals are kept. We may still get the commits that decide an earlier view, and then we
-/// need its proposal. On the main network this many views take hours. If the commits are later than that, we learn of the
-/// decision from peers that have the finished seal.
+/// Views up to the present one whose proposals are kept. We may still get the commits that decide
+/// an earlier view, and then we need its proposal. On the main network this many views take hours.
+/// If the commits are later than that, we learn of the decision from peers that have the finished
+/// seal.
 pub(crate) const PAST_VIEWS: u32 = 64;
 
-/// Values kept of one view. An honest proposer signs one. If a view has two, the voters may still agree on the second, so we
-/// keep that as well.
+/// Values kept of one view. An honest proposer signs one. If a view has two, the voters may still
+/// agree on the second, so we keep that as well.
 pub(crate) const VALUES_MAX: usize = 2;
 
 /// What we think of a proposed checkpoint (`proposal_check.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// We cannot say yet, most often because its block is not here. We do not vote on it before the time-out.
+    /// We cannot say yet, most often because its block is not here. We do not vote on it before the
+    /// time-out.
     Unknown,
     /// The checkpoint's round is sealed or still runs, or its block has another round or height.
     Wrong,
@@ -49,8 +51,8 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    /// Takes in a proposal by the proposer of its view; the present view is `now`. If we hold it already, it gets the new
-    /// verdict, and the prepare quorum if that is later.
+    /// Takes in a proposal by the proposer of its view; the present view is `now`. If we hold it
+    /// already, it gets the new verdict, and the prepare quorum if that is later.
     pub fn add(&mut self, vote: &IndexedVote, proposed: Proposed, now: Option<u32>) -> Added {
         if let Some(held) = self.views.get_mut(&vote.view) {
             if let Some((_, old)) = held.iter_mut().find(|(_, old)| old.value == proposed.value) {

@@ -1,8 +1,9 @@
 //! A limit for votes of later views than ours (`docs/protocol.md` §10).
 //!
-//! A node passes on every new vote. If one voter signed votes for view 1, view 2, view 3 and so on, all nodes would be busy
-//! with passing them on, and there is no last view. So a voter may go on to another later view only after a pause, and what comes
-//! earlier is dropped. An honest voter loses nothing by that, because it repeats its votes.
+//! A node passes on every new vote. If one voter signed votes for view 1, view 2, view 3 and so on,
+//! all nodes would be busy with passing them on, and there is no last view. So a voter may go on to
+//! another later view only after a pause, and what comes earlier is dropped. An honest voter loses
+//! nothing by that, because it repeats its votes.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ const VOTES_MAX: u8 = 8;
 
 /// Limits how fast each voter may send votes for views that are ahead of ours.
 #[derive(Debug, Default)]
-pub struct RateLimit {
+pub(crate) struct RateLimit {
     budgets: BTreeMap<u16, FutureViewBudget>,
 }
 
@@ -26,8 +27,9 @@ struct FutureViewBudget {
 }
 
 impl RateLimit {
-    /// Whether a vote would be taken. Asked before its signature is verified, so it does not count yet.
-    pub fn may_admit(&self, voter: u16, view: u32, now: Monotonic) -> bool {
+    /// Whether a vote would be taken. Asked before its signature is verified, so it does not count
+    /// yet.
+    pub(crate) fn may_admit(&self, voter: u16, view: u32, now: Monotonic) -> bool {
         match self.budgets.get(&voter) {
             Some(budget) if budget.view == view => budget.votes_left > 0,
             Some(budget) => now >= budget.until,
@@ -35,9 +37,9 @@ impl RateLimit {
         }
     }
 
-    /// Whether a verified vote of a later view than ours is taken. If it is the first one of its view, the voter may go on to
-    /// another view after `pause_ms`.
-    pub fn admit(&mut self, voter: u16, view: u32, now: Monotonic, pause_ms: u64) -> bool {
+    /// Whether a verified vote of a later view than ours is taken. If it is the first one of its
+    /// view, the voter may go on to another view after `pause_ms`.
+    pub(crate) fn admit(&mut self, voter: u16, view: u32, now: Monotonic, pause_ms: u64) -> bool {
         match self.budgets.get_mut(&voter) {
             Some(budget) if budget.view == view => {
                 let admitted = budget.votes_left > 0;

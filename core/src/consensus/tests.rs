@@ -1,8 +1,10 @@
-//! The algorithm, tried with tables: each row has what an instance is told, and everything that it answers.
+//! The algorithm, tried with tables: each row has what an instance is told, and everything that it
+//! answers.
 //!
-//! Inputs: `start`, `candidate VIEW [VALUE]`, `propose VIEW VALUE [over VIEW] VERDICT`, `judged VALUE VERDICT`,
-//! `prepare VIEW VALUE VOTERS…`, `commit VIEW VALUE VOTERS…`, `quorum VIEW VALUE VOTERS…`, `timeout VIEW STEP`. Values are
-//! capital letters and `nil`. We are voter 0; voter `VIEW mod 4` proposes. Four voters of weight 1 if nothing else is said.
+//! Inputs: `start`, `candidate VIEW [VALUE]`, `propose VIEW VALUE [over VIEW] VERDICT`,
+//! `judged VALUE VERDICT`, `prepare VIEW VALUE VOTERS…`, `commit VIEW VALUE VOTERS…`,
+//! `quorum VIEW VALUE VOTERS…`, `timeout VIEW STEP`. Values are capital letters and `nil`. We are
+//! voter 0; voter `VIEW mod 4` proposes. Four voters of weight 1 if nothing else is said.
 
 mod flood;
 mod proposers;

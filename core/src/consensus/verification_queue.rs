@@ -1,11 +1,13 @@
-//! Votes, proposals and prepare quorums that wait until their signatures are verified (`docs/protocol.md` §11).
+//! Votes, proposals and prepare quorums that wait until their signatures are verified
+//! (`docs/protocol.md` §11).
 //!
-//! A signature takes time, and peers may send more of them than we can verify. If we verified all at once, nothing else would
-//! happen meanwhile. So one event verifies only a few, and the next event follows immediately. A quorum can have 4,096
-//! signatures: it is verified in pieces, and stays at the head of the queue until it is done.
+//! A signature takes time, and peers may send more of them than we can verify. If we verified all
+//! at once, nothing else would happen meanwhile. So one event verifies only a few, and the next
+//! event follows immediately. A quorum can have 4,096 signatures: it is verified in pieces, and
+//! stays at the head of the queue until it is done.
 //!
-//! The queue is bounded, as a whole and for each peer, so that one peer cannot take all places. What finds no place is dropped.
-//! Voters repeat their votes, so it comes again.
+//! The queue is bounded, as a whole and for each peer, so that one peer cannot take all places.
+//! What finds no place is dropped. Voters repeat their votes, so it comes again.
 
 use std::collections::VecDeque;
 
@@ -28,7 +30,7 @@ pub const VERIFICATION_QUEUE_BYTES: usize = ITEMS_MAX * 512 + QUORUMS_MAX * QUOR
 
 /// A consensus message from a peer whose signatures have to be verified.
 #[derive(Debug, Clone)]
-pub enum Item {
+pub(crate) enum Item {
     Vote(Vote),
     Proposal(Box<Proposal>),
     Prepared(Box<Quorum>),
@@ -36,7 +38,7 @@ pub enum Item {
 
 /// A consensus message with the result of verifying its signatures.
 #[derive(Debug)]
-pub struct CheckedItem {
+pub(crate) struct CheckedItem {
     pub from: PeerId,
     pub item: Item,
     pub signatures: SignatureCheck,
@@ -44,13 +46,14 @@ pub struct CheckedItem {
 
 /// Whether the signatures of an item are valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SignatureCheck {
+pub(crate) enum SignatureCheck {
     Valid,
     /// The signature of the vote or proposal itself is invalid. Honest nodes verify it before they
     /// forward it, so the sender is to blame.
     Forged,
-    /// The prepare quorum in it is not one of our voters. This may be nobody's fault: a quorum names its voters by position, and
-    /// after a network has split, the honest peers of the other half have other voters at these positions.
+    /// The prepare quorum in it is not one of our voters. This may be nobody's fault: a quorum
+    /// names its voters by position, and after a network has split, the honest peers of the other
+    /// half have other voters at these positions.
     OtherElectorate,
 }
 
@@ -64,7 +67,7 @@ struct QueuedItem {
 
 /// Unverified consensus messages in order of arrival, at most `ITEMS_MAX` of them.
 #[derive(Debug, Default)]
-pub struct VerificationQueue {
+pub(crate) struct VerificationQueue {
     waiting: VecDeque<QueuedItem>,
 }
 
@@ -80,7 +83,7 @@ impl Item {
 
 impl VerificationQueue {
     /// Queues an item, or drops it if the queue or the peer's share of it is full.
-    pub fn push(&mut self, from: PeerId, item: Item) {
+    pub(crate) fn push(&mut self, from: PeerId, item: Item) {
         let of_peer = || self.waiting.iter().filter(|waiting| waiting.from == from);
         let quorums = self.waiting.iter().filter(|waiting| waiting.item.has_quorum()).count();
         let quorums_of_peer = of_peer().filter(|waiting| waiting.item.has_quorum()).count();
@@ -92,30 +95,30 @@ impl VerificationQueue {
     }
 
     #[cfg(test)]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    pub fn remove_peer(&mut self, peer: PeerId) {
+    pub(crate) fn remove_peer(&mut self, peer: PeerId) {
         self.waiting.retain(|waiting| waiting.from != peer);
     }
 
-    pub fn into_items(self) -> impl Iterator<Item = (PeerId, Item)> {
+    pub(crate) fn into_items(self) -> impl Iterator<Item = (PeerId, Item)> {
         self.waiting.into_iter().map(|waiting| (waiting.from, waiting.item))
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.waiting.clear();
     }
 
-    /// Verifies what waits until one item is finished, and returns that. `None` when the queue is empty, or when `left`, the
-    /// number of signatures that this event may still verify, is used up. A vote that has become useless while it waited is
-    /// dropped and costs no verification.
-    pub fn verify_next(
+    /// Verifies what waits until one item is finished, and returns that. `None` when the queue is
+    /// empty, or when `left`, the number of signatures that this event may still verify, is used
+    /// up. A vote that has become useless while it waited is dropped and costs no verification.
+    pub(crate) fn verify_next(
         &mut self,
         left: &mut usize,
         is_vote_useful: impl Fn(&Vote) -> bool,
@@ -162,7 +165,8 @@ fn check_vote(
     if vote.is_signed(network, verifier) { SignatureCheck::Valid } else { SignatureCheck::Forged }
 }
 
-/// Verifies a quorum, beginning where the last event stopped. `None` while there are signatures left to verify.
+/// Verifies a quorum, beginning where the last event stopped. `None` while there are signatures
+/// left to verify.
 fn check_quorum(
     quorum: &Quorum,
     electorate: &Electorate,
@@ -174,7 +178,7 @@ fn check_quorum(
     if electorate.check_weight(quorum).is_err() {
         return Some(SignatureCheck::OtherElectorate);
     }
-    match electorate.verify_some(quorum, Step::Prepare, (done, left), network, verifier) {
+    match electorate.verify_within_budget(quorum, Step::Prepare, done, left, network, verifier) {
         Ok(true) => Some(SignatureCheck::Valid),
         Ok(false) => None,
         Err(_) => Some(SignatureCheck::OtherElectorate),

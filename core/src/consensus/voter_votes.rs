@@ -1,17 +1,20 @@
 //! The votes that we keep of one voter (`docs/protocol.md` §10).
 //!
-//! A voter can sign votes for as many views as it likes, so we cannot keep all of them. These are enough for the algorithm:
+//! A voter can sign votes for as many views as it likes, so we cannot keep all of them. These are
+//! enough for the algorithm:
 //!
 //! - the votes of the present view, on which nearly all rules rest;
 //! - the votes of the latest view after it, so that they are here when we get there;
-//! - the last commit for a block in any other view, since commits of any view can decide (line 49 of `algorithm.rs`).
+//! - the last commit for a block in any other view, since commits of any view can decide (line 49
+//!   of `algorithm.rs`).
 
 use crate::rules::quorum::Electorate;
 use crate::types::hash::Hash;
 use crate::types::key::Signature;
 use crate::types::seal::{Step, Vote};
 
-/// A vote that names its voter by a position in the electorate, and not by its key. A proposal is a vote of the step `Propose`.
+/// A vote that names its voter by a position in the electorate, and not by its key. A proposal is a
+/// vote of the step `Propose`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IndexedVote {
     pub view: u32,
@@ -63,7 +66,7 @@ impl IndexedVote {
 
 impl VoterVotes {
     /// The stored vote of this voter for a view and step. `now` is the current view.
-    pub fn held(&self, now: Option<u32>, view: u32, step: Step) -> Option<SignedValue> {
+    pub(crate) fn held(&self, now: Option<u32>, view: u32, step: Step) -> Option<SignedValue> {
         match (self.future, self.last_commit) {
             _ if now == Some(view) => self.current.get(step),
             (Some((later, votes)), _) if later == view => votes.get(step),
@@ -74,16 +77,17 @@ impl VoterVotes {
         }
     }
 
-    /// Whether the voter has prepared in the present view, and whether it has committed. Whoever has committed has prepared
-    /// before, and whoever is in a later view has done both, even if we lack those votes.
-    pub fn steps_done(&self, now: Option<u32>) -> [bool; 2] {
+    /// Whether the voter has prepared in the present view, and whether it has committed. Whoever
+    /// has committed has prepared before, and whoever is in a later view has done both, even if we
+    /// lack those votes.
+    pub(crate) fn steps_done(&self, now: Option<u32>) -> [bool; 2] {
         let has_committed = self.highest_view > now || self.current.commit.is_some();
         [has_committed || self.current.prepare.is_some(), has_committed]
     }
 
-    /// Keeps a vote of another view than the present one, which is `now`; false when it is too old to matter. The caller has
-    /// made sure that we hold no other vote of this view and step.
-    pub fn store_other_view(
+    /// Keeps a vote of another view than the present one, which is `now`; false when it is too old
+    /// to matter. The caller has made sure that we hold no other vote of this view and step.
+    pub(crate) fn store_other_view(
         &mut self,
         now: Option<u32>,
         view: u32,
@@ -104,16 +108,17 @@ impl VoterVotes {
         true
     }
 
-    /// Whether a vote of an earlier view than the present one tells us anything: it is a later commit for a block than the one
-    /// that we keep, or the first sign that its voter has come as far as this view.
-    pub fn is_past_vote_useful(&self, view: u32, step: Step, value: Option<Hash>) -> bool {
+    /// Whether a vote of an earlier view than the present one tells us anything: it is a later
+    /// commit for a block than the one that we keep, or the first sign that its voter has come as
+    /// far as this view.
+    pub(crate) fn is_past_vote_useful(&self, view: u32, step: Step, value: Option<Hash>) -> bool {
         let is_commit = step == Step::Commit && value.is_some();
         self.highest_view < Some(view)
             || is_commit && self.last_commit.as_ref().is_none_or(|(last, ..)| *last < view)
     }
 
     /// The present view was `before` and is `view` now: puts the votes where they belong.
-    pub fn enter(&mut self, before: Option<u32>, view: u32) {
+    pub(crate) fn enter(&mut self, before: Option<u32>, view: u32) {
         let left = std::mem::take(&mut self.current);
         if let Some((_, value, signature)) = self.last_commit.take_if(|(last, ..)| *last == view) {
             self.current.commit = Some((Some(value), signature));
@@ -130,8 +135,8 @@ impl VoterVotes {
         }
     }
 
-    /// Keeps a commit of a view that is neither the present one nor the latest, if it is for a block and later than the one
-    /// kept so far.
+    /// Keeps a commit of a view that is neither the present one nor the latest, if it is for a
+    /// block and later than the one kept so far.
     fn update_last_commit(&mut self, view: u32, commit: Option<SignedValue>) -> bool {
         match commit {
             Some((Some(value), signature))
@@ -147,7 +152,7 @@ impl VoterVotes {
 
 impl ViewVotes {
     /// The vote for a step; proposals are kept elsewhere (`proposals.rs`).
-    pub fn get(&self, step: Step) -> Option<SignedValue> {
+    pub(crate) fn get(&self, step: Step) -> Option<SignedValue> {
         match step {
             Step::Propose => None,
             Step::Prepare => self.prepare,
@@ -156,7 +161,7 @@ impl ViewVotes {
     }
 
     /// Where the vote of a step is kept.
-    pub fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
+    pub(crate) fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
         match step {
             Step::Prepare => &mut self.prepare,
             Step::Propose | Step::Commit => &mut self.commit,
@@ -164,7 +169,7 @@ impl ViewVotes {
     }
 
     /// Both votes, with the view and the voter to which they belong.
-    pub fn votes(self, view: u32, voter: u16) -> impl Iterator<Item = IndexedVote> {
+    pub(crate) fn votes(self, view: u32, voter: u16) -> impl Iterator<Item = IndexedVote> {
         [Step::Prepare, Step::Commit].into_iter().filter_map(move |step| {
             let (value, signature) = self.get(step)?;
             Some(IndexedVote { view, step, value, voter, signature })

@@ -1,14 +1,15 @@
 //! All votes of one instance, and how much weight is behind each value (`docs/protocol.md` §10).
 //!
-//! The algorithm asks after each input whether more than two thirds have voted for something. So the weights are kept up to date
-//! with each vote, and are not added up when it asks.
+//! The algorithm asks after each input whether more than two thirds have voted for something. So
+//! the weights are kept up to date with each vote, and are not added up when it asks.
 //!
-//! The first vote of a voter for a view and step counts, once. If the voter signs another one for the same step, that is
-//! reported as an equivocation and does not count.
+//! The first vote of a voter for a view and step counts, once. If the voter signs another one for
+//! the same step, that is reported as an equivocation and does not count.
 //!
-//! Of each voter we keep only its votes of the present view, those of the latest view after it, and its last commit for a block
-//! in any other view (`voter_votes.rs`, to be read first). Only votes that we keep have weight: when a later commit takes the
-//! place of an earlier one, the weight moves with it.
+//! Of each voter we keep only its votes of the present view, those of the latest view after it, and
+//! its last commit for a block in any other view (`voter_votes.rs`, to be read first). Only votes
+//! that we keep have weight: when a later commit takes the place of an earlier one, the weight
+//! moves with it.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -65,8 +66,9 @@ pub struct Votes {
     /// or is in a later view counts too. Invariant: `past_commit <= past_prepare <= total weight`.
     past_prepare: u64,
     past_commit: u64,
-    /// Weight behind each block in each view. Two commits of a voter count here: that of the present view, and
-    /// `VoterVotes::last_commit`. Its commit of the latest view after ours is kept apart, and does not count yet.
+    /// Weight behind each block in each view. Two commits of a voter count here: that of the
+    /// present view, and `VoterVotes::last_commit`. Its commit of the latest view after ours is
+    /// kept apart, and does not count yet.
     commits_by_view: BTreeMap<(u32, Hash), u64>,
     /// For each view the weight of the voters that are in it, as far as we have heard.
     weight_by_view: BTreeMap<u32, u64>,
@@ -131,8 +133,9 @@ impl Votes {
                 *self.commits_by_view.entry((vote.view, value)).or_default() += weight;
             }
         } else {
-            // `last_commit` can change in two ways. This vote is a commit that takes its place. Or this vote is of a later view than any
-            // before, and the commit of the view that was the latest until now moves there. Either way the weight has to follow.
+            // `last_commit` can change in two ways. This vote is a commit that takes its place. Or
+            // this vote is of a later view than any before, and the commit of the view that was the
+            // latest until now moves there. Either way the weight has to follow.
             let before = of_voter.last_commit;
             let kept = of_voter.store_other_view(self.view, vote.view, vote.step, signed);
             if let (Some((view, value, _)), true) = (before, of_voter.last_commit != before) {
@@ -164,8 +167,9 @@ impl Votes {
         held.map(|(value, _)| value)
     }
 
-    /// Whether a vote of an earlier view than the present one is worth verifying: it is a later commit for a block than the one
-    /// that we keep, or shows that its voter has come further than we knew. `add` does not ask this: its votes are verified.
+    /// Whether a vote of an earlier view than the present one is worth verifying: it is a later
+    /// commit for a block than the one that we keep, or shows that its voter has come further than
+    /// we knew. `add` does not ask this: its votes are verified.
     pub(crate) fn is_past_vote_useful(&self, vote: &IndexedVote) -> bool {
         let of_voter = self.by_voter.get(usize::from(vote.voter));
         of_voter.is_some_and(|it| it.is_past_vote_useful(vote.view, vote.step, vote.value))
@@ -198,13 +202,15 @@ impl Votes {
         self.recount(view);
     }
 
-    /// The value, or nil, of which more than two thirds sent a vote of this step in the present view.
+    /// The value, or nil, of which more than two thirds sent a vote of this step in the present
+    /// view.
     pub fn quorum(&self, step: Step) -> Option<Option<Hash>> {
         let mut counts = self.counts(step).iter();
         counts.find(|(_, weight)| self.electorate.is_quorum(**weight)).map(|(value, _)| *value)
     }
 
-    /// Whether more than two thirds have done this step of the present view, whatever they voted for, or are past it.
+    /// Whether more than two thirds have done this step of the present view, whatever they voted
+    /// for, or are past it.
     pub fn is_past(&self, step: Step) -> bool {
         self.electorate.is_quorum(match step {
             Step::Propose | Step::Prepare => self.past_prepare,
@@ -212,16 +218,18 @@ impl Votes {
         })
     }
 
-    /// The blocks to which more than two thirds have committed in one view, be it the present one or another. If they did so in a
-    /// later view than ours, we may learn of it only when we get there. That is soon: more than one third in a later view are
-    /// enough for us to follow (`ahead`).
+    /// The blocks to which more than two thirds have committed in one view, be it the present one
+    /// or another. If they did so in a later view than ours, we may learn of it only when we get
+    /// there. That is soon: more than one third in a later view are enough for us to follow
+    /// (`ahead`).
     pub fn committed(&self) -> impl Iterator<Item = (u32, Hash)> + '_ {
         let quorums =
             self.commits_by_view.iter().filter(|(_, weight)| self.electorate.is_quorum(**weight));
         quorums.map(|(at, _)| *at)
     }
 
-    /// The highest view that more than one third have reached or passed, when it is later than the present one.
+    /// The highest view that more than one third have reached or passed, when it is later than the
+    /// present one.
     pub fn ahead(&self) -> Option<u32> {
         let mut weight = 0;
         for (view, of_view) in self.weight_by_view.iter().rev() {
@@ -229,7 +237,7 @@ impl Votes {
             if Some(*view) <= self.view {
                 break;
             }
-            if self.electorate.is_third(weight) {
+            if self.electorate.exceeds_one_third(weight) {
                 return Some(*view);
             }
         }
@@ -246,7 +254,8 @@ impl Votes {
         of_value.collect()
     }
 
-    /// Whose votes for this step we hold in the present view: bit i % 8 of byte i / 8 is set for voter i.
+    /// Whose votes for this step we hold in the present view: bit i % 8 of byte i / 8 is set for
+    /// voter i.
     pub fn bitmap(&self, step: Step) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (at, of_voter) in self.by_voter.iter().enumerate() {
@@ -258,8 +267,9 @@ impl Votes {
         bytes
     }
 
-    /// The votes that a peer lacks. It is in `view`, and says in bitmaps which votes of that view it holds. It gets votes of our
-    /// view, and commits of earlier views to a block on which more than one third agree. A peer that is ahead of us gets nothing.
+    /// The votes that a peer lacks. It is in `view`, and says in bitmaps which votes of that view
+    /// it holds. It gets votes of our view, and commits of earlier views to a block on which more
+    /// than one third agree. A peer that is ahead of us gets nothing.
     pub(crate) fn lacking(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<IndexedVote> {
         let Some(now) = self.view.filter(|now| *now >= view) else { return Vec::new() };
         let has = |bitmap: &[u8], voter: u16| {
@@ -277,19 +287,20 @@ impl Votes {
             let weight = self.commits_by_view.get(&(view, value)).copied().unwrap_or(0);
             let step = Step::Commit;
             let vote = IndexedVote { view, step, value: Some(value), voter, signature };
-            self.electorate.is_third(weight).then_some(vote)
+            self.electorate.exceeds_one_third(weight).then_some(vote)
         });
         wanted.chain(earlier).collect()
     }
 
-    /// Which voters take part. Those are missing from which nothing has come in the present view, nor in the one before it.
+    /// Which voters take part. Those are missing from which nothing has come in the present view,
+    /// nor in the one before it.
     pub fn turnout(&self) -> Turnout {
         let since = self.view.unwrap_or(0).saturating_sub(1);
         self.turnout_without(|of_voter| of_voter.highest_view < Some(since))
     }
 
-    /// Which voters have done the step that the present view waits for. That is the prepare until more than two thirds have
-    /// prepared, and then the commit.
+    /// Which voters have done the step that the present view waits for. That is the prepare until
+    /// more than two thirds have prepared, and then the commit.
     pub fn turnout_of_step(&self) -> Turnout {
         let waits_for_commits = self.is_past(Step::Prepare);
         self.turnout_without(|of_voter| {
@@ -343,7 +354,8 @@ impl Votes {
     }
 }
 
-/// What a vote adds to `past_prepare` and `past_commit`, given what its voter had done before it and has done now.
+/// What a vote adds to `past_prepare` and `past_commit`, given what its voter had done before it
+/// and has done now.
 fn gained_weights(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
     let gain = |at: usize| if after[at] && !before[at] { weight } else { 0 };
     (gain(0), gain(1))

@@ -1,12 +1,13 @@
-//! The contract between the core and its driver: events go in, effects come out (`docs/internals/architecture.md`).
+//! The contract between the core and its driver: events go in, effects come out
+//! (`docs/internals/architecture.md`).
 //!
-//! The core has no socket, file or clock. The driver tells it what has happened ([`Event`]) and then does what the core asks for
-//! ([`Effect`]). It does so for one event at a time: all effects of an event are carried out, in their order, before the next
-//! event goes in.
+//! The core has no socket, file or clock. The driver tells it what has happened ([`Event`]) and
+//! then does what the core asks for ([`Effect`]). It does so for one event at a time: all effects
+//! of an event are carried out, in their order, before the next event goes in.
 //!
-//! `Guard` and `Persist` are barriers. What they write must be on disk before any later effect happens. If writing fails, the
-//! driver drops the effects that follow, and the node too, and opens it again (`node/supervisor.rs`). So no peer sees a signature
-//! that a restart would forget.
+//! `Guard` and `Persist` are barriers. What they write must be on disk before any later effect
+//! happens. If writing fails, the driver drops the effects that follow, and the node too, and opens
+//! it again (`node/supervisor.rs`). So no peer sees a signature that a restart would forget.
 
 pub mod step;
 
@@ -45,8 +46,8 @@ pub struct RequestId(pub u64);
 pub enum Event {
     /// The time of `Node::next_wake` has come, or the driver wants the node to check the clock.
     Wake,
-    /// There is a new encrypted connection. `channel` is the hash of its handshake; `endpoint` is the other side: where we
-    /// dialled, or where an accepted connection came from.
+    /// There is a new encrypted connection. `channel` is the hash of its handshake; `endpoint` is
+    /// the other side: where we dialled, or where an accepted connection came from.
     Connected { peer: PeerId, endpoint: Endpoint, dialled: bool, channel: Hash },
     /// A dial asked for by an effect did not lead to a connection.
     DialFailed { endpoint: Endpoint, why: DialFailure },
@@ -59,7 +60,8 @@ pub enum Event {
     Disconnected { peer: PeerId, fault: Fault },
     /// What the reader of the PoW ledger has found.
     Ledger(LedgerNews),
-    /// What we knew of the PoW ledger before a restart, so that it need not be read from its beginning.
+    /// What we knew of the PoW ledger before a restart, so that it need not be read from its
+    /// beginning.
     LedgerSummary(Vec<u8>),
     /// A local client has made a request. [`Effect::Reply`] answers it with the same `id`.
     Request { id: RequestId, request: Request },
@@ -72,14 +74,15 @@ pub enum Fault {
     None,
     /// The peer sent what no node of this protocol sends.
     Malformed,
-    /// We received bytes that could not be decrypted. A router or an attacker between us and the peer may have changed them, so we
-    /// close the connection but do not ban the peer.
+    /// We received bytes that could not be decrypted. A router or an attacker between us and the
+    /// peer may have changed them, so we close the connection but do not ban the peer.
     Damaged,
     /// The peer does not read what we send.
     Stuck,
 }
 
-/// What a client may ask the core. Reading needs no request: status, peers and blocks are plain reads.
+/// What a client may ask the core. Reading needs no request: status, peers and blocks are plain
+/// reads.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
     /// Take a signed message into the mempool and pass it on.
@@ -94,8 +97,8 @@ pub enum Request {
     Sending(Box<SendingReport>),
     /// Remember or revoke an invitation, or decline a request to join. The answer is `Voted`.
     Invitation(Box<InvitationOrder>),
-    /// Forge one block above the last seal, even without peers. A checkpoint needs such a block, and the last member of a network has no
-    /// peer. The answer is `Voted`.
+    /// Forge one block above the last seal, even without peers. A checkpoint needs such a block,
+    /// and the last member of a network has no peer. The answer is `Voted`.
     ForgeAlone,
     /// Vote for upgrading the network to rules 2, or withdraw that vote. The answer is `Voted`.
     Upgrade { is_for: bool },
@@ -103,9 +106,11 @@ pub enum Request {
     WriteAll(Vec<WriteOrder>),
     /// Send a heartbeat even between beats, so that blocks follow. The answer is `Voted`.
     Heartbeat,
-    /// Find out from the voters up to which height blocks may be final anywhere. The answer comes in a later event.
+    /// Find out from the voters up to which height blocks may be final anywhere. The answer comes
+    /// in a later event.
     Fresh,
-    /// Fetch a part of a snapshot from a connected member. `source` picks which. The answer comes in a later event.
+    /// Fetch a part of a snapshot from a connected member. `source` picks which. The answer comes
+    /// in a later event.
     SnapshotPart { part: Box<SnapshotPart>, source: usize },
 }
 
@@ -125,7 +130,8 @@ pub enum InvitationOrder {
 pub struct WriteOrder {
     pub topic: String,
     pub content: String,
-    /// The number that the record is to have, if the client cares. When that one is taken, nothing more is written.
+    /// The number that the record is to have, if the client cares. When that one is taken, nothing
+    /// more is written.
     pub number: Option<u64>,
     /// An idempotency key. For a day, a repeated request with this key gets the same answer.
     pub key: Option<Hash>,
@@ -138,7 +144,8 @@ pub enum WriteRefusal {
     Invalid,
     /// This node is not a member.
     NoMember,
-    /// This node may sign nothing at present, or its chain does not go up to now: so it cannot know which numbers it has used.
+    /// This node may sign nothing at present, or its chain does not go up to now: so it cannot know
+    /// which numbers it has used.
     NotReady,
     /// The records that are waiting already use up our quota for this round and the next.
     Share,
@@ -153,15 +160,19 @@ pub enum WriteRefusal {
 pub enum Answer {
     /// The id of the submitted message, which is now on disk, or why it was refused.
     Submitted(Result<TxId, Refusal>),
-    /// The vote is on disk, and will be sent until a seal has counted it; or why nobody can vote like that.
+    /// The vote is on disk, and will be sent until a seal has counted it; or why nobody can vote
+    /// like that.
     Voted(Result<(), Refusal>),
-    /// The number of the record, which is on disk, and will be sent until a seal covers it; or why nothing is written.
+    /// The number of the record, which is on disk, and will be sent until a seal covers it; or why
+    /// nothing is written.
     Written(Result<u64, WriteRefusal>),
-    /// The answer to a [`WatchCall`]: messages that the client should now send to the owners of members.
+    /// The answer to a [`WatchCall`]: messages that the client should now send to the owners of
+    /// members.
     Watched(Vec<Notice>),
     /// The record number of each write in a `WriteAll`, or why none of them was written.
     WrittenAll(Result<Vec<u64>, WriteRefusal>),
-    /// No block above this height was final anywhere when the request came. `None` if too few voters answer.
+    /// No block above this height was final anywhere when the request came. `None` if too few
+    /// voters answer.
     Fresh(Option<Height>),
     /// The requested part of a snapshot, or `None` if the member lacks it or does not answer.
     SnapshotPart(Option<Vec<u8>>),
@@ -170,8 +181,9 @@ pub enum Answer {
 /// An action that the core asks its driver to carry out.
 #[derive(Debug, Clone)]
 pub enum Effect {
-    /// Write to the sign state what our key is about to sign, before anybody sees the signature. If it conflicts with what was
-    /// signed before, the driver refuses it. A correction of the sign state is written in the same way.
+    /// Write to the sign state what our key is about to sign, before anybody sees the signature. If
+    /// it conflicts with what was signed before, the driver refuses it. A correction of the sign
+    /// state is written in the same way.
     Guard(SignRecord),
     /// Write this batch to the database atomically.
     Persist(Batch),
@@ -179,7 +191,8 @@ pub enum Effect {
     Send { peers: Vec<PeerId>, message: Rc<Message> },
     /// Open a connection. `Connected` or `DialFailed` follows.
     Dial { endpoint: Endpoint },
-    /// Look up a host name that this member has given, or our operator if there is no member. `Discovery::Resolved` may follow.
+    /// Look up a host name that this member has given, or our operator if there is no member.
+    /// `Discovery::Resolved` may follow.
     Resolve { name: HostName, member: Option<PublicKey> },
     /// Flush what can be sent without waiting, and close the connection.
     Close { peer: PeerId, reason: ByeReason },
@@ -262,7 +275,7 @@ impl Outbox {
     }
 
     /// Rewrites the queued messages to these peers. Where `edit` returns `None`, they get none.
-    pub(crate) fn edit_for(
+    pub(crate) fn rewrite_messages_to(
         &mut self,
         targets: &[PeerId],
         edit: impl Fn(&Rc<Message>) -> Option<Rc<Message>>,
@@ -301,14 +314,15 @@ impl Outbox {
         self.push(Effect::Note(note));
     }
 
-    /// Has a record written to the sign state before anything is sent. An event may write only one, so it signs only once.
+    /// Has a record written to the sign state before anything is sent. An event may write only one,
+    /// so it signs only once.
     pub fn guard(&mut self, record: SignRecord) {
         debug_assert!(self.guard.is_none(), "one event signs once");
         self.guard = Some(record);
     }
 
     /// Whether this event writes to the sign state already. Then it may not sign anything any more.
-    pub(crate) fn is_guarded(&self) -> bool {
+    pub(crate) fn writes_sign_state(&self) -> bool {
         self.guard.is_some()
     }
 
@@ -317,7 +331,8 @@ impl Outbox {
         self.stop = Some(reason);
     }
 
-    /// The effects of the event in their order. What must be on disk comes first, and the end of the process last.
+    /// The effects of the event in their order. What must be on disk comes first, and the end of
+    /// the process last.
     pub fn take(&mut self, batch: Batch) -> Vec<Effect> {
         self.take_outputs(batch).into_iter().filter_map(Output::into_effect).collect()
     }

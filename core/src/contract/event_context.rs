@@ -1,5 +1,6 @@
-//! The context of an event: what all state machines of the node share while it is handled. That is the time, the database with what was
-//! written so far, the effects so far, and how many signatures may still be verified.
+//! The context of an event: what all state machines of the node share while it is handled. That is
+//! the time, the database with what was written so far, the effects so far, and how many signatures
+//! may still be verified.
 
 use super::event::Outbox;
 use super::tables::Overlay;
@@ -7,11 +8,13 @@ use crate::types::clock::Now;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::network::Network;
 
-/// The state machines of the node read and write this during one event. It is passed to them as `ctx`.
+/// The state machines of the node read and write this during one event. It is passed to them as
+/// `ctx`.
 pub struct EventContext<'a> {
     /// The time of the event; it stands still until the event is done.
     pub now: Now,
-    /// Reads see what was written before in the same event. It is on disk only after the event (`Effect::Persist`).
+    /// Reads see what was written before in the same event. It is on disk only after the event
+    /// (`Effect::Persist`).
     pub db: Overlay<'a>,
     /// The effects that the driver will carry out after the event.
     pub out: Outbox,
@@ -22,21 +25,23 @@ pub struct EventContext<'a> {
 /// Our secret key, our network, and the verifier of signatures.
 pub type Identity<'a> = (&'a SecretKey, &'a Network, &'a Verifier);
 
-/// Signatures that one event verifies at most (`docs/protocol.md` §11). Verifying them takes a small board about 3 ms.
-pub const SIGNATURES_PER_EVENT_MAX: usize = 64;
+/// Signatures that one event verifies at most (`docs/protocol.md` §11). Verifying them takes a
+/// small board about 3 ms.
+pub(crate) const SIGNATURES_PER_EVENT_MAX: usize = 64;
 
 /// How many signatures the event may still verify.
 ///
-/// Everything that verifies what peers have sent takes from this one budget, in the order of [`Consumer`], and leaves what it
-/// could not verify for the next event, which follows at once. Each leaves a few signatures to those after it: whoever
-/// floods us with messages slows votes down, and does not stop them.
+/// Everything that verifies what peers have sent takes from this one budget, in the order of
+/// [`Consumer`], and leaves what it could not verify for the next event, which follows at once.
+/// Each leaves a few signatures to those after it: whoever floods us with messages slows votes
+/// down, and does not stop them.
 #[derive(Debug)]
 pub struct SignatureBudget {
     left: usize,
 }
 
-/// The parts of the node that verify signatures, in the order of their turns in an event. The number says how many signatures a
-/// part leaves to all those after it together.
+/// The parts of the node that verify signatures, in the order of their turns in an event. The
+/// number says how many signatures a part leaves to all those after it together.
 #[derive(Debug, Clone, Copy)]
 pub enum Consumer {
     /// Double-sign protection: signatures of our own key in what a peer has sent.
@@ -48,8 +53,9 @@ pub enum Consumer {
     /// The verification of seal certificates fetched from peers.
     Certificates = 12,
     /// Blocks announced before their slot has begun by our clock.
-    Early = 8,
-    /// Bodies of blocks that join the best chain. At least four signatures are left for them: a message with evidence has three.
+    EarlyBlocks = 8,
+    /// Bodies of blocks that join the best chain. At least four signatures are left for them: a
+    /// message with evidence has three.
     Bodies = 4,
     /// Votes, proposals and prepare quorums.
     Votes = 0,

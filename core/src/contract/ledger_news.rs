@@ -1,5 +1,5 @@
-//! What the reader of the PoW ledger tells the core: new blocks, blocks that are gone, or why the ledger cannot be read.
-//! Each such fault comes with what the operator can do.
+//! What the reader of the PoW ledger tells the core: new blocks, blocks that are gone, or why the
+//! ledger cannot be read. Each such fault comes with what the operator can do.
 
 use std::fmt;
 
@@ -11,10 +11,11 @@ use crate::types::pow::PowBlock;
 /// What the reader has found since it last looked at the ledger.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LedgerNews {
-    /// The blocks that come after the block with the id `after`, or from the start of the ledger. `end` is true when there are no
-    /// more at present.
+    /// The blocks that come after the block with the id `after`, or from the start of the ledger.
+    /// `end` is true when there are no more at present.
     Blocks { after: Option<Hash>, blocks: Vec<PowBlock>, end: bool },
-    /// The newest block that the core has taken in is not in the ledger any more, or another one is in its place.
+    /// The newest block that the core has taken in is not in the ledger any more, or another one is
+    /// in its place.
     Gone { id: Hash },
     /// The reader has to start at the first block again, and the core with it.
     Anew,
@@ -34,7 +35,8 @@ pub enum LedgerFault {
     Locked,
     /// The file is not a database, or it is broken.
     Damaged(String),
-    /// The rows are not in the order of their heights, and there is no index by which they could be read in order.
+    /// The rows are not in the order of their heights, and there is no index by which they could be
+    /// read in order.
     Disordered,
 }
 

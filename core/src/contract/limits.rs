@@ -1,4 +1,5 @@
-//! Bounds that depend on how much memory the machine has. No rule depends on them: nodes with different ones agree.
+//! Bounds that depend on how much memory the machine has. No rule depends on them: nodes with
+//! different ones agree.
 
 use serde::{Deserialize, Serialize};
 

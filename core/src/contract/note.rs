@@ -1,5 +1,5 @@
-//! What has happened in the core, as typed values. The shell writes them to the log and counts them, and the simulator checks
-//! them, so nobody has to parse log text.
+//! What has happened in the core, as typed values. The shell writes them to the log and counts
+//! them, and the simulator checks them, so nobody has to parse log text.
 
 use std::fmt;
 
@@ -30,29 +30,33 @@ pub enum Note {
     Forged { point: Point, round: Round, slot: Slot, messages: u32 },
     /// Our slot passed without a block of ours.
     SlotMissed { round: Round, slot: Slot, why: MissReason },
-    /// The node was about to sign something else for a slot or a step that it has signed before. It did not.
+    /// The node was about to sign something else for a slot or a step that it has signed before. It
+    /// did not.
     SignatureRefused { asked: SignRecord },
-    /// The voting on a seal has entered another view than the first, because the voters did not agree in the one before.
+    /// The voting on a seal has entered another view than the first, because the voters did not
+    /// agree in the one before.
     ViewEntered { index: u64, view: u32 },
-    /// Voters have certified two checkpoints for this index, or one that the network file contradicts. Stated once for an index.
+    /// Voters have certified two checkpoints for this index, or one that the network file
+    /// contradicts. Stated once for an index.
     SealConflict { index: u64, ruling: Ruling },
-    /// This seal and those after it do not count any more, although voters have certified them: they do not lead to the
-    /// checkpoint that the network file lists.
+    /// This seal and those after it do not count any more, although voters have certified them:
+    /// they do not lead to the checkpoint that the network file lists.
     SealDiscarded { seal: SealRef },
-    /// A seal is certified. `delay_ms` is the time from the last forging slot of its round to the decision, or `None` if we did not
-    /// follow the voting and got the finished seal from a peer.
+    /// A seal is certified. `delay_ms` is the time from the last forging slot of its round to the
+    /// decision, or `None` if we did not follow the voting and got the finished seal from a peer.
     Sealed { seal: SealRef, point: Point, round: Round, delay_ms: Option<u64> },
-    /// Whether our sign state holds everything that our key has signed. Stated at the start if it may not, and whenever this
-    /// changes, with the signature that was the reason.
+    /// Whether our sign state holds everything that our key has signed. Stated at the start if it
+    /// may not, and whenever this changes, with the signature that was the reason.
     SignState { protection: ProtectionState, record: Option<SignRecord> },
     /// Somebody else signs with our key: the process ends.
     KeyElsewhere { signature: ForeignSignature },
-    /// Something has happened that must never happen, such as two certificates for our last seal. The node neither forges nor
-    /// votes until its operator has looked at it.
+    /// Something has happened that must never happen, such as two certificates for our last seal.
+    /// The node neither forges nor votes until its operator has looked at it.
     Halted { code: &'static str, index: u64 },
     /// A block is not valid on its chain.
     BlockRefused { point: Point, why: Refusal },
-    /// Somebody has signed two blocks for one slot or two votes for one step, and we did not know of it yet.
+    /// Somebody has signed two blocks for one slot or two votes for one step, and we did not know
+    /// of it yet.
     Equivocation(Offence),
     /// A message is in the mempool now.
     MessageAccepted { id: TxId },
@@ -155,8 +159,8 @@ pub enum MissReason {
     Behind,
     /// Too few members were connected.
     Peers,
-    /// Most connected members were on another tip. We forge all the same in the second half of the slot, so this is recorded only
-    /// if the process was frozen then, or the clock jumped.
+    /// Most connected members were on another tip. We forge all the same in the second half of the
+    /// slot, so this is recorded only if the process was frozen then, or the clock jumped.
     TipsDiffer,
     /// The block would have had too few messages, or messages from too few senders.
     Messages,

@@ -1,12 +1,14 @@
-//! The rows of a database that lacks old blocks, because it was pruned or began at a later seal (`docs/protocol/13-storage.md`).
+//! The rows of a database that lacks old blocks, because it was pruned or began at a later seal
+//! (`docs/protocol/13-storage.md`).
 //!
-//! From the [`Floor`] on, all blocks and seals are there. Below it are the blocks with records, and what their proofs need.
+//! From the [`Floor`] on, all blocks and seals are there. Below it are the blocks with records, and
+//! what their proofs need.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::status::Fetching;
-use super::tables::{self, Extra, Overlay, Reader, StoredHeader, Table};
+use super::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Registered};
@@ -28,7 +30,7 @@ pub struct Floor {
 
 /// How far pruning has come.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Swept {
+pub(crate) struct PruneProgress {
     /// The height of the next block that pruning will examine.
     pub height: Height,
     /// The index of the last seal that pruning has examined. `link` is the last one that it kept.
@@ -38,17 +40,17 @@ pub(crate) struct Swept {
 
 /// The records that a node still has to fetch after it has jumped to a recent seal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Gap {
+pub(crate) struct MissingRecords {
     /// The blocks from this height to `until` have not been requested yet.
     pub from: Height,
     pub until: Height,
     /// The progress for each writer, sorted by public key.
-    pub writers: Vec<Fetched>,
+    pub writers: Vec<WriterProgress>,
 }
 
 /// How many of one writer's skipped records have been fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fetched {
+pub(crate) struct WriterProgress {
     pub writer: PublicKey,
     /// The numbers from 1 to `have` are here, and the sealed state counts up to `all`.
     pub have: u64,
@@ -59,12 +61,12 @@ pub(crate) struct Fetched {
 
 /// Up to where an archive node has fetched all blocks and seals below its floor.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Filled {
+pub(crate) struct BackfillProgress {
     pub height: Height,
     pub seal: u64,
 }
 
-impl Gap {
+impl MissingRecords {
     /// Sums up the stored and the expected records of all writers.
     pub(crate) fn progress(&self) -> Fetching {
         Fetching {
@@ -77,7 +79,7 @@ impl Gap {
 impl Floor {
     /// The floor of a database. It is 0 if nothing is missing.
     pub fn of(db: &dyn Reader) -> Floor {
-        get(db, Extra::Floor, &[]).unwrap_or_default()
+        get(db, RowKind::Floor, &[]).unwrap_or_default()
     }
 
     /// Whether the block of a height may be missing.
@@ -91,25 +93,27 @@ pub(crate) fn is_above(floor: Height, height: Height) -> bool {
     floor > height.max(Height(1))
 }
 
-pub(crate) fn get<T>(db: &dyn Reader, kind: Extra, key: &[u8]) -> Option<T>
+pub(crate) fn get<T>(db: &dyn Reader, kind: RowKind, key: &[u8]) -> Option<T>
 where
     T: Serialize + DeserializeOwned,
 {
     tables::parse(&db.get(Table::OwnRecords, &kind.key(key))?)
 }
 
-pub(crate) fn put<T: Serialize>(db: &mut Overlay, kind: Extra, key: &[u8], value: &T) {
+pub(crate) fn put<T: Serialize>(db: &mut Overlay, kind: RowKind, key: &[u8], value: &T) {
     db.put(Table::OwnRecords, kind.key(key), value);
 }
 
 /// Iterates over the rows of one kind from a key on. Keys come without the kind's prefix.
 pub(crate) fn rows<'a, T: Serialize + DeserializeOwned>(
     db: &'a dyn Reader,
-    kind: Extra,
+    kind: RowKind,
     from: &[u8],
 ) -> impl Iterator<Item = (Vec<u8>, T)> + use<'a, T> {
     let all = tables::entries(db, Table::OwnRecords, kind.key(from));
-    all.map_while(move |(key, value)| Some((kind.rest(&key)?.to_vec(), tables::parse(&value)?)))
+    all.map_while(move |(key, value)| {
+        Some((kind.strip_prefix(&key)?.to_vec(), tables::parse(&value)?))
+    })
 }
 
 /// Whether the value of a row in `Table::OwnRecords` can be read as what its key says.
@@ -117,30 +121,33 @@ pub fn is_readable(key: &[u8], value: &[u8]) -> bool {
     fn parses_as<T: Serialize + DeserializeOwned>(value: &[u8]) -> bool {
         tables::parse::<T>(value).is_some()
     }
-    let has_kind = |kind: Extra| kind.rest(key).is_some();
+    let has_kind = |kind: RowKind| kind.strip_prefix(key).is_some();
     match () {
-        () if has_kind(Extra::Day) => parses_as::<Hash>(value),
-        () if has_kind(Extra::Filled) => parses_as::<Filled>(value),
-        () if has_kind(Extra::Floor) => parses_as::<Floor>(value),
-        () if has_kind(Extra::Gap) => parses_as::<Gap>(value),
-        () if has_kind(Extra::Holders) => parses_as::<Vec<PublicKey>>(value),
-        () if has_kind(Extra::Snapshot) => parses_as::<super::snapshot::row::Agreed>(value),
-        () if has_kind(Extra::Link) => parses_as::<SignedSeal>(value),
-        () if has_kind(Extra::Registry) => parses_as::<Vec<Registered>>(value),
-        () if has_kind(Extra::Named) => parses_as::<Checkpoint>(value),
-        () if has_kind(Extra::Swept) => parses_as::<Swept>(value),
+        () if has_kind(RowKind::DailyRegistry) => parses_as::<Hash>(value),
+        () if has_kind(RowKind::BackfillProgress) => parses_as::<BackfillProgress>(value),
+        () if has_kind(RowKind::Floor) => parses_as::<Floor>(value),
+        () if has_kind(RowKind::MissingRecords) => parses_as::<MissingRecords>(value),
+        () if has_kind(RowKind::Holders) => parses_as::<Vec<PublicKey>>(value),
+        () if has_kind(RowKind::Snapshot) => {
+            parses_as::<super::snapshot::row::AgreedSnapshot>(value)
+        }
+        () if has_kind(RowKind::Link) => parses_as::<SignedSeal>(value),
+        () if has_kind(RowKind::Registry) => parses_as::<Vec<Registered>>(value),
+        () if has_kind(RowKind::NamedCheckpoint) => parses_as::<Checkpoint>(value),
+        () if has_kind(RowKind::PruneProgress) => parses_as::<PruneProgress>(value),
         () => parses_as::<Height>(value),
     }
 }
 
 /// The floor that a row of `Table::OwnRecords` holds, if it is that row.
 pub fn floor_in(key: &[u8], value: &[u8]) -> Option<Floor> {
-    Extra::Floor.rest(key).and_then(|_| tables::parse(value))
+    RowKind::Floor.strip_prefix(key).and_then(|_| tables::parse(value))
 }
 
-/// While older records are being fetched: up to which height some may be missing, and how many of those are here.
+/// While older records are being fetched: up to which height some may be missing, and how many of
+/// those are here.
 pub fn missing_records(db: &dyn Reader) -> Option<(Height, Fetching)> {
-    get::<Gap>(db, Extra::Gap, &[]).map(|gap| (gap.until, gap.progress()))
+    get::<MissingRecords>(db, RowKind::MissingRecords, &[]).map(|gap| (gap.until, gap.progress()))
 }
 
 /// The first stored block of the best chain at or above a height.
@@ -174,7 +181,8 @@ pub(crate) fn header_at(db: &dyn Reader, height: Height) -> Option<StoredHeader>
     tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })
 }
 
-/// A seal and the registry after it. Below the floor, only of seals that a block with records names.
+/// A seal and the registry after it. Below the floor, only of seals that a block with records
+/// names.
 pub(crate) fn registry_after(
     db: &dyn Reader,
     network: &Network,
@@ -193,27 +201,27 @@ pub(crate) fn registry_after(
         Some((*stored.checkpoint(), registry))
     });
     whole.or_else(|| {
-        let checkpoint: Checkpoint = get(db, Extra::Named, &index.to_be_bytes())?;
-        Some((checkpoint, get(db, Extra::Registry, &checkpoint.registry.0)?))
+        let checkpoint: Checkpoint = get(db, RowKind::NamedCheckpoint, &index.to_be_bytes())?;
+        Some((checkpoint, get(db, RowKind::Registry, &checkpoint.registry.0)?))
     })
 }
 
 /// Keeps a registry by its digest, unless it is kept already.
-pub(crate) fn keep_registry(db: &mut Overlay, digest: &Hash, registry: &[Registered]) {
-    if db.get(Table::OwnRecords, &Extra::Registry.key(&digest.0)).is_none() {
-        put(db, Extra::Registry, &digest.0, &registry);
+pub(crate) fn store_registry(db: &mut Overlay, digest: &Hash, registry: &[Registered]) {
+    if db.get(Table::OwnRecords, &RowKind::Registry.key(&digest.0)).is_none() {
+        put(db, RowKind::Registry, &digest.0, &registry);
     }
 }
 
 /// The rounds from `round` on for which a daily copy of the members' figures is stored.
-pub(crate) fn days_from(db: &dyn Reader, round: Round) -> impl Iterator<Item = Round> {
-    let days = rows::<Hash>(db, Extra::Day, &round.0.to_be_bytes());
+pub(crate) fn daily_figure_rounds(db: &dyn Reader, round: Round) -> impl Iterator<Item = Round> {
+    let days = rows::<Hash>(db, RowKind::DailyRegistry, &round.0.to_be_bytes());
     days.map_while(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))))
 }
 
 /// The registry that was in force at the daily copy of the members' figures in this round.
 pub(crate) fn registry_of_day(db: &dyn Reader, round: Round) -> Option<Vec<Registered>> {
-    get(db, Extra::Registry, &get::<Hash>(db, Extra::Day, &round.0.to_be_bytes())?.0)
+    get(db, RowKind::Registry, &get::<Hash>(db, RowKind::DailyRegistry, &round.0.to_be_bytes())?.0)
 }
 
 /// Whether blocks of this round may be missing because it is at or below the pruning floor.
@@ -224,13 +232,15 @@ pub fn is_round_below(db: &dyn Reader, round: Round) -> bool {
         .is_some_and(|it| round <= it.header.header.round)
 }
 
-/// Whether readings of the figures may be missing around a round. A node that has jumped never gets those that it skipped.
+/// Whether readings of the figures may be missing around a round. A node that has jumped never gets
+/// those that it skipped.
 pub fn may_lack_readings(db: &dyn Reader, round: Round) -> bool {
     let floor = Floor::of(db);
     is_round_below(db, round) || floor.is_weight_borrowed && floor.height == Height(0)
 }
 
-/// Whether two rounds are further apart than two daily readings can be. Then a jump has left out some.
+/// Whether two rounds are further apart than two daily readings can be. Then a jump has left out
+/// some.
 pub fn are_days_apart(network: &Network, earlier: Round, later: Round) -> bool {
     later.0.saturating_sub(earlier.0).saturating_mul(network.clock.round_ms()) > 2 * DAY_MS
 }

@@ -3,12 +3,12 @@
 pub(super) mod row;
 
 use super::pruned;
-use super::tables::{Extra, Reader};
+use super::tables::{Reader, RowKind};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
 use crate::types::hex;
 use crate::types::record::is_topic_of_rules_2;
-pub(crate) use row::Agreed;
+pub(crate) use row::AgreedSnapshot;
 pub use row::Snapshot;
 
 /// The topic of the records in which members say that they hold a snapshot.
@@ -43,7 +43,7 @@ pub fn is_topic_of_calls(topic: &str) -> bool {
 
 /// The height below which some records of a topic are pruned, or 0 if all are stored.
 pub fn calls_gone_below(db: &dyn Reader, topic: &str) -> Height {
-    pruned::get(db, Extra::CallsGone, topic.as_bytes()).unwrap_or_default()
+    pruned::get(db, RowKind::CallsPrunedBelow, topic.as_bytes()).unwrap_or_default()
 }
 
 /// The snapshots of a topic that enough members hold, the newest first.
@@ -51,15 +51,19 @@ pub fn snapshots<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item =
     agreed(db, topic).map(|it| it.snapshot)
 }
 
-pub(crate) fn agreed<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item = Agreed> + 'a {
-    let rows = pruned::rows::<Agreed>(db, Extra::Snapshot, &key(topic, Height(u64::MAX)));
+pub(crate) fn agreed<'a>(
+    db: &'a dyn Reader,
+    topic: &'a str,
+) -> impl Iterator<Item = AgreedSnapshot> + 'a {
+    let rows = pruned::rows::<AgreedSnapshot>(db, RowKind::Snapshot, &key(topic, Height(u64::MAX)));
     rows.map(|(_, agreed)| agreed).take_while(move |it| it.snapshot.topic == topic)
 }
 
 /// For each topic, the newest snapshot that enough members hold.
-pub(crate) fn newest_of_each(db: &dyn Reader) -> impl Iterator<Item = Snapshot> + '_ {
-    let first =
-        |from: &[u8]| Some(pruned::rows::<Agreed>(db, Extra::Snapshot, from).next()?.1.snapshot);
+pub(crate) fn newest_per_topic(db: &dyn Reader) -> impl Iterator<Item = Snapshot> + '_ {
+    let first = |from: &[u8]| {
+        Some(pruned::rows::<AgreedSnapshot>(db, RowKind::Snapshot, from).next()?.1.snapshot)
+    };
     std::iter::successors(first(&[]), move |it| first(&[it.topic.as_bytes(), &[1]].concat()))
 }
 

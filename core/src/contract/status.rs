@@ -1,4 +1,5 @@
-//! The status of a node: one plain value that the CLI, the API, devnet and the checks of the simulator all read.
+//! The status of a node: one plain value that the CLI, the API, devnet and the checks of the
+//! simulator all read.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,14 +28,17 @@ pub struct Status {
     /// The name of this node among the members; null if it is not a member, or has no name.
     pub name: Option<Name>,
     pub public_key: PublicKey,
-    /// Names of people who want to become members. Only those for whom this node can vote, and has not voted yet.
+    /// Names of people who want to become members. Only those for whom this node can vote, and has
+    /// not voted yet.
     pub applicants: Vec<Name>,
-    /// Whether this node is a registered masternode. If not, it is an observer and only follows the chain.
+    /// Whether this node is a registered masternode. If not, it is an observer and only follows the
+    /// chain.
     pub masternode: bool,
     /// Whether this node is, or was, a member. Null from versions that do not report it.
     #[serde(default)]
     pub standing: Option<Standing>,
-    /// Voters that are no longer registered, and whose votes seals still need: their names or addresses, at most 16.
+    /// Voters that are no longer registered, and whose votes seals still need: their names or
+    /// addresses, at most 16.
     #[serde(default)]
     pub leaving: Vec<String>,
     /// Who would alert the owner of this node when something is wrong.
@@ -70,7 +74,8 @@ pub struct Status {
     #[serde(default)]
     pub disk: Option<DiskStatus>,
     pub peers: PeerCounts,
-    /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6. Empty on loopback, and for an observer.
+    /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6.
+    /// Empty on loopback, and for an observer.
     #[serde(default)]
     pub ports: Vec<PortStatus>,
     /// Set if the host name in the `public` setting does not lead to this node.
@@ -79,21 +84,25 @@ pub struct Status {
     /// The members that this node dials and is not connected with.
     #[serde(default)]
     pub unreached: Vec<UnreachedMember>,
-    /// While no member is connected: why not, for each host in the `peers` of the configuration and of the network file.
+    /// While no member is connected: why not, for each host in the `peers` of the configuration and
+    /// of the network file.
     #[serde(default)]
     pub unreached_peers: Vec<TriedHost>,
     pub mempool: PoolStatus,
     pub duties: Duties,
     pub clock: ClockStatus,
     pub sign_state: SignStatus,
-    /// Why this node neither forges nor votes until its operator has looked at it. Null as long as all is well.
+    /// Why this node neither forges nor votes until its operator has looked at it. Null as long as
+    /// all is well.
     pub halt: Option<HaltStatus>,
     /// Set if members have decided or are voting on a parameter that this version does not know.
     #[serde(default)]
     pub update: Option<UpdateStatus>,
-    /// How often the node was about to sign something that conflicts with an earlier signature, and did not.
+    /// How often the node was about to sign something that conflicts with an earlier signature, and
+    /// did not.
     pub refused_signature: u64,
-    /// Masternodes that have signed twice: the newest votes and the newest blocks in turn, at most 64.
+    /// Masternodes that have signed twice: the newest votes and the newest blocks in turn, at most
+    /// 64.
     pub evidence: Vec<EvidenceStatus>,
     /// How many pieces of evidence are kept.
     pub evidence_count: u64,
@@ -111,7 +120,8 @@ pub struct EvidenceStatus {
     pub kind: OffenceKind,
     pub offender: String,
     pub offender_name: Option<Name>,
-    /// Whether a block of our chain contains this evidence. No longer said when the evidence is too old for a block.
+    /// Whether a block of our chain contains this evidence. No longer said when the evidence is too
+    /// old for a block.
     pub in_chain: bool,
 }
 
@@ -149,10 +159,11 @@ pub struct SealStatus {
     pub height: Height,
     /// Index of the newest seal whose block is on our chain and whose state we have.
     pub adopted: u64,
-    /// Rounds from the sealed one to the present one: 1 while all goes well, and 0 once the present one is sealed. Null
-    /// before the network's origin.
+    /// Rounds from the sealed one to the present one: 1 while all goes well, and 0 once the present
+    /// one is sealed. Null before the network's origin.
     pub age_rounds: Option<u64>,
-    /// How long after the last forging slot of its round it was decided. Null if we did not follow the voting.
+    /// How long after the last forging slot of its round it was decided. Null if we did not follow
+    /// the voting.
     pub delay_ms: Option<u64>,
     /// The voting on the next seal. Null while there is nothing to seal.
     pub open: Option<OpenSeal>,
@@ -167,11 +178,11 @@ pub struct LedgerStatus {
     pub state: LedgerState,
     /// The newest block that we have read; null before the first.
     pub height: Option<u64>,
-    /// Masternodes registered at that block. The registry in force is an earlier one, since it must be safe from rollbacks, and
-    /// changes only with a seal (§5).
+    /// Masternodes registered at that block. The registry in force is an earlier one, since it must
+    /// be safe from rollbacks, and changes only with a seal (§5).
     pub registered: u32,
-    /// The latest round whose registry the ledger tells us, and the ledger's height that counts for it; null while neither that
-    /// of the next round nor that of this one is known.
+    /// The latest round whose registry the ledger tells us, and the ledger's height that counts for
+    /// it; null while neither that of the next round nor that of this one is known.
     pub known_round: Option<Round>,
     pub known_height: Option<u64>,
     /// The code of the ledger's fault, which `message` and `action` explain. Null without a fault.
@@ -229,7 +240,8 @@ pub struct OpenSeal {
     #[serde(default)]
     pub missing_names: Vec<Option<Name>>,
     pub missing_count: u32,
-    /// The round of the round seal that more than two thirds have prepared last; null if they have prepared none.
+    /// The round of the round seal that more than two thirds have prepared last; null if they have
+    /// prepared none.
     #[serde(default)]
     pub prepared_round: Option<Round>,
 }
@@ -278,7 +290,8 @@ pub struct PeerCounts {
     /// Null while more do, or none is connected.
     pub apart_ms: Option<u64>,
     pub banned: u32,
-    /// Whether somebody whom this node dialled lately has another network file, or another version of the protocol.
+    /// Whether somebody whom this node dialled lately has another network file, or another version
+    /// of the protocol.
     #[serde(default)]
     pub other_network: bool,
 }
@@ -293,7 +306,8 @@ pub struct PortStatus {
     /// The result of probes by other members. Null as long as there is none.
     pub state: Option<PortState>,
     pub mapping: Mapping,
-    /// Another IP address at which just as many members say that they see this node. Null unless they disagree like that.
+    /// Another IP address at which just as many members say that they see this node. Null unless
+    /// they disagree like that.
     #[serde(default)]
     pub also_seen_at: Option<IpAddr>,
 }
@@ -368,14 +382,15 @@ pub struct ClockStatus {
     pub trusted: bool,
     pub distrust: Option<ClockDistrust>,
     pub synchronised: bool,
-    /// By how much our peers' clocks are ahead of ours, in milliseconds: their median, below zero when ours is ahead. It only
-    /// leads to a warning.
+    /// By how much our peers' clocks are ahead of ours, in milliseconds: their median, below zero
+    /// when ours is ahead. It only leads to a warning.
     pub peers_offset_ms: Option<i64>,
     /// Whether our clock is over a slot behind most of our dial list. Strangers cannot affect this.
     pub behind: bool,
 }
 
-/// The sign state: the last things that our key has signed, and whether we can be sure that there is nothing else (`docs/protocol/13-storage.md`).
+/// The sign state: the last things that our key has signed, and whether we can be sure that there
+/// is nothing else (`docs/protocol/13-storage.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignStatus {
     /// Whether the sign state is known to be complete. If not, nothing is signed.
@@ -397,9 +412,11 @@ pub struct SignStatus {
 pub enum SignProtection {
     /// The sign state is known to hold every signature of our key.
     Proven,
-    /// The key is new to this node, which first listens for two rounds, in case the key has signed something elsewhere.
+    /// The key is new to this node, which first listens for two rounds, in case the key has signed
+    /// something elsewhere.
     New,
-    /// Something may be missing. The operator has told the node to listen for two rounds and then go on.
+    /// Something may be missing. The operator has told the node to listen for two rounds and then
+    /// go on.
     Waiting,
     /// Something may be missing, and the operator has to decide: see `reason`.
     Unproven,
@@ -420,7 +437,8 @@ pub struct HaltStatus {
 pub struct UpdateStatus {
     /// The number of the parameter that this version does not know.
     pub parameter: u16,
-    /// The start of the first round that has the parameter: from then on this node signs nothing. Null while members are still voting.
+    /// The start of the first round that has the parameter: from then on this node signs nothing.
+    /// Null while members are still voting.
     pub since: Option<Timestamp>,
 }
 
@@ -451,7 +469,8 @@ pub struct PeerStatus {
     pub early_blocks: u32,
 }
 
-/// Connections that have ended. Those with one address that have ended for the same reason are counted together.
+/// Connections that have ended. Those with one address that have ended for the same reason are
+/// counted together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndedPeer {
     /// The remote endpoint of the most recent of these connections.
@@ -506,7 +525,8 @@ pub enum Standing {
 }
 
 impl Standing {
-    /// Whether a node has been dropped from a private network, given whether its peers refuse to send it blocks.
+    /// Whether a node has been dropped from a private network, given whether its peers refuse to
+    /// send it blocks.
     pub(crate) fn is_shut_out(self, is_refused: bool) -> bool {
         is_refused && self == Standing::Former
     }
@@ -560,7 +580,8 @@ pub struct RulesStatus {
 /// How far a network is on its way to rules 2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradeStatus {
-    /// Members that are not known to run a version with rules 2: their names or addresses, at most 16.
+    /// Members that are not known to run a version with rules 2: their names or addresses, at most
+    /// 16.
     pub waits_for: Vec<String>,
     pub waits_for_count: u32,
     /// Whether to offer the upgrade: nearly all members have been ready for a day, and our operator
@@ -590,8 +611,9 @@ pub enum FreshReadFailure {
     Connecting,
     /// So many voters are away that nothing could be sealed either.
     VotersAway,
-    /// The voters run, but this node is not connected with enough of them: the network is large, or some run an older version
-    /// behind closed ports. Only in this case does it help to write a record and wait for its seal.
+    /// The voters run, but this node is not connected with enough of them: the network is large, or
+    /// some run an older version behind closed ports. Only in this case does it help to write a
+    /// record and wait for its seal.
     NotConnected,
 }
 
@@ -627,7 +649,8 @@ pub struct KeptStatus {
     pub keep_ms: Option<u64>,
     /// Whether old blocks are being deleted right now.
     pub pruning: bool,
-    /// A member whose program is too old to start at the newest seal. Pruning waits for its update, unless room is short.
+    /// A member whose program is too old to start at the newest seal. Pruning waits for its update,
+    /// unless room is short.
     pub pruning_waits_for: Option<String>,
     /// The progress of an attempt to start at the newest seal. Null if there is none.
     pub jump: Option<JumpState>,

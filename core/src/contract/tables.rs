@@ -1,11 +1,12 @@
-//! Tables of the database, what is in them, and how the core reads and writes (`docs/protocol.md` §13).
+//! Tables of the database, what is in them, and how the core reads and writes
+//! (`docs/protocol.md` §13).
 //!
-//! Keys start with a height, a round or an index in big-endian, so that all writing is at the end of a table: a random key
-//! costs an SD card fifty times as much (`docs/internals/storage.md`).
+//! Keys start with a height, a round or an index in big-endian, so that all writing is at the end
+//! of a table: a random key costs an SD card fifty times as much (`docs/internals/storage.md`).
 //!
-//! The core has no database. It reads through [`Reader`], the only trait of the core, and what an event writes goes into an
-//! [`Overlay`], which shows reads the database as it will be. At the end of the event the driver writes all of it as one
-//! [`Batch`], or nothing.
+//! The core has no database. It reads through [`Reader`], the only trait of the core, and what an
+//! event writes goes into an [`Overlay`], which shows reads the database as it will be. At the end
+//! of the event the driver writes all of it as one [`Batch`], or nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -31,13 +32,14 @@ use crate::types::tx::Tx;
 /// The longest value that is read: a sealed state. A body is far shorter.
 const VALUE_MAX: usize = STATE_BYTES_MAX;
 
-/// The first byte of a key in table evidence: two blocks for one slot, two votes for one step, or a second certificate for
-/// one index.
+/// The first byte of a key in table evidence: two blocks for one slot, two votes for one step, or a
+/// second certificate for one index.
 const BLOCK_EVIDENCE_PREFIX: u8 = 0;
 const VOTE_EVIDENCE_PREFIX: u8 = 1;
 const CONFLICT_PREFIX: u8 = 2;
 
-/// The tables. The checksum of each value covers the name of its table, so a name cannot be changed.
+/// The tables. The checksum of each value covers the name of its table, so a name cannot be
+/// changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Table {
     /// height ‖ hash → [`StoredHeader`], of all forks.
@@ -52,13 +54,15 @@ pub enum Table {
     Duties,
     /// index → [`StoredSeal`], without gaps from the floor on (`pruned.rs`).
     Seals,
-    /// index → [`SealedState`](crate::rules::sealed::SealedState), from the anchor of the last sealed round on.
+    /// index → [`SealedState`](crate::rules::sealed::SealedState), from the anchor of the last
+    /// sealed round on.
     States,
     /// index → the highest prepare quorum known of the open instance.
     Prepared,
-    /// kind ‖ round or index ‖ offender → [`Evidence`](crate::types::evidence::Evidence) that somebody signed twice;
-    /// kind ‖ index → [`ConflictingCertificate`](crate::finality::conflicting_certificates::ConflictingCertificate), a second certificate
-    /// of an index.
+    /// kind ‖ round or index ‖ offender → [`Evidence`](crate::types::evidence::Evidence) that
+    /// somebody signed twice; kind ‖ index →
+    /// [`ConflictingCertificate`](crate::finality::conflicting_certificates::ConflictingCertificate),
+    /// a second certificate of an index.
     Evidence,
     /// Why this node has halted. The row stays until the operator clears it.
     Halt,
@@ -66,17 +70,22 @@ pub enum Table {
     Ballot,
     /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
-    /// one-time key of an invitation → [`Invited`](crate::membership::join_requests::Invited), the request of who has used it.
+    /// one-time key of an invitation → [`Invited`](crate::membership::join_requests::Invited), the
+    /// request of who has used it.
     JoinRequests,
-    /// number → [`OrderedRecord`](crate::records::own_records::OrderedRecord), what our clients want to have written.
+    /// number → [`OrderedRecord`](crate::records::own_records::OrderedRecord), what our clients
+    /// want to have written.
     Outbox,
-    /// number → height of the block that holds this record of ours, or held it before it was undone. Also what [`Extra`] lists.
+    /// number → height of the block that holds this record of ours, or held it before it was
+    /// undone. Also what [`Extra`] lists.
     OwnRecords,
-    /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
+    /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to
+    /// be told; with our own key what we ask of others.
     Watched,
     /// round → [`Figures`](crate::rules::figures::Figures), the reading of the seal of this round.
     Figures,
-    /// height of the last block ‖ level → root over the 2^level blocks that end with it (`history.rs`).
+    /// height of the last block ‖ level → root over the 2^level blocks that end with it
+    /// (`history.rs`).
     History,
 }
 
@@ -133,7 +142,7 @@ impl Table {
 /// an unpruned database each value is one number. The other values are defined in `pruned.rs`.
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
-pub(crate) enum Extra {
+pub(crate) enum RowKind {
     /// Key of an applicant ‖ why its request to join is over → when its invitation ran out.
     EndedRequest = b'J',
     /// Digest of a snapshot's description → the members that hold it, until they are a quorum.
@@ -141,53 +150,54 @@ pub(crate) enum Extra {
     /// Topic ‖ 0 ‖ inverted height → a snapshot that a quorum of members holds.
     Snapshot = b'b',
     /// Topic → the height below which some of its records are pruned.
-    CallsGone = b'o',
+    CallsPrunedBelow = b'o',
     /// Round of a daily reading of the figures → the digest of the registry there.
-    Day = b'c',
+    DailyRegistry = b'c',
     /// A single row with the height up to which the `RecordBlock` index is complete.
     Indexed = b'd',
     /// A single row that says how far an archive node has fetched old blocks and seals.
-    Filled = b'e',
+    BackfillProgress = b'e',
     /// A single row with the height and the seal from which on nothing is pruned.
     Floor = b'f',
     /// A single row that says which records are still missing after a jump to a recent seal.
-    Gap = b'g',
+    MissingRecords = b'g',
     /// One-time key of an invitation that this node has made → until when it can be used.
     Invitation = b'i',
     /// Topic or sender ‖ 0 ‖ height of a block with such a record → the previous such height, or 0.
-    Term = b'k',
+    SearchTerm = b'k',
     /// Index of a seal → that seal with its signers.
     Link = b'l',
     /// Digest of a registry → the registry.
     Registry = b'm',
     /// Index of a seal that a block with records names → its checkpoint.
-    Named = b'n',
+    NamedCheckpoint = b'n',
     /// A single row that says how far pruning has come.
-    Swept = b'p',
+    PruneProgress = b'p',
     /// A single row with the index of the seal that has brought rules 2.
     Switch = b'j',
     /// A single row with the round in which our operator's vote for rules 2 expires.
     Upgrade = b'h',
-    /// Height of a sealed block with records → that of the one before, or 0. These are the last rows of the table.
+    /// Height of a sealed block with records → that of the one before, or 0. These are the last
+    /// rows of the table.
     RecordBlock = b'r',
 }
 
-impl Extra {
+impl RowKind {
     /// Builds a row's key by putting the byte of this kind before `rest`.
     pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
         [&[self as u8], rest].concat()
     }
 
     /// Removes the byte of this kind from a key. Returns `None` for a key of another kind.
-    pub(crate) fn rest(self, key: &[u8]) -> Option<&[u8]> {
+    pub(crate) fn strip_prefix(self, key: &[u8]) -> Option<&[u8]> {
         key.strip_prefix(&[self as u8])
     }
 }
 
 /// Read access to the last persisted state.
 ///
-/// A reader that cannot read (an I/O error) answers nothing and remembers that it failed: the shell looks after each
-/// event, and treats it like a failed `Persist`.
+/// A reader that cannot read (an I/O error) answers nothing and remembers that it failed: the shell
+/// looks after each event, and treats it like a failed `Persist`.
 pub trait Reader {
     /// The value of a key.
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>>;
@@ -216,14 +226,14 @@ impl Batch {
 pub struct Overlay<'a> {
     reader: &'a dyn Reader,
     batch: Batch,
-    reads: Cell<Reads>,
+    reads: Cell<ReadStats>,
     /// The bodies that this event has written or read, by their keys.
     bodies: RefCell<BTreeMap<Vec<u8>, Rc<BlockBody>>>,
 }
 
 /// The rows and bytes that were read. Peers' requests are charged to their budgets by this (§11).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Reads {
+pub(crate) struct ReadStats {
     pub rows: u64,
     pub bytes: u64,
 }
@@ -392,7 +402,8 @@ pub(crate) fn seal_from(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.next(Table::Seals, &index_key(index))?.1)
 }
 
-/// The registry as a seal had it, and the index of the seal that brought it. `None` while it was that of the founders.
+/// The registry as a seal had it, and the index of the seal that brought it. `None` while it was
+/// that of the founders.
 pub fn registry_at(db: &dyn Reader, index: u64) -> Option<(u64, Vec<Registered>)> {
     let at = seal(db, index)?.registry_at;
     Some((at, seal(db, at)?.seal.registry?))
@@ -456,7 +467,8 @@ impl<'a> Overlay<'a> {
         self.bodies.get_mut().insert(key, Rc::new(body));
     }
 
-    /// The messages of a block of any fork. They are decoded, and their ids hashed, at most once in an event.
+    /// The messages of a block of any fork. They are decoded, and their ids hashed, at most once in
+    /// an event.
     pub(crate) fn body(&self, point: &Point) -> Option<Rc<BlockBody>> {
         let key = point_key(point);
         let known = self.bodies.borrow().get(&key).cloned();
@@ -468,14 +480,14 @@ impl<'a> Overlay<'a> {
     }
 
     /// Returns how much was read since the last call, and resets the count.
-    pub(crate) fn take_reads(&self) -> Reads {
+    pub(crate) fn take_reads(&self) -> ReadStats {
         self.reads.take()
     }
 
     fn count_read(&self, value: Option<&Vec<u8>>) {
-        let Reads { rows, bytes } = self.reads.get();
+        let ReadStats { rows, bytes } = self.reads.get();
         let bytes = bytes + value.map_or(0, |value| value.len() as u64);
-        self.reads.set(Reads { rows: rows + 1, bytes });
+        self.reads.set(ReadStats { rows: rows + 1, bytes });
     }
 
     /// Returns the pending writes, for the driver to persist.
@@ -520,8 +532,9 @@ impl Reader for Overlay<'_> {
 
     fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)> {
         let mut from = self.reader.last(table).map(|(key, _)| key).unwrap_or_default();
-        // With nothing written the answer is the reader's. Otherwise we begin at its last entry, or, when this event has
-        // deleted that one, at the start of the table: there is no way to ask for the entry before it.
+        // With nothing written the answer is the reader's. Otherwise we begin at its last entry,
+        // or, when this event has deleted that one, at the start of the table: there is no way to
+        // ask for the entry before it.
         if self.batch.0.is_empty() {
             return self.reader.last(table);
         }

@@ -1,8 +1,10 @@
-//! Fresh reads: finds out, without writing anything, whether this node has every seal that there is.
+//! Fresh reads: finds out, without writing anything, whether this node has every seal that there
+//! is.
 //!
-//! Each peer is asked for the highest index in which it may have committed. Suppose that the seal after our newest one existed
-//! when we asked. Then voters of more than two thirds had committed in its index, and every other such quorum has an honest one of
-//! them. So a quorum that names no index above ours shows that there was none.
+//! Each peer is asked for the highest index in which it may have committed. Suppose that the seal
+//! after our newest one existed when we asked. Then voters of more than two thirds had committed in
+//! its index, and every other such quorum has an honest one of them. So a quorum that names no
+//! index above ours shows that there was none.
 //!
 //! An answer with a higher index counts once we have that seal, so a false one is merely ignored.
 //! Nothing is signed: the connection proves who answers.
@@ -54,7 +56,7 @@ pub(crate) fn committed_index(signed: &SignState) -> Option<u64> {
 
 impl FreshReads {
     /// Queues a client's read, or fails it if too many wait.
-    pub fn add(&mut self, ctx: &mut EventContext, id: RequestId) {
+    pub(crate) fn add(&mut self, ctx: &mut EventContext, id: RequestId) {
         match self.waiting.len() < WAITING_MAX {
             true => self.waiting.push(id),
             false => ctx.out.reply(id, Answer::Fresh(None)),
@@ -62,7 +64,7 @@ impl FreshReads {
     }
 
     /// Records the committed index that a member reports, if it answers the open poll.
-    pub fn answered(&mut self, member: PublicKey, request: u32, index: u64) {
+    pub(crate) fn on_answer(&mut self, member: PublicKey, request: u32, index: u64) {
         if let Some(open) = self.open.as_mut().filter(|_| request == self.last_request) {
             open.answers.entry(member).or_insert(index);
             open.due = Monotonic(0);
@@ -70,13 +72,13 @@ impl FreshReads {
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         let next_poll = (!self.waiting.is_empty()).then_some(self.next_poll_at);
         self.open.as_ref().map(|it| it.due).or(next_poll)
     }
 
     /// Answers confirmed reads and starts the next poll. `voters` vote on the seal after `newest`.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         newest: &Checkpoint,

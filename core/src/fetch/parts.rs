@@ -1,4 +1,5 @@
-//! Fetches parts of snapshots for the programs beside this node. They check the bytes; we only carry them.
+//! Fetches parts of snapshots for the programs beside this node. They check the bytes; we only
+//! carry them.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +16,14 @@ const ANSWER_MS: u64 = 8_000;
 
 /// The unanswered requests for parts of snapshots, by request number.
 #[derive(Default)]
-pub(crate) struct Parts {
+pub(crate) struct SnapshotPartRequests {
     open: BTreeMap<u32, (RequestId, PeerId, Monotonic)>,
     last_request: u32,
 }
 
-impl Parts {
+impl SnapshotPartRequests {
     /// Requests a part from the connected member at position `source`, modulo their number.
-    pub fn ask(
+    pub(crate) fn ask(
         &mut self,
         ctx: &mut EventContext,
         id: RequestId,
@@ -42,7 +43,7 @@ impl Parts {
     }
 
     /// Passes a peer's answer on to the client. Returns whether that peer was asked.
-    pub fn answered(
+    pub(crate) fn on_answer(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -58,12 +59,12 @@ impl Parts {
     }
 
     /// When the next request times out.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.open.values().map(|it| it.2).min()
     }
 
     /// Fails the requests that have timed out.
-    pub fn tick(&mut self, ctx: &mut EventContext) {
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext) {
         self.open.retain(|_, (id, _, deadline)| {
             let is_over = ctx.now.mono >= *deadline;
             is_over.then(|| ctx.out.reply(*id, Answer::SnapshotPart(None))).is_none()

@@ -15,13 +15,15 @@ use crate::types::point::Point;
 const HEADERS_BYTES_MAX: usize = 768 * 1024;
 
 impl Chain {
-    /// The sync target, towards which bodies are fetched: the tip of the best chain that would be better than ours and lacks
-    /// bodies.
+    /// The sync target, towards which bodies are fetched: the tip of the best chain that would be
+    /// better than ours and lacks bodies.
     ///
-    /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
-    /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
-    /// stalled chains, the one that we tried longest ago comes first. The wanted block comes before all others, because a
-    /// forger can hand out the bodies of a better chain very slowly. Once it has stalled itself, it takes turns with them.
+    /// A forger could show a header and keep its body back; if we waited for that, no other chain
+    /// would ever be fetched. So a chain comes last when its lowest missing body is stalled:
+    /// `stalled_at` says when we last gave up waiting for it. Of stalled chains, the one that we
+    /// tried longest ago comes first. The wanted block comes before all others, because a forger
+    /// can hand out the bodies of a better chain very slowly. Once it has stalled itself, it takes
+    /// turns with them.
     pub fn sync_target(
         &self,
         stalled_at: impl Fn(&Point) -> Option<Monotonic>,
@@ -64,10 +66,12 @@ impl Chain {
         points
     }
 
-    /// Points of our chain by which a peer finds the last block that it shares with us: newest first, at distances that
-    /// double, down to the newest adopted seal. Below that we could follow nobody who has another chain.
+    /// Points of our chain by which a peer finds the last block that it shares with us: newest
+    /// first, at distances that double, down to the newest adopted seal. Below that we could follow
+    /// nobody who has another chain.
     pub fn locator(&self, db: &dyn Reader) -> Vec<Point> {
-        // We begin with headers whose bodies are missing. So the next peer goes on where the last one stopped.
+        // We begin with headers whose bodies are missing. So the next peer goes on where the last
+        // one stopped.
         let ahead = self.points_ahead(db);
         let mut points = vec![ahead.first().copied().unwrap_or(self.tip().point)];
         let mut height = points[0].height.0;
@@ -84,7 +88,8 @@ impl Chain {
         points
     }
 
-    /// The headers of the best chain that still waits for bodies, newest first, down to where it leaves ours.
+    /// The headers of the best chain that still waits for bodies, newest first, down to where it
+    /// leaves ours.
     fn points_ahead(&self, db: &dyn Reader) -> Vec<Point> {
         let mut points = Vec::new();
         let mut at = self.best_incomplete().map(|entry| entry.point);
@@ -96,8 +101,8 @@ impl Chain {
         points
     }
 
-    /// The first of a peer's points that is on our best chain. There is none when the peer has adopted another seal, or one
-    /// whose block we have not reached.
+    /// The first of a peer's points that is on our best chain. There is none when the peer has
+    /// adopted another seal, or one whose block we have not reached.
     pub fn intersect(&self, locator: &[Point], db: &dyn Reader) -> Option<Point> {
         locator.iter().find(|point| self.is_main(point, db)).copied()
     }
@@ -122,7 +127,8 @@ impl Chain {
         Some(headers)
     }
 
-    /// The last headers up to a block, lowest first: at most `most`, and none at or below the newest sealed block.
+    /// The last headers up to a block, lowest first: at most `most`, and none at or below the
+    /// newest sealed block.
     pub fn branch(&self, to: &Point, most: usize, db: &dyn Reader) -> Vec<Rc<SignedHeader>> {
         let mut headers = Vec::new();
         let mut at = Some(*to);

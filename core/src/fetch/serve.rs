@@ -1,4 +1,5 @@
-//! Answers to peers that fetch: where our chain leaves theirs, headers, bodies, seals, states. Reads only, within limits.
+//! Answers to peers that fetch: where our chain leaves theirs, headers, bodies, seals, states.
+//! Reads only, within limits.
 
 mod queue;
 
@@ -13,16 +14,17 @@ use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, 
 use crate::types::point::Point;
 use crate::types::seal::Seal;
 
-pub use queue::{RequestQueue, cost};
+pub(crate) use queue::{RequestQueue, cost};
 
-/// Bytes of bodies in one answer: half of what a frame may hold, since the last body may be as large as the rest.
-pub const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+/// Bytes of bodies in one answer: half of what a frame may hold, since the last body may be as
+/// large as the rest.
+pub(crate) const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 /// The bytes that an answer with seals needs for its request number and the length of its list.
 const SEALS_PREFIX_BYTES: usize = 10;
 
-/// Seals after an index, as many as fit. The list ends before a seal that the network file lists and that nobody has
-/// certified: it proves nothing to others.
-pub fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
+/// Seals after an index, as many as fit. The list ends before a seal that the network file lists
+/// and that nobody has certified: it proves nothing to others.
+pub(crate) fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
     let mut seals: Vec<Seal> = Vec::new();
     let mut bytes = SEALS_PREFIX_BYTES;
     // Only isolated seals are kept below the floor, so we cannot tell which lists changed there.
@@ -52,7 +54,7 @@ fn drop_unchanged(db: &dyn Reader, seal: &mut Seal) {
 }
 
 /// Sends one part of the encoded state at a seal.
-pub fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u64, part: u32) {
+pub(crate) fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u64, part: u32) {
     let state = ctx.db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
     let answer = match state.as_deref().and_then(|state| Some((state, state.get(from..)?))) {
@@ -67,7 +69,13 @@ pub fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u64, par
 }
 
 /// Answers with the first point of a peer's locator that is on our best chain.
-pub fn find(ctx: &mut EventContext, peer: PeerId, request: u32, locator: &[Point], chain: &Chain) {
+pub(crate) fn find(
+    ctx: &mut EventContext,
+    peer: PeerId,
+    request: u32,
+    locator: &[Point],
+    chain: &Chain,
+) {
     let answer = match chain.intersect(locator, &ctx.db) {
         Some(point) => Message::Intersect { request, point },
         None => Message::Gone { request },
@@ -77,7 +85,7 @@ pub fn find(ctx: &mut EventContext, peer: PeerId, request: u32, locator: &[Point
 
 /// Sends the headers of our best chain above a point. While the tip that we `announced` last is not
 /// on that chain, it answers `Gone`, or the peer would ban us for announcing a false tip.
-pub fn headers(
+pub(crate) fn headers(
     ctx: &mut EventContext,
     peer: PeerId,
     request: u32,
@@ -94,7 +102,13 @@ pub fn headers(
 }
 
 /// The headers up to a block of any fork, as far as they are above the newest seal.
-pub fn ancestors(ctx: &mut EventContext, peer: PeerId, request: u32, of: &Point, chain: &Chain) {
+pub(crate) fn ancestors(
+    ctx: &mut EventContext,
+    peer: PeerId,
+    request: u32,
+    of: &Point,
+    chain: &Chain,
+) {
     let branch = chain.branch(of, ANCESTORS_MAX, &ctx.db);
     let headers: Vec<_> = branch.iter().map(|header| (**header).clone()).collect();
     let answer = match headers.is_empty() {
@@ -105,7 +119,7 @@ pub fn ancestors(ctx: &mut EventContext, peer: PeerId, request: u32, of: &Point,
 }
 
 /// Bodies of blocks of any fork: those of the first points, as many as fit and as we have.
-pub fn bodies(ctx: &mut EventContext, peer: PeerId, request: u32, points: &[Point]) {
+pub(crate) fn bodies(ctx: &mut EventContext, peer: PeerId, request: u32, points: &[Point]) {
     let mut bodies = Vec::new();
     let mut bytes = 0;
     for point in points {

@@ -1,22 +1,28 @@
 //! Catching up: fetching blocks that other peers have and we lack (`docs/protocol.md` §12).
 //!
-//! In daily life sync has little to do. New blocks are announced (`relay.rs`), and one that we lack usually comes by itself
-//! a moment later. Sync is for a node that was away, that is new, or that finds itself on another fork than its peers.
+//! In daily life sync has little to do. New blocks are announced (`relay.rs`), and one that we lack
+//! usually comes by itself a moment later. Sync is for a node that was away, that is new, or that
+//! finds itself on another fork than its peers.
 //!
-//! Any peer can claim any tip. So we fetch what is cheap to check first, and believe nothing but what we have checked:
+//! Any peer can claim any tip. So we fetch what is cheap to check first, and believe nothing but
+//! what we have checked:
 //!
 //! 1. Certificates are fetched before everything else, by `certificates/fetch.rs`.
-//! 2. Then the headers up to the next sealed block that we lack, which its hash proves (`segments.rs`).
-//! 3. When no sealed block is missing, a peer that shows a better tip is asked where its chain leaves ours, and for the
-//!    headers from there on (`headers.rs`). Each is checked, and their weight shows whether the chain really is better.
-//! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`). Nobody may have them, so members that
-//!    are on another chain are asked for that one meanwhile.
+//! 2. Then the headers up to the next sealed block that we lack, which its hash proves
+//!    (`segments.rs`).
+//! 3. When no sealed block is missing, a peer that shows a better tip is asked where its chain
+//!    leaves ours, and for the headers from there on (`headers.rs`). Each is checked, and their
+//!    weight shows whether the chain really is better.
+//! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`). Nobody
+//!    may have them, so members that are on another chain are asked for that one meanwhile.
 //!
-//! Headers are asked from one peer at a time, and each body from one peer, so little is fetched twice unless somebody is
-//! late. A peer that promised a chain and does not have it, or sends what is provably wrong, is banned. One that is late
-//! is not asked for a while, and less likely to be asked later: `peers/reliability.rs` draws whom to ask.
+//! Headers are asked from one peer at a time, and each body from one peer, so little is fetched
+//! twice unless somebody is late. A peer that promised a chain and does not have it, or sends what
+//! is provably wrong, is banned. One that is late is not asked for a while, and less likely to be
+//! asked later: `peers/reliability.rs` draws whom to ask.
 //!
-//! The block that has a prepare quorum may be on nobody's best chain. Its headers are fetched apart from all this (`ancestors.rs`).
+//! The block that has a prepare quorum may be on nobody's best chain. Its headers are fetched apart
+//! from all this (`ancestors.rs`).
 
 mod ancestors;
 mod bodies;
@@ -47,18 +53,20 @@ use ancestors::AncestorSearch;
 use bodies::BodyRequest;
 use headers::HeaderRequest;
 
-/// Headers may be this far ahead of our chain. Then no more are asked for until their bodies have come.
+/// Headers may be this far ahead of our chain. Then no more are asked for until their bodies have
+/// come.
 pub const WINDOW_MAX: usize = INCOMPLETE_MAX / 2;
 /// How long a header request waits for bodies, in multiples of `answer_ms`. Nobody else is asked
 /// for headers meanwhile, so it ends even while a peer still sends bodies one by one.
 const BODY_WAIT_TIMEOUTS: u64 = 4;
-/// A single new block usually comes by itself, with header and messages. Sync waits this long before it fetches one.
+/// A single new block usually comes by itself, with header and messages. Sync waits this long
+/// before it fetches one.
 const RELAY_GRACE_MS: u64 = 1_000;
 /// After this many times `answer_ms`, a peer is asked again about an unchanged tip. Its headers may
 /// have been trimmed from our tree, and a stalled network shows no new tip.
 const REASK_TIMEOUTS: u64 = 4;
-/// While bodies are fetched, each look at the chain walks through a whole window of headers. A peer may send a thousand tips a
-/// second, so new tips then cause a look only this often.
+/// While bodies are fetched, each look at the chain walks through a whole window of headers. A peer
+/// may send a thousand tips a second, so new tips then cause a look only this often.
 const TIP_PAUSE_MS: u64 = 100;
 /// The span over which the rate of blocks is measured.
 const RATE_WINDOW_MS: u64 = 10_000;
@@ -83,14 +91,17 @@ pub(crate) struct Sync {
     target: Option<BlockHash>,
     /// When a body for the target last arrived, or a new target changed the lowest missing body.
     progress_at: Monotonic,
-    /// Blocks whose bodies nobody delivers, and when we gave up on each. Chains that need them come after all others.
+    /// Blocks whose bodies nobody delivers, and when we gave up on each. Chains that need them come
+    /// after all others.
     stalled: BTreeMap<BlockHash, Monotonic>,
     backoff: Backoff,
-    /// Proven points of a long segment, against which its headers are checked when they come again (`segments.rs`).
+    /// Proven points of a long segment, against which its headers are checked when they come again
+    /// (`segments.rs`).
     skeleton: Vec<Point>,
     /// For each peer that lacked bodies, the sync target for which we had asked it.
     lacks_bodies_for: BTreeMap<PeerId, Option<BlockHash>>,
-    /// The tip about which each peer was asked last, and when, so that it is not asked about the same one all the time.
+    /// The tip about which each peer was asked last, and when, so that it is not asked about the
+    /// same one all the time.
     asked_tips: BTreeMap<PeerId, (BlockHash, Monotonic)>,
     /// Since when a peer shows a tip that we do not know.
     unknown_since: BTreeMap<PeerId, (BlockHash, Monotonic)>,
@@ -114,7 +125,7 @@ pub(crate) struct SyncInputs<'a> {
 }
 
 impl Sync {
-    pub fn new(slot_ms: u64, asked_max: usize) -> Sync {
+    pub(crate) fn new(slot_ms: u64, asked_max: usize) -> Sync {
         Sync {
             answer_ms: answer_ms(slot_ms),
             asked_max,
@@ -143,7 +154,7 @@ impl Sync {
     }
 
     /// A fresh sync for after a jump. Request numbers continue, so late answers are ignored.
-    pub fn after(before: &Sync) -> Sync {
+    pub(crate) fn restarted(before: &Sync) -> Sync {
         let (answer_ms, last_request) = (before.answer_ms, before.last_request);
         Sync {
             answer_ms,
@@ -154,30 +165,30 @@ impl Sync {
     }
 
     /// Something has changed that sync depends on: the next `tick` looks at everything again.
-    pub fn wake(&mut self) {
+    pub(crate) fn wake(&mut self) {
         self.due = Monotonic(0);
     }
 
     /// The tip of a peer has changed: it may have the bodies now that it lacked.
-    pub fn tip_moved(&mut self, peer: PeerId) {
+    pub(crate) fn on_tip_moved(&mut self, peer: PeerId) {
         self.lacks_bodies_for.remove(&peer);
         let pause_ms = if self.target.is_some() { TIP_PAUSE_MS } else { 0 };
         self.due = self.due.min(self.ticked_at.plus(pause_ms));
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Monotonic {
+    pub(crate) fn due(&self) -> Monotonic {
         self.due
     }
 
     /// Whether blocks are being fetched.
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.running
     }
 
-    /// A peer sends headers, as the answer to the request with this number. Returns whether we have asked for them. An error is the
-    /// peer's fault.
-    pub fn headers(
+    /// A peer sends headers, as the answer to the request with this number. Returns whether we have
+    /// asked for them. An error is the peer's fault.
+    pub(crate) fn on_headers(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -192,8 +203,9 @@ impl Sync {
         Ok(self.keep_headers(ctx.now.mono, from, number, headers))
     }
 
-    /// A peer answers that it lacks what we asked for. The number belongs to one request at most, which may be of any kind.
-    pub fn gone(&mut self, now: Now, from: PeerId, number: u32, peers: &mut Peers) {
+    /// A peer answers that it lacks what we asked for. The number belongs to one request at most,
+    /// which may be of any kind.
+    pub(crate) fn on_gone(&mut self, now: Now, from: PeerId, number: u32, peers: &mut Peers) {
         self.is_refused = true;
         self.on_headers_gone(now, from, number);
         self.on_ancestors_gone(now.mono, from, number);
@@ -201,7 +213,7 @@ impl Sync {
     }
 
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.
-    pub fn disconnected(&mut self, peer: PeerId) -> bool {
+    pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.backoff.remove(peer);
         self.lacks_bodies_for.remove(&peer);
         self.asked_tips.remove(&peer);
@@ -217,7 +229,7 @@ impl Sync {
     }
 
     /// Expires late requests, and sends the next ones for headers and bodies.
-    pub fn tick(&mut self, ctx: &mut EventContext, inputs: &SyncInputs, peers: &mut Peers) {
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext, inputs: &SyncInputs, peers: &mut Peers) {
         let now = ctx.now.mono;
         if now < self.due {
             return;
@@ -239,7 +251,7 @@ impl Sync {
     }
 
     /// The progress of sync for `status`. `still_ms` is how long there has been no progress.
-    pub fn status(&self, chain: &Chain, behind: bool, still_ms: u64) -> SyncStatus {
+    pub(crate) fn status(&self, chain: &Chain, behind: bool, still_ms: u64) -> SyncStatus {
         let sealed = chain.awaits_seal().then(|| chain.awaited_seal().height.0);
         let target = chain.best_incomplete().map(|entry| entry.point.height.0).max(sealed);
         let rate = match (self.height_samples.front(), self.height_samples.back()) {
@@ -272,17 +284,20 @@ impl Sync {
         tip: &Tip,
         inputs: &SyncInputs,
     ) -> bool {
-        // The peer has a newer seal than we. Its certificate comes first, and may change which chain is the best.
+        // The peer has a newer seal than we. Its certificate comes first, and may change which
+        // chain is the best.
         if tip.seal.index > inputs.chain.certified_index() {
             return false;
         }
-        // We compare with our own chain, and not with the target: the bodies of that one may never come.
+        // We compare with our own chain, and not with the target: the bodies of that one may never
+        // come.
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
         // After a jump our weights are unverified, so a tip that seems lighter may be better.
         let is_unsealed = tip.point.height > inputs.chain.adopted().height;
         // Under rules 2 the weight of proven headers can be wrong, too.
-        let is_off = || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
+        let is_off =
+            || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
         let may_be_better = !is_lighter || is_unsealed && is_off();
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_since.remove(&peer);
@@ -296,7 +311,8 @@ impl Sync {
                 now
             }
         };
-        // A peer that is one block ahead is the daily case, and its block will be announced to us. So we wait a little.
+        // A peer that is one block ahead is the daily case, and its block will be announced to us.
+        // So we wait a little.
         let far = tip.point.height.0 > inputs.chain.tip().point.height.0 + 1;
         let ready_at = if far { since } else { since.plus(RELAY_GRACE_MS) };
         if ready_at > now {

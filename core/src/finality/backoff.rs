@@ -11,23 +11,23 @@ use crate::types::clock::Monotonic;
 pub(crate) struct Backoff(BTreeMap<PeerId, Monotonic>);
 
 impl Backoff {
-    pub fn pass_over(&mut self, peer: PeerId, now: Monotonic, answer_ms: u64) {
+    pub(crate) fn pass_over(&mut self, peer: PeerId, now: Monotonic, answer_ms: u64) {
         self.0.insert(peer, now.plus(2 * answer_ms));
     }
 
-    pub fn contains(&self, peer: PeerId) -> bool {
+    pub(crate) fn contains(&self, peer: PeerId) -> bool {
         self.0.contains_key(&peer)
     }
 
-    pub fn remove(&mut self, peer: PeerId) {
+    pub(crate) fn remove(&mut self, peer: PeerId) {
         self.0.remove(&peer);
     }
 
-    pub fn expire(&mut self, now: Monotonic) {
+    pub(crate) fn expire(&mut self, now: Monotonic) {
         self.0.retain(|_, until| *until > now);
     }
 
-    pub fn next_expiry(&self) -> Option<Monotonic> {
+    pub(crate) fn next_expiry(&self) -> Option<Monotonic> {
         self.0.values().copied().min()
     }
 }

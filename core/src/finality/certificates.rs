@@ -1,9 +1,11 @@
-//! Certificates: which seals more than two thirds of the voters have signed (`docs/protocol.md` §2, §10).
+//! Certificates: which seals more than two thirds of the voters have signed
+//! (`docs/protocol.md` §2, §10).
 //!
-//! A certificate proves a seal only to somebody who knows the voters, and these change. So each seal says who votes on the
-//! next one, and seals are verified one after another: the founders sign seal 1, which names the voters of seal 2, and so
-//! on. For this no block is needed. A newcomer has the newest seal after a few pages of certificates, and only then fetches
-//! the blocks that they are about.
+//! A certificate proves a seal only to somebody who knows the voters, and these change. So each
+//! seal says who votes on the next one, and seals are verified one after another: the founders sign
+//! seal 1, which names the voters of seal 2, and so on. For this no block is needed. A newcomer has
+//! the newest seal after a few pages of certificates, and only then fetches the blocks that they
+//! are about.
 //!
 //! The next seal comes from our own consensus (`add`), from a peer (`fetch.rs`), or from the
 //! network file. Once stored it stays: another certified checkpoint for its index is a
@@ -17,8 +19,8 @@
 //! Each invitation lists a checkpoint, too, and a new node may store it before it has a peer. Later
 //! newcomers cannot get past that seal without its certificate, so the node fetches it later.
 //!
-//! Not here: what a seal means for the blocks, which is `chain/finality.rs`; and how voters come to agree, which is
-//! `consensus.rs`.
+//! Not here: what a seal means for the blocks, which is `chain/finality.rs`; and how voters come to
+//! agree, which is `consensus.rs`.
 
 mod fetch;
 #[cfg(test)]
@@ -46,7 +48,7 @@ const FIRST_OLDER_REQUEST: u32 = 1 << 30;
 
 /// What `add` did with a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SealVerdict {
+pub(crate) enum AddSealResult {
     /// The seal was the next one, and is now stored.
     Added,
     /// We hold the same checkpoint already.
@@ -106,17 +108,19 @@ enum SealClass {
     Next,
     /// We hold the same checkpoint.
     Known,
-    /// We hold the same checkpoint from the network file, but no certificate of it. These voters have to have signed it.
+    /// We hold the same checkpoint from the network file, but no certificate of it. These voters
+    /// have to have signed it.
     Uncertified(Rc<Electorate>),
     /// Earlier seals are missing, or we do not know the seal's voters.
     Gap,
-    /// In conflict with this checkpoint, which counts for its index. These voters have to have signed it.
+    /// In conflict with this checkpoint, which counts for its index. These voters have to have
+    /// signed it.
     Conflict(Box<Checkpoint>, Rc<Electorate>),
 }
 
 impl Certificates {
     /// Resumes from the newest seal in the database.
-    pub fn open(
+    pub(crate) fn open(
         network: Rc<Network>,
         verifier: Verifier,
         db: &dyn Reader,
@@ -170,42 +174,43 @@ impl Certificates {
     }
 
     /// The last seal that was stored, certified or listed; genesis at first.
-    pub fn last(&self) -> &Checkpoint {
+    pub(crate) fn last(&self) -> &Checkpoint {
         &self.last
     }
 
     /// The voters on the next seal, that of index `last().index + 1`.
-    pub fn electorate(&self) -> &Rc<Electorate> {
+    pub(crate) fn electorate(&self) -> &Rc<Electorate> {
         &self.electorate
     }
 
     /// The voters on the seal of an index. Empty if we lack the seal before it.
-    pub fn voters(&self, index: u64, db: &dyn Reader) -> Vec<Voter> {
+    pub(crate) fn voters(&self, index: u64, db: &dyn Reader) -> Vec<Voter> {
         let electorate = self.electorate_of(index, db);
         electorate.map(|it| it.voters().to_vec()).unwrap_or_default()
     }
 
-    /// Takes a seal and verifies all its signatures at once. For seals that were decided here; those of peers come through
-    /// `fetch.rs`, which verifies some in each event.
-    pub fn add(&mut self, ctx: &mut EventContext, seal: Seal) -> SealVerdict {
+    /// Takes a seal and verifies all its signatures at once. For seals that were decided here;
+    /// those of peers come through `fetch.rs`, which verifies some in each event.
+    pub(crate) fn add(&mut self, ctx: &mut EventContext, seal: Seal) -> AddSealResult {
         let class = match self.classify(&seal, &ctx.db) {
             Ok(class) => class,
-            Err(why) => return SealVerdict::Refused(why),
+            Err(why) => return AddSealResult::Refused(why),
         };
         let electorate = match &class {
             SealClass::Next => &self.electorate,
             SealClass::Conflict(_, electorate) | SealClass::Uncertified(electorate) => electorate,
-            SealClass::Known => return SealVerdict::Known,
-            SealClass::Gap => return SealVerdict::Gap,
+            SealClass::Known => return AddSealResult::Known,
+            SealClass::Gap => return AddSealResult::Gap,
         };
         let (network, verifier) = (&self.network, &self.verifier);
         match electorate.check(&seal.certificate, Step::Commit, network, verifier) {
             Ok(()) => self.accept_verified(&mut ctx.db, class, seal),
-            Err(why) => SealVerdict::Refused(SealError::Quorum(why)),
+            Err(why) => AddSealResult::Refused(SealError::Quorum(why)),
         }
     }
 
-    /// Checks everything of a seal but its signatures, and says how it relates to those that we hold.
+    /// Checks everything of a seal but its signatures, and says how it relates to those that we
+    /// hold.
     fn classify(&self, seal: &Seal, db: &dyn Reader) -> Result<SealClass, SealError> {
         let checkpoint = &seal.certificate.checkpoint;
         let next = self.last.index + 1;
@@ -244,7 +249,8 @@ impl Certificates {
         Ok(SealClass::Next)
     }
 
-    /// Whether the seal brings registry and voters exactly when their digests have changed, and the right ones.
+    /// Whether the seal brings registry and voters exactly when their digests have changed, and the
+    /// right ones.
     fn check_contents(&self, seal: &Seal) -> Result<(), SealError> {
         let checkpoint = &seal.certificate.checkpoint;
         let registry =
@@ -263,21 +269,22 @@ impl Certificates {
     }
 
     /// Stores a seal whose signatures are verified, or reports why it is not stored.
-    fn accept_verified(&mut self, db: &mut Overlay, class: SealClass, seal: Seal) -> SealVerdict {
+    fn accept_verified(&mut self, db: &mut Overlay, class: SealClass, seal: Seal) -> AddSealResult {
         match class {
-            SealClass::Known => SealVerdict::Known,
+            SealClass::Known => AddSealResult::Known,
             SealClass::Uncertified(_) => {
                 self.add_certificate(db, seal.certificate);
-                SealVerdict::Known
+                AddSealResult::Known
             }
-            SealClass::Gap => SealVerdict::Gap,
+            SealClass::Gap => AddSealResult::Gap,
             SealClass::Next => {
                 self.store(db, seal);
-                SealVerdict::Added
+                AddSealResult::Added
             }
             SealClass::Conflict(held, _) => {
-                // Only a conflict from our newest round seal on stops this node. Keys of older voters may be in anybody's hands, and
-                // they must not be able to stop a network: such a conflict is only recorded.
+                // Only a conflict from our newest round seal on stops this node. Keys of older
+                // voters may be in anybody's hands, and they must not be able to stop a network:
+                // such a conflict is only recorded.
                 let ruling = match self.network.listed(held.index) {
                     Some(_) => Ruling::Listed,
                     None if held.index >= tables::round_seal_up_to(db, self.last.index) => {
@@ -285,7 +292,7 @@ impl Certificates {
                     }
                     None => Ruling::Older,
                 };
-                SealVerdict::Conflict(Box::new(Conflict { held: *held, other: seal, ruling }))
+                AddSealResult::Conflict(Box::new(Conflict { held: *held, other: seal, ruling }))
             }
         }
     }
@@ -337,9 +344,12 @@ impl Certificates {
         }
     }
 
-    /// A listed checkpoint, and a seal that we hold and that contradicts it. The node must stop then, because its chain is
-    /// not that of the network. Compares only once after each new seal.
-    pub fn contradiction(&mut self, db: &dyn Reader) -> Option<(Checkpoint, Checkpoint)> {
+    /// A listed checkpoint, and a seal that we hold and that contradicts it. The node must stop
+    /// then, because its chain is not that of the network. Compares only once after each new seal.
+    pub(crate) fn find_contradiction(
+        &mut self,
+        db: &dyn Reader,
+    ) -> Option<(Checkpoint, Checkpoint)> {
         if std::mem::replace(&mut self.is_compared, true) {
             return None;
         }
@@ -352,8 +362,8 @@ impl Certificates {
         })
     }
 
-    /// A listed checkpoint that forbids this one as our next seal: another one for the same index, or one of a later index
-    /// whose round or height is not later than this one's.
+    /// A listed checkpoint that forbids this one as our next seal: another one for the same index,
+    /// or one of a later index whose round or height is not later than this one's.
     fn listed_against(&self, next: &Checkpoint) -> Option<&Checkpoint> {
         let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         listed.filter(|listed| listed.index >= next.index).find(|listed| {
@@ -362,8 +372,9 @@ impl Certificates {
         })
     }
 
-    /// The listed checkpoint for the next index, if it can be taken without a certificate. The file may hold its voters but
-    /// never its registry, so the registry must be the present one, and so must the voters if the file does not hold them.
+    /// The listed checkpoint for the next index, if it can be taken without a certificate. The file
+    /// may hold its voters but never its registry, so the registry must be the present one, and so
+    /// must the voters if the file does not hold them.
     fn listed_next(&self) -> Option<&Listed> {
         let listed = self.network.listed(self.last.index + 1)?;
         let Checkpoint { registry, voters, .. } = listed.checkpoint;
@@ -382,7 +393,8 @@ impl Certificates {
         self.store(db, Seal { certificate, registry: None, voters });
     }
 
-    /// The index of the newest listed checkpoint that we hold without a certificate, although there may be one.
+    /// The index of the newest listed checkpoint that we hold without a certificate, although there
+    /// may be one.
     fn lacking_certificate(&self, db: &dyn Reader) -> Option<u64> {
         let listed = self.network.checkpoints.iter().filter(|listed| listed.voters.is_none());
         let is_lacking =
@@ -400,7 +412,7 @@ impl Certificates {
     }
 
     /// A second verifier, with which an archive node fetches the old seals `after + 1..=end`.
-    pub fn older(
+    pub(crate) fn for_old_seals(
         network: Rc<Network>,
         verifier: Verifier,
         db: &dyn Reader,
@@ -430,8 +442,9 @@ fn is_before(held: &Checkpoint, listed: &Checkpoint) -> bool {
         || held.is_quick() && held.may_precede(listed)
 }
 
-/// The voters that the seal of an index names for the next one; those of genesis are the founders. Seals bring voters only
-/// when these change, so they are read from the seal that brought them last. `None` for a seal that is not here.
+/// The voters that the seal of an index names for the next one; those of genesis are the founders.
+/// Seals bring voters only when these change, so they are read from the seal that brought them
+/// last. `None` for a seal that is not here.
 pub fn voters_after(db: &dyn Reader, network: &Network, index: u64) -> Option<Vec<Voter>> {
     let brought_at = if index == 0 { 0 } else { tables::seal(db, index)?.voters_at };
     match brought_at {

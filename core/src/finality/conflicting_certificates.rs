@@ -1,9 +1,10 @@
-//! Conflicting certificates: voters have certified one checkpoint for an index, and another one counts here
-//! (`docs/protocol.md` §2, §10).
+//! Conflicting certificates: voters have certified one checkpoint for an index, and another one
+//! counts here (`docs/protocol.md` §2, §10).
 //!
-//! What counts is the checkpoint that we held first, or that the network file lists. A certificate against it is evidence:
-//! more than a third of the voters' weight has signed twice, or the voters contradict the network file. We keep this evidence
-//! over restarts and show it to people. Whether the node halts because of it is decided in `finality/certificates.rs` and
+//! What counts is the checkpoint that we held first, or that the network file lists. A certificate
+//! against it is evidence: more than a third of the voters' weight has signed twice, or the voters
+//! contradict the network file. We keep this evidence over restarts and show it to people. Whether
+//! the node halts because of it is decided in `finality/certificates.rs` and
 //! `node/certificates.rs`.
 
 use std::collections::BTreeMap;
@@ -18,8 +19,9 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Timestamp;
 use crate::types::seal::Quorum;
 
-/// This many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any number of them: whoever gets
-/// the old keys of two thirds can certify one false past after another. Those of the newest indices are enough to see that.
+/// This many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any
+/// number of them: whoever gets the old keys of two thirds can certify one false past after
+/// another. Those of the newest indices are enough to see that.
 const KEPT_MAX: usize = 8;
 
 /// What the disk holds of one conflict.
@@ -53,17 +55,23 @@ impl ConflictingCertificate {
 }
 
 impl ConflictKeeper {
-    /// Reads the conflicts back from the database. A damaged record is skipped, since it proves nothing any more.
-    pub fn open(db: &dyn Reader) -> ConflictKeeper {
+    /// Reads the conflicts back from the database. A damaged record is skipped, since it proves
+    /// nothing any more.
+    pub(crate) fn open(db: &dyn Reader) -> ConflictKeeper {
         let all = tables::entries(db, Table::Evidence, tables::conflict_key(0));
         let parsed = all.filter_map(|(_, value)| tables::parse::<ConflictingCertificate>(&value));
         let status = parsed.map(|it| (it.certificate.checkpoint.index, it.status()));
         ConflictKeeper { kept: status.collect() }
     }
 
-    /// Keeps a certificate whose signatures the caller has verified. Returns false, and keeps nothing, when there is one for its
-    /// index already, or when its index is older than all that are kept.
-    pub fn keep(&mut self, ctx: &mut EventContext, conflict: &ConflictingCertificate) -> bool {
+    /// Keeps a certificate whose signatures the caller has verified. Returns false, and keeps
+    /// nothing, when there is one for its index already, or when its index is older than all that
+    /// are kept.
+    pub(crate) fn keep(
+        &mut self,
+        ctx: &mut EventContext,
+        conflict: &ConflictingCertificate,
+    ) -> bool {
         let index = conflict.certificate.checkpoint.index;
         let oldest = self.kept.keys().next().copied();
         let is_full = self.kept.len() >= KEPT_MAX;
@@ -80,7 +88,7 @@ impl ConflictKeeper {
     }
 
     /// What `status` shows, the newest index first.
-    pub fn list(&self) -> Vec<ConflictStatus> {
+    pub(crate) fn list(&self) -> Vec<ConflictStatus> {
         self.kept.values().rev().copied().collect()
     }
 }

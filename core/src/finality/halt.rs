@@ -1,11 +1,14 @@
-//! The halt: an emergency stop for contradictions that this node cannot resolve by itself (`docs/protocol.md` §10).
+//! The halt: an emergency stop for contradictions that this node cannot resolve by itself
+//! (`docs/protocol.md` §10).
 //!
-//! Seals are final. If voters certify two different seals for one index, or seal a block that our rules refuse, then either
-//! more than a third of the voters have signed twice, or our software and theirs differ. Whatever we signed after that could
-//! do harm. So the node stops forging and voting. It goes on to answer questions, and keeps the evidence for its operator,
-//! who decides (`hypernode halt show`, `hypernode halt clear`).
+//! Seals are final. If voters certify two different seals for one index, or seal a block that our
+//! rules refuse, then either more than a third of the voters have signed twice, or our software and
+//! theirs differ. Whatever we signed after that could do harm. So the node stops forging and
+//! voting. It goes on to answer questions, and keeps the evidence for its operator, who decides
+//! (`hypernode halt show`, `hypernode halt clear`).
 //!
-//! Only the first reason is kept, on disk, until the operator clears it: later ones may be nothing but its consequences.
+//! Only the first reason is kept, on disk, until the operator clears it: later ones may be nothing
+//! but its consequences.
 
 use std::fmt;
 
@@ -35,7 +38,8 @@ pub struct Halt {
 pub struct HaltRecord {
     pub at: Timestamp,
     pub reason: HaltReason,
-    /// The voters of the instance. Certificates name them by position, so with this list anybody can check who signed what.
+    /// The voters of the instance. Certificates name them by position, so with this list anybody
+    /// can check who signed what.
     pub voters: Vec<Voter>,
 }
 
@@ -53,7 +57,8 @@ pub enum HaltReason {
 }
 
 impl Halt {
-    /// Reads the halt back from the database. A record that cannot be read is an error: the node must not go on because of it.
+    /// Reads the halt back from the database. A record that cannot be read is an error: the node
+    /// must not go on because of it.
     pub fn open(db: &dyn Reader) -> Result<Halt, &'static str> {
         let record = read(db);
         let is_there = db.get(Table::Halt, KEY).is_some();
@@ -70,7 +75,8 @@ impl Halt {
         self.record.as_ref()
     }
 
-    /// Halts, unless the node has halted before. `voters` are those of the instance that the reason is about.
+    /// Halts, unless the node has halted before. `voters` are those of the instance that the reason
+    /// is about.
     pub fn halt(&mut self, ctx: &mut EventContext, reason: HaltReason, voters: &[Voter]) {
         if self.record.is_some() {
             return;

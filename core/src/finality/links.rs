@@ -1,14 +1,17 @@
-//! Links: the few seals that lead from a trusted one to a much later one (`rules/proof.rs` says why few are enough).
+//! Links: the few seals that lead from a trusted one to a much later one (`rules/proof.rs` says why
+//! few are enough).
 //!
-//! Any certified round seal can be a link, and a quick seal the last one. Where seals are pruned, those are kept as links at which the voters have changed.
+//! Any certified round seal can be a link, and a quick seal the last one. Where seals are pruned,
+//! those are kept as links at which the voters have changed.
 
 use super::certificates::voters_after;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Extra, Reader, StoredSeal};
+use crate::contract::tables::{self, Reader, RowKind, StoredSeal};
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::network::Network;
 
-/// The most links in a row. A network needs many only if most of its members are replaced again and again.
+/// The most links in a row. A network needs many only if most of its members are replaced again and
+/// again.
 pub(crate) const LINKS_MAX: usize = 64;
 /// How many unusable seals in a row are skipped before the search for a link gives up.
 const SKIPPED_MAX: usize = 10;
@@ -23,17 +26,17 @@ pub(crate) struct LinkProbe {
 }
 
 impl LinkProbe {
-    pub fn new(trusted: u64, goal: u64) -> LinkProbe {
+    pub(crate) fn new(trusted: u64, goal: u64) -> LinkProbe {
         LinkProbe { trusted, goal, distance: (goal.saturating_sub(trusted) / 2).max(1), skipped: 0 }
     }
 
     /// The seal index from which to look for the next candidate link.
-    pub fn next_index(&self) -> u64 {
+    pub(crate) fn next_index(&self) -> u64 {
         self.trusted + self.distance
     }
 
     /// Moves on after the link at index `found` was unusable. False if no candidate is left.
-    pub fn try_next(&mut self, found: u64) -> bool {
+    pub(crate) fn try_next(&mut self, found: u64) -> bool {
         if self.skipped == 0 && self.distance > 1 {
             self.distance /= 2;
             return true;
@@ -46,7 +49,7 @@ impl LinkProbe {
 }
 
 /// The links from a trusted seal to the one of the index `newest`.
-pub(crate) fn lead(
+pub(crate) fn find_links(
     db: &dyn Reader,
     network: &Network,
     mut trusted: Trusted,
@@ -77,7 +80,7 @@ pub(crate) fn lead(
 
 /// The first round seal from an index on that can be shown with its voters.
 pub(crate) fn first_from(db: &dyn Reader, network: &Network, from: u64) -> Option<SignedSeal> {
-    let kept = pruned::rows::<SignedSeal>(db, Extra::Link, &from.to_be_bytes()).next();
+    let kept = pruned::rows::<SignedSeal>(db, RowKind::Link, &from.to_be_bytes()).next();
     let kept = kept.map(|(_, link)| link);
     let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
     let stored = tables::round_seals(db, from).take(SKIPPED_MAX);

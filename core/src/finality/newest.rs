@@ -1,8 +1,10 @@
-//! The newest certified seal and the newest adopted one. Whoever asks how far finality has come asks here.
+//! The newest certified seal and the newest adopted one. Whoever asks how far finality has come
+//! asks here.
 //!
-//! A seal is *certified* when `certificates.rs` has verified and stored it. It is *adopted* when the best chain has reached its
-//! block and our own state there is the one that was signed. The seals in between are points that the chain must contain, and
-//! that is all that the tree of blocks is told.
+//! A seal is *certified* when `certificates.rs` has verified and stored it. It is *adopted* when
+//! the best chain has reached its block and our own state there is the one that was signed. The
+//! seals in between are points that the chain must contain, and that is all that the tree of blocks
+//! is told.
 
 use std::cmp::Ordering;
 use std::rc::Rc;
@@ -27,7 +29,7 @@ pub(crate) struct NewestSeals {
 }
 
 impl NewestSeals {
-    pub fn new(anchor: Rc<Anchor>, network: &Network) -> NewestSeals {
+    pub(crate) fn new(anchor: Rc<Anchor>, network: &Network) -> NewestSeals {
         let listed = network.checkpoints.last().map(|listed| listed.checkpoint);
         let adopted = anchor.checkpoint;
         NewestSeals {
@@ -41,46 +43,46 @@ impl NewestSeals {
     }
 
     /// The newest adopted round seal, with its state.
-    pub fn anchor(&self) -> &Rc<Anchor> {
+    pub(crate) fn anchor(&self) -> &Rc<Anchor> {
         &self.anchor
     }
 
     /// The newest adopted seal of either kind.
-    pub fn adopted(&self) -> &Checkpoint {
+    pub(crate) fn adopted(&self) -> &Checkpoint {
         &self.adopted
     }
 
-    pub fn certified_round(&self) -> &Checkpoint {
+    pub(crate) fn certified_round(&self) -> &Checkpoint {
         &self.certified_round
     }
 
-    pub fn certified(&self) -> &Checkpoint {
+    pub(crate) fn certified(&self) -> &Checkpoint {
         &self.certified
     }
 
     /// The seal that is to be adopted next.
-    pub fn next(&self) -> Option<&Checkpoint> {
+    pub(crate) fn next(&self) -> Option<&Checkpoint> {
         self.next.as_ref()
     }
 
     /// The newest listed checkpoint, as long as it is not adopted.
-    pub fn listed(&self) -> Option<&Checkpoint> {
+    pub(crate) fn listed(&self) -> Option<&Checkpoint> {
         self.listed.as_ref().filter(|listed| listed.index > self.adopted.index)
     }
 
     /// The newest seal that the chain must contain: certified or listed.
-    pub fn awaited(&self) -> &Checkpoint {
+    pub(crate) fn awaited(&self) -> &Checkpoint {
         self.listed().filter(|it| it.index > self.certified.index).unwrap_or(&self.certified)
     }
 
     /// The certified seal after an index.
-    pub fn after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+    pub(crate) fn after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
         let stored = (index < self.certified.index).then(|| tables::seal(db, index + 1))??;
         Some(*stored.checkpoint())
     }
 
     /// The last seal whose block has this height, among those that are certified and not adopted.
-    pub fn at_height(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
+    pub(crate) fn at_height(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
         let (mut low, mut high) = (self.adopted.index, self.certified.index + 1);
         // Heights ascend with the index.
         while high - low > 1 {
@@ -99,7 +101,7 @@ impl NewestSeals {
     }
 
     /// Adds a certified seal. False, and nothing changes, if it is not the one after the newest.
-    pub fn certify(&mut self, seal: &Checkpoint) -> bool {
+    pub(crate) fn certify(&mut self, seal: &Checkpoint) -> bool {
         let follows = seal.index == self.certified.index + 1;
         if follows {
             self.certified = *seal;
@@ -112,7 +114,7 @@ impl NewestSeals {
     }
 
     /// Marks the next certified seal as adopted. `anchor` is its state, if it is a round seal.
-    pub fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
+    pub(crate) fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
         debug_assert_eq!(self.next, Some(seal), "seals are adopted in order");
         (self.adopted, self.next) = (seal, self.after(seal.index, db));
         if let Some(anchor) = anchor {
@@ -121,7 +123,7 @@ impl NewestSeals {
     }
 
     /// Forgets the certified seals above the adopted one.
-    pub fn forget_certified(&mut self) {
+    pub(crate) fn forget_certified(&mut self) {
         (self.certified, self.certified_round) = (self.adopted, self.anchor.checkpoint);
         self.next = None;
     }

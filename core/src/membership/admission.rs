@@ -1,8 +1,9 @@
 //! Works out how far the admission of a newcomer is, and which seal will carry it out.
 //!
-//! The sealed state shows a vote only when its round is over, and by then the newcomer is usually in. So a [`Forecast`] also counts
-//! the ballots that are on their way. It finds the round by letting `rules::decisions` make the next seals in advance, since each
-//! seal admits only one member.
+//! The sealed state shows a vote only when its round is over, and by then the newcomer is usually
+//! in. So a [`Forecast`] also counts the ballots that are on their way. It finds the round by
+//! letting `rules::decisions` make the next seals in advance, since each seal admits only one
+//! member.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +48,8 @@ pub struct Admission {
     pub needed: u16,
     /// Whether the invitation is revoked.
     pub revoked: bool,
-    /// When the seal that admits the newcomer is expected. Null while votes are missing, or no seal can come.
+    /// When the seal that admits the newcomer is expected. Null while votes are missing, or no seal
+    /// can come.
     pub expected_at: Option<Timestamp>,
     /// The member that this report comes from. Null if this node has worked it out itself, or knows
     /// nothing.
@@ -55,7 +57,7 @@ pub struct Admission {
 }
 
 /// A ballot that no seal shows yet.
-pub(crate) struct ComingBallot {
+pub(crate) struct PendingBallot {
     /// The first round whose seal will count the ballot.
     pub round: Round,
     pub member: PublicKey,
@@ -68,8 +70,8 @@ pub(crate) struct Forecast<'a> {
     state: &'a SealedState,
     decided: Decided,
     ballots: Ballots,
-    /// The newcomers that have enough votes: the round whose seal will register each, and the ballots that it will count. A vote
-    /// that is in a block counts there even if it is taken back.
+    /// The newcomers that have enough votes: the round whose seal will register each, and the
+    /// ballots that it will count. A vote that is in a block counts there even if it is taken back.
     accepted: BTreeMap<Address, (Round, Ballots)>,
 }
 
@@ -99,11 +101,13 @@ impl Admission {
         }
     }
 
-    /// Who has said yes and no, and whose votes are missing, as in "anna said yes; waiting for 2 more of ben, cleo and dora".
+    /// Who has said yes and no, and whose votes are missing, as in "anna said yes; waiting for 2
+    /// more of ben, cleo and dora".
     pub fn votes_in_words(&self) -> String {
-        let said =
-            |who: &[String], what| (!who.is_empty()).then(|| format!("{} said {what}", list(who)));
-        let (needed, silent) = (usize::from(self.needed), list(&self.waits_for));
+        let said = |who: &[String], what| {
+            (!who.is_empty()).then(|| format!("{} said {what}", join_names(who)))
+        };
+        let (needed, silent) = (usize::from(self.needed), join_names(&self.waits_for));
         let more = if self.yes.is_empty() { "" } else { " more" };
         let missing = match needed {
             0 => None,
@@ -130,12 +134,13 @@ impl Admission {
 }
 
 impl<'a> Forecast<'a> {
-    /// The next seal is of the round `next`. Of two `coming` ballots of one member, the one that is listed later replaces the other.
-    pub fn new(
+    /// The next seal is of the round `next`. Of two `coming` ballots of one member, the one that is
+    /// listed later replaces the other.
+    pub(crate) fn new(
         network: &'a Network,
         state: &'a SealedState,
         next: Round,
-        coming: &[ComingBallot],
+        coming: &[PendingBallot],
     ) -> Forecast<'a> {
         let sealed: Ballots =
             state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
@@ -149,8 +154,9 @@ impl<'a> Forecast<'a> {
         forecast
     }
 
-    /// Where the admission of a key stands. `own` is our key, and `sealed_at` says when a round will be sealed, if it can be.
-    pub fn report(
+    /// Where the admission of a key stands. `own` is our key, and `sealed_at` says when a round
+    /// will be sealed, if it can be.
+    pub(crate) fn report(
         &self,
         applicant: &PublicKey,
         requests: &JoinRequests,
@@ -159,7 +165,7 @@ impl<'a> Forecast<'a> {
     ) -> JoinReport {
         let address = self.network.address_of(applicant);
         if self.state.registered(&address).is_some() {
-            return JoinReport::at(JoinStage::Admitted);
+            return JoinReport::with_stage(JoinStage::Admitted);
         }
         let accepted = self.accepted.get(&address);
         let ballots = accepted.map_or(&self.ballots, |(_, ballots)| ballots);
@@ -178,17 +184,17 @@ impl<'a> Forecast<'a> {
             (Some(Ending::Revoked { by }), None) => JoinReport {
                 no: vec![self.network.address_of(&by)],
                 is_revoked: true,
-                ..JoinReport::at(JoinStage::Declined)
+                ..JoinReport::with_stage(JoinStage::Declined)
             },
-            (Some(_), None) if admission.is_none() => JoinReport::at(JoinStage::Expired),
-            (None, None) if admission.is_none() => JoinReport::at(JoinStage::NotAsked),
+            (Some(_), None) if admission.is_none() => JoinReport::with_stage(JoinStage::Expired),
+            (None, None) if admission.is_none() => JoinReport::with_stage(JoinStage::NotAsked),
             _ => report,
         }
     }
 
     /// Simulates the next seals, from the sealed `ballots` on, to find the round in which each
     /// newcomer is admitted.
-    fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[ComingBallot]) {
+    fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[PendingBallot]) {
         let (mut decided, voters) = (self.decided.clone(), &self.state.voters);
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
         let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
@@ -209,7 +215,8 @@ impl<'a> Forecast<'a> {
         }
     }
 
-    /// The admission of an address that has most votes. Voters may differ on its name or weight, and those votes do not add up.
+    /// The admission of an address that has most votes. Voters may differ on its name or weight,
+    /// and those votes do not add up.
     fn leading_admission(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
         let all = decisions::tally(ballots, &self.state.voters, &self.decided, self.network);
         let all = all.into_iter().filter(|it| admitted_member(&it.decision) == Some(*address));
@@ -243,8 +250,11 @@ impl<'a> Forecast<'a> {
             }
         }
         let named = |voters: &[&Voter]| voters.iter().take(NAMED_MAX).map(address).collect();
-        let report =
-            |stage| JoinReport { yes: named(&yes), no: named(&no), ..JoinReport::at(stage) };
+        let report = |stage| JoinReport {
+            yes: named(&yes),
+            no: named(&no),
+            ..JoinReport::with_stage(stage)
+        };
         match needed {
             _ if !is_two_thirds(reached, total) => report(JoinStage::Declined),
             0 => report(JoinStage::Accepted),
@@ -260,7 +270,7 @@ fn admitted_member(decision: &Decision) -> Option<Address> {
 }
 
 /// Joins names for a sentence, as in "anna, ben and cleo".
-pub(crate) fn list(names: &[String]) -> String {
+pub(crate) fn join_names(names: &[String]) -> String {
     match names {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         _ => names.concat(),

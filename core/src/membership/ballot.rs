@@ -1,10 +1,12 @@
-//! Our own ballot: what the operator of this node is for, until it is decided (`docs/protocol.md` §5).
+//! Our own ballot: what the operator of this node is for, until it is decided
+//! (`docs/protocol.md` §5).
 //!
-//! An operator votes once, with a command. But a ballot can get lost like any message, and blocks take it only in its own round and
-//! the next. So we keep on disk what the operator is for, and send a ballot in each round until the sealed state shows the same.
+//! An operator votes once, with a command. But a ballot can get lost like any message, and blocks
+//! take it only in its own round and the next. So we keep on disk what the operator is for, and
+//! send a ballot in each round until the sealed state shows the same.
 //!
-//! The sealed state also tells when a vote is over. If it has shown our vote, and a later seal does not any more, then the matter is
-//! decided or a week has passed.
+//! The sealed state also tells when a vote is over. If it has shown our vote, and a later seal does
+//! not any more, then the matter is decided or a week has passed.
 
 use serde::{Deserialize, Serialize};
 
@@ -75,16 +77,22 @@ impl BallotKeeper {
 
     /// All decisions that we vote for: the operator's, and as far as there is room, those for cold
     /// keys and for rules 2.
-    pub(crate) fn whole(&self, sealed: &Anchor, round: Round, network: &Network) -> Vec<Decision> {
+    pub(crate) fn full_ballot(
+        &self,
+        sealed: &Anchor,
+        round: Round,
+        network: &Network,
+    ) -> Vec<Decision> {
         let upgrade = self.upgrade.decisions(&sealed.state, round, network);
         let switch = self.upgrade.switch_vote(&sealed.state, round);
         // The profile goes first: newcomers do not vote for it, and would soon outnumber the
         // founders.
         if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
-            // Under rules 2, the seal that carries out the rest of the profile has room for one decision on members. Seals take
-            // the lowest first.
+            // Under rules 2, the seal that carries out the rest of the profile has room for one
+            // decision on members. Seals take the lowest first.
             let on_members = self.decisions().into_iter().filter(|it| it.member().is_some());
-            let beside = on_members.min().filter(|_| sealed.state.rule_set().decides_settings_together());
+            let beside =
+                on_members.min().filter(|_| sealed.state.rule_set().decides_settings_together());
             return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
         }
         let mut whole = self.decisions();
@@ -107,7 +115,8 @@ impl BallotKeeper {
         self.ballot.as_ref().map_or(&[], |ballot| &ballot.votes)
     }
 
-    /// Adds a vote, or withdraws it if `is_for` is false. Both also remove votes that contradict the decision.
+    /// Adds a vote, or withdraws it if `is_for` is false. Both also remove votes that contradict
+    /// the decision.
     pub fn vote(
         &mut self,
         ctx: &mut EventContext,
@@ -127,8 +136,9 @@ impl BallotKeeper {
         Ok(())
     }
 
-    /// The keys that our votes are about, and that this seal has taken out of the registry. Empty once `follow` has seen the seal.
-    pub(crate) fn departed(&self, sealed: &Anchor) -> Vec<Address> {
+    /// The keys that our votes are about, and that this seal has taken out of the registry. Empty
+    /// once `follow` has seen the seal.
+    pub(crate) fn departed_members(&self, sealed: &Anchor) -> Vec<Address> {
         if self.compared_seal == Some(sealed.seal.index) {
             return Vec::new();
         }
@@ -146,7 +156,8 @@ impl BallotKeeper {
         keys.filter(|it| sealed.state.registered(it).is_none()).collect()
     }
 
-    /// Turns our vote about a member into the same vote about the key that has taken its seat. The vote keeps its age.
+    /// Turns our vote about a member into the same vote about the key that has taken its seat. The
+    /// vote keeps its age.
     pub(crate) fn move_vote(&mut self, ctx: &mut EventContext, former: &Address, present: Address) {
         let mut votes = self.votes().to_vec();
         if votes.iter().any(|vote| vote.decision.member() == Some(&present)) {
@@ -162,8 +173,8 @@ impl BallotKeeper {
         self.store(ctx, votes, None);
     }
 
-    /// Deletes the votes that the newest seal shows as decided or expired. If we were dropped, deletes all, so that they do not come
-    /// back when we are admitted again.
+    /// Deletes the votes that the newest seal shows as decided or expired. If we were dropped,
+    /// deletes all, so that they do not come back when we are admitted again.
     pub fn follow(
         &mut self,
         ctx: &mut EventContext,
@@ -205,19 +216,20 @@ impl BallotKeeper {
         }
     }
 
-    /// The ballot to send now, if we have sent none in this round, and neither the sealed state nor our last ballot says the same.
+    /// The ballot to send now, if we have sent none in this round, and neither the sealed state nor
+    /// our last ballot says the same.
     pub fn due(
         &mut self,
         ctx: &mut EventContext,
         state: &SealedState,
         round: Round,
     ) -> Option<Vec<Decision>> {
-        self.due_as(ctx, state, round, self.decisions())
+        self.ballot_to_send(ctx, state, round, self.decisions())
     }
 
     /// Returns `decisions` if they must be sent as our ballot now, and records them as sent. See
     /// [`BallotKeeper::due`].
-    pub(crate) fn due_as(
+    pub(crate) fn ballot_to_send(
         &mut self,
         ctx: &mut EventContext,
         state: &SealedState,
@@ -295,11 +307,11 @@ mod tests {
         let (mut keeper, sealed) =
             (BallotKeeper::open(key(1).public(), &disk), Anchor::genesis(&network));
         keeper.replacements = vec![(old, admit)];
-        assert_eq!(keeper.whole(&sealed, Round(1), &network), [admit]);
+        assert_eq!(keeper.full_ballot(&sealed, Round(1), &network), [admit]);
         let (drop, mut ctx) =
             (Decision::Drop { member: old }, fixture::event_context(&network, 0, &disk));
         keeper.vote(&mut ctx, (drop, true), Round(1), Source::Members).unwrap();
-        assert_eq!(keeper.whole(&sealed, Round(1), &network), [drop]);
+        assert_eq!(keeper.full_ballot(&sealed, Round(1), &network), [drop]);
     }
 
     #[test]
@@ -311,9 +323,9 @@ mod tests {
         let votes = vec![OwnVote { decision, since: Round(0), is_counted: false }];
         let (ballot, upgrade) = (Some(OwnBallot { votes, sent: Vec::new() }), Upgrade::default());
         let keeper = BallotKeeper { ballot, upgrade, ..BallotKeeper::open(own, &Disk::default()) };
-        let switch = Decision::Set(Profile::Friends.switch(&network.clock));
-        assert_eq!(keeper.whole(&sealed, Round(0), &network), [switch]);
+        let switch = Decision::Set(Profile::Friends.beat_setting(&network.clock));
+        assert_eq!(keeper.full_ballot(&sealed, Round(0), &network), [switch]);
         sealed.seal.index = FOUNDING_SEALS;
-        assert_eq!(keeper.whole(&sealed, Round(9), &network), [decision, switch]);
+        assert_eq!(keeper.full_ballot(&sealed, Round(9), &network), [decision, switch]);
     }
 }

@@ -1,6 +1,8 @@
-//! Which member has which cold key, and which keys we therefore vote for (`docs/protocol/04-keys.md`).
+//! Which member has which cold key, and which keys we therefore vote for
+//! (`docs/protocol/04-keys.md`).
 //!
-//! All of it follows from sealed records in their order. So nodes agree without a rule, and nothing is stored.
+//! All of it follows from sealed records in their order. So nodes agree without a rule, and nothing
+//! is stored.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +38,7 @@ struct Seat {
 
 impl ColdKeys {
     /// Applies a cold key's order that `sender` has written in `round`. An invalid one is ignored.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         order: &ColdOrder,
         sender: PublicKey,
@@ -67,8 +69,9 @@ impl ColdKeys {
         debug_assert!(!seat.node_keys.is_empty());
     }
 
-    /// Whether an order is the next one of its seat, and which seat that is. The signatures are not checked.
-    pub fn check(&self, order: &ColdOrder) -> Result<usize, ColdRefusal> {
+    /// Whether an order is the next one of its seat, and which seat that is. The signatures are not
+    /// checked.
+    pub(crate) fn check(&self, order: &ColdOrder) -> Result<usize, ColdRefusal> {
         let at = self.seat_of.get(&order.cold).copied();
         let at = at.filter(|at| self.seats[*at].cold == order.cold).ok_or(ColdRefusal::Unknown)?;
         let seat = &self.seats[at];
@@ -86,7 +89,7 @@ impl ColdKeys {
     }
 
     /// The member that now has the seat of a key that is no longer registered.
-    pub fn successor(
+    pub(crate) fn successor(
         &self,
         former: &Address,
         state: &SealedState,
@@ -102,7 +105,7 @@ impl ColdKeys {
     }
 
     /// The cold keys of those who are members in this state, each with its member.
-    pub fn of_members<'a>(
+    pub(crate) fn member_keys<'a>(
         &'a self,
         state: &'a SealedState,
         network: &'a Network,
@@ -120,7 +123,7 @@ impl ColdKeys {
 }
 
 /// The decision that admits the new node key which a member's cold key has named, if there is one.
-pub(crate) fn admission(
+pub(crate) fn requested_admission(
     cold: &ColdKey,
     member: &Registered,
     network: &Network,
@@ -133,7 +136,7 @@ pub(crate) fn admission(
 mod tests {
     use super::*;
     use crate::fixture::{self, key};
-    use crate::rules::decisions::end_of_vote;
+    use crate::rules::decisions::vote_expiry;
     use crate::rules::sealed::Anchor;
 
     /// A network whose founders are keys 1 and 2.
@@ -165,7 +168,7 @@ mod tests {
         /// Cold key, registered key and wanted key of each member.
         fn shown(&self) -> Vec<(u8, u8, Option<u8>)> {
             let of = |public| (1..100).find(|it| key(*it).public() == public).unwrap();
-            let all = self.0.of_members(&self.2, &self.1);
+            let all = self.0.member_keys(&self.2, &self.1);
             all.map(|(it, _)| (of(it.key), of(it.board), it.wanted.map(of))).collect()
         }
 
@@ -217,7 +220,7 @@ mod tests {
         net.write(2, (Role::Cold, 4, 10, 11));
         net.write(2, (Role::Board, 5, 10, 23));
         assert_eq!(net.shown(), [(11, 20, Some(21))]);
-        net.2.round = end_of_vote(Round(0), &net.1);
+        net.2.round = vote_expiry(Round(0), &net.1);
         assert_eq!(net.shown(), [(11, 20, None)]);
     }
 

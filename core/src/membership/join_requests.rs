@@ -1,17 +1,22 @@
-//! Keeps the requests of people who want to become members, until the members have decided (`docs/protocol.md` §5).
+//! Keeps the requests of people who want to become members, until the members have decided
+//! (`docs/protocol.md` §5).
 //!
-//! A request comes from outside to one member, which passes it on to the others. Each of them checks it again, because a member can
-//! lie, too. There are two ways to misuse this, and an answer to each:
+//! A request comes from outside to one member, which passes it on to the others. Each of them
+//! checks it again, because a member can lie, too. There are two ways to misuse this, and an answer
+//! to each:
 //!
 //! - **A stranger** needs an invitation, and each invitation has room for one request only.
-//! - **A member** can make as many invitations as it likes, and fill the list with requests of its own. So when the list is full, we
-//!   delete a request of the member that has invited most people, but only if it has at least two more than the inviter of the new
-//!   request. With a difference of one, two members could displace each other's requests for ever.
+//! - **A member** can make as many invitations as it likes, and fill the list with requests of its
+//!   own. So when the list is full, we delete a request of the member that has invited most people,
+//!   but only if it has at least two more than the inviter of the new request. With a difference of
+//!   one, two members could displace each other's requests for ever.
 //!
-//! The member who has made an invitation can *revoke* it, and every member then refuses it. Any other member can only *decline* a request,
-//! which hides it on its own node and counts as its no: or a single one could keep all newcomers from being seen.
+//! The member who has made an invitation can *revoke* it, and every member then refuses it. Any
+//! other member can only *decline* a request, which hides it on its own node and counts as its no:
+//! or a single one could keep all newcomers from being seen.
 //!
-//! A revocation is stored as if the inviter had used the invitation up. So a node that goes back to an older version still refuses it.
+//! A revocation is stored as if the inviter had used the invitation up. So a node that goes back to
+//! an older version still refuses it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Timestamp;
@@ -49,7 +54,8 @@ const OWN_INVITATIONS_MAX: usize = 64;
 /// The requests to join the network, by the one-time keys of their invitations.
 pub struct JoinRequests {
     requests: BTreeMap<PublicKey, Invited>,
-    /// The other voters who have declined each of these requests. They tell us again after a restart.
+    /// The other voters who have declined each of these requests. They tell us again after a
+    /// restart.
     declines: BTreeMap<PublicKey, BTreeSet<PublicKey>>,
     endings: Endings,
 }
@@ -59,8 +65,8 @@ pub struct JoinRequests {
 pub struct Invited {
     pub request: JoinRequest,
     pub inviter: PublicKey,
-    /// Whether the request is over: its sender has become a member, or our operator has declined it, or the invitation was revoked. Then we
-    /// only remember that the invitation is used up.
+    /// Whether the request is over: its sender has become a member, or our operator has declined
+    /// it, or the invitation was revoked. Then we only remember that the invitation is used up.
     pub is_admitted: bool,
 }
 
@@ -79,7 +85,8 @@ impl JoinRequests {
         self.requests.values().filter(|it| !it.is_admitted)
     }
 
-    /// The request of an applicant that the members can still grant. It is open, or only our operator has declined it.
+    /// The request of an applicant that the members can still grant. It is open, or only our
+    /// operator has declined it.
     pub(crate) fn undecided(&self, applicant: &PublicKey) -> Option<&JoinRequest> {
         let all = self.requests.values().filter(|it| it.request.applicant == *applicant);
         let undecided = all.filter(|it| self.is_undecided(it));
@@ -216,7 +223,7 @@ impl JoinRequests {
     }
 
     /// Whether a revocation would change something, if this member has signed it.
-    pub(crate) fn takes(
+    pub(crate) fn accepts_revocation(
         &self,
         revocation: &Revocation,
         inviter: &PublicKey,
@@ -268,7 +275,7 @@ impl JoinRequests {
     }
 
     /// Records that another voter has declined the request that was made with an invitation.
-    pub(crate) fn declined_by(&mut self, invitation: &PublicKey, voter: PublicKey) {
+    pub(crate) fn record_decline(&mut self, invitation: &PublicKey, voter: PublicKey) {
         if self.requests.get(invitation).is_some_and(|it| self.is_undecided(it)) {
             self.declines.entry(*invitation).or_default().insert(voter);
         }
@@ -282,20 +289,20 @@ impl JoinRequests {
     }
 
     /// Remembers an invitation of ours, and forgets those that have expired or are too many.
-    pub(crate) fn remember(ctx: &mut EventContext, invitation: OpenInvitation) {
+    pub(crate) fn remember_invitation(ctx: &mut EventContext, invitation: OpenInvitation) {
         let mut known = own_invitations(&ctx.db);
         known.sort_by_key(|it| std::cmp::Reverse(it.until_hour));
         for (at, old) in known.iter().enumerate() {
             if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= ctx.now.wall {
-                ctx.db.delete(Table::OwnRecords, Extra::Invitation.key(&old.key.0));
+                ctx.db.delete(Table::OwnRecords, RowKind::Invitation.key(&old.key.0));
             }
         }
-        let key = Extra::Invitation.key(&invitation.key.0);
+        let key = RowKind::Invitation.key(&invitation.key.0);
         ctx.db.put(Table::OwnRecords, key, &u64::from(invitation.until_hour));
     }
 
     /// Our own invitations that are unused and have not expired, and those whose requests are open.
-    pub(crate) fn open_of(
+    pub(crate) fn open_invitations(
         &self,
         own: &PublicKey,
         db: &dyn Reader,
@@ -350,7 +357,7 @@ fn own_invitations(db: &dyn Reader) -> Vec<OpenInvitation> {
     let read = |(key, until_hour): (Vec<u8>, _)| {
         Some(OpenInvitation { key: PublicKey(key.try_into().ok()?), until_hour })
     };
-    pruned::rows(db, Extra::Invitation, &[]).map_while(read).collect()
+    pruned::rows(db, RowKind::Invitation, &[]).map_while(read).collect()
 }
 
 #[cfg(test)]

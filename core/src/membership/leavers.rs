@@ -1,7 +1,7 @@
 //! What members did in a period before they left (`docs/protocol/16-figures.md`).
 //!
-//! The seal at which a member leaves has no figures of it. The reading before that seal has all but its last rounds, and those
-//! are counted from the blocks.
+//! The seal at which a member leaves has no figures of it. The reading before that seal has all but
+//! its last rounds, and those are counted from the blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +79,8 @@ impl Period {
     /// the period.
     fn split_figures(mut self) -> Period {
         self.leavers.sort_by_key(|leaver| leaver.until);
-        // Counters go on when the reward address changes. So each part is what was added since the part before.
+        // Counters go on when the reward address changes. So each part is what was added since the
+        // part before.
         let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
         let parts = self.leavers.iter_mut().map(|leaver| &mut leaver.figures);
         for part in parts.chain(&mut self.figures.members) {
@@ -135,8 +136,8 @@ impl Seals<'_> {
         Some(Leaver { entry, figures, until: seal.round })
     }
 
-    /// The members to whom a seal has given another reward address, with their old entries. Anybody can register a node that was
-    /// unregistered, and must not get what it has earned before.
+    /// The members to whom a seal has given another reward address, with their old entries. Anybody
+    /// can register a node that was unregistered, and must not get what it has earned before.
     fn reward_changes(
         &self,
         index: u64,
@@ -280,7 +281,7 @@ pub fn of_pruned_period(
 /// The rounds whose counters are compared, with the seal's index if it is still stored: one per day
 /// in the pruned part, and after that the seals around each change of the registry.
 fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
-    let days = pruned::days_from(db, start).take_while(|round| *round <= to);
+    let days = pruned::daily_figure_rounds(db, start).take_while(|round| *round <= to);
     let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
     let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));
     let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);

@@ -1,22 +1,26 @@
-//! Follows the PoW ledger to know which masternodes it registers for a round (`docs/protocol.md` §5).
+//! Follows the PoW ledger to know which masternodes it registers for a round
+//! (`docs/protocol.md` §5).
 //!
-//! Three things make that harder than reading a table. The ledger has gigabytes, so a block should be read only once. The
-//! ledger can roll back its newest blocks. And the registry of a round is not the newest one, but that of an earlier block,
-//! the *cut-off* (`core/src/rules/registry_cutoff.rs`).
+//! Three things make that harder than reading a table. The ledger has gigabytes, so a block should
+//! be read only once. The ledger can roll back its newest blocks. And the registry of a round is
+//! not the newest one, but that of an earlier block, the *cut-off*
+//! (`core/src/rules/registry_cutoff.rs`).
 //!
-//! 1. The reader outside the core (`src/shell/disk/ledger.rs`) sends [`LedgerNews`]: new blocks, or that our newest block is gone.
-//! 2. The [`LedgerFollower`] applies each new block to its [`Registry`], and writes into a journal when the block was mined and
-//!    how to take it back. The journal holds the newest 8,192 blocks.
-//! 3. If our newest block is gone, the journal takes it back. The reader then looks for the one before, and so on down to a
-//!    block that is still there. A rollback deeper than the journal makes the follower read the ledger from the start.
-//! 4. To answer for a round, the follower finds the cut-off by the times in the journal, and undoes the registrations above
-//!    it in a copy.
+//! 1. The reader outside the core (`src/shell/disk/ledger.rs`) sends [`LedgerNews`]: new blocks, or
+//!    that our newest block is gone.
+//! 2. The [`LedgerFollower`] applies each new block to its [`Registry`], and writes into a journal
+//!    when the block was mined and how to take it back. The journal holds the newest 8,192 blocks.
+//! 3. If our newest block is gone, the journal takes it back. The reader then looks for the one
+//!    before, and so on down to a block that is still there. A rollback deeper than the journal
+//!    makes the follower read the ledger from the start.
+//! 4. To answer for a round, the follower finds the cut-off by the times in the journal, and undoes
+//!    the registrations above it in a copy.
 //!
-//! When the node stops, it saves the state below the journal as a *summary*, so that the next start need not read everything
-//! again.
+//! When the node stops, it saves the state below the journal as a *summary*, so that the next start
+//! need not read everything again.
 //!
-//! Nothing waits for the ledger. If it is late or broken, the answer is [`RegistryLookup::NotYet`], and the next seal keeps the
-//! registry as it is.
+//! Nothing waits for the ledger. If it is late or broken, the answer is [`RegistryLookup::NotYet`],
+//! and the next seal keeps the registry as it is.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -36,8 +40,8 @@ use crate::types::pow::{AddressForms, PowAddress, PowBlock};
 
 pub use crate::types::pow::PowBlockRef;
 
-/// How many blocks can be taken back. The cut-off lies up to `LEDGER_SPAN_MAX` blocks below the last one in time; there is
-/// as much room again for the blocks after that one.
+/// How many blocks can be taken back. The cut-off lies up to `LEDGER_SPAN_MAX` blocks below the
+/// last one in time; there is as much room again for the blocks after that one.
 const JOURNAL_MAX: usize = 2 * LEDGER_SPAN_MAX;
 /// The longest summary, in bytes: enough for over a million addresses.
 pub const SUMMARY_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -59,8 +63,8 @@ struct JournalEntry {
     undo: Undo,
 }
 
-/// What is saved for the next start: the state after the newest block below the journal. Where `Bis1` addresses count, their
-/// texts follow it.
+/// What is saved for the next start: the state after the newest block below the journal. Where
+/// `Bis1` addresses count, their texts follow it.
 #[derive(Serialize, Deserialize)]
 struct Summary {
     /// Digest of the parameters that decide who is registered. The summary is ignored if they have
@@ -78,7 +82,8 @@ pub struct LedgerFollower {
     network: Rc<Network>,
     /// The registry after the newest block.
     registry: Registry,
-    /// The newest block below the journal. `None` while the journal reaches down to the start of the ledger.
+    /// The newest block below the journal. `None` while the journal reaches down to the start of
+    /// the ledger.
     base: Option<PowBlockRef>,
     /// The newest blocks in ascending height, at most [`JOURNAL_MAX`].
     journal: VecDeque<JournalEntry>,
@@ -87,9 +92,11 @@ pub struct LedgerFollower {
     damage: Option<(u64, String)>,
     /// Why the ledger cannot be read at present.
     fault: Option<LedgerFault>,
-    /// Whether we have caught up with the ledger since the start or the last rollback. Before that no round is answered.
+    /// Whether we have caught up with the ledger since the start or the last rollback. Before that
+    /// no round is answered.
     is_current: bool,
-    /// Grows whenever an answer may have changed, so that callers can keep an answer as long as it stays the same.
+    /// Grows whenever an answer may have changed, so that callers can keep an answer as long as it
+    /// stays the same.
     revision: u64,
     /// Blocks taken back that `take_undone` has not reported yet.
     undone: u32,
@@ -111,9 +118,10 @@ impl LedgerFollower {
         }
     }
 
-    /// Goes on from a summary that an earlier run has saved, instead of reading the whole ledger. A summary made under other
-    /// parameters is ignored, and so is one that comes when blocks have been read already. Whether it belongs to this ledger
-    /// is not checked here: if it does not, the reader will not find its block and says so.
+    /// Goes on from a summary that an earlier run has saved, instead of reading the whole ledger. A
+    /// summary made under other parameters is ignored, and so is one that comes when blocks have
+    /// been read already. Whether it belongs to this ledger is not checked here: if it does not,
+    /// the reader will not find its block and says so.
     pub fn resume(&mut self, bytes: &[u8]) {
         let forms = self.network.address_forms();
         let decoded = match forms {
@@ -132,7 +140,8 @@ impl LedgerFollower {
         self.revision += 1;
     }
 
-    /// The summary to save for the next start. `None` while the journal reaches down to the start of the ledger.
+    /// The summary to save for the next start. `None` while the journal reaches down to the start
+    /// of the ledger.
     pub fn summary(&self) -> Option<Vec<u8>> {
         let block = self.base?;
         let mut registry = self.registry.clone();
@@ -189,7 +198,8 @@ impl LedgerFollower {
     /// Applies new blocks, up to the first damaged one.
     fn apply_blocks(&mut self, blocks: &[PowBlock]) -> Vec<Applied> {
         let mut all = Vec::new();
-        // A damaged block was not applied, so the reader sends it again each time. If it is not among these, it was replaced.
+        // A damaged block was not applied, so the reader sends it again each time. If it is not
+        // among these, it was replaced.
         let before = self.damage.take();
         for block in blocks {
             if self.tip().is_some_and(|tip| tip.height >= block.height) {
@@ -231,14 +241,15 @@ impl LedgerFollower {
 
     /// The registry of a round.
     pub fn registry_of(&self, round: Round) -> RegistryLookup {
-        match self.height_of(round) {
+        match self.cutoff_height(round) {
             Some(height) => RegistryLookup::Found(Rc::new(self.registry_at(height))),
             None => RegistryLookup::NotYet,
         }
     }
 
-    /// The cut-off height of a round: the last block whose registrations count. `None` as long as our ledger cannot tell.
-    pub(crate) fn height_of(&self, round: Round) -> Option<u64> {
+    /// The cut-off height of a round: the last block whose registrations count. `None` as long as
+    /// our ledger cannot tell.
+    pub(crate) fn cutoff_height(&self, round: Round) -> Option<u64> {
         if self.network.source != Source::Ledger || self.fault.is_some() || !self.is_current {
             return None;
         }
@@ -280,7 +291,8 @@ impl LedgerFollower {
         self.revision
     }
 
-    /// How many blocks a rollback has taken back. Reported once, when the ledger is caught up with again.
+    /// How many blocks a rollback has taken back. Reported once, when the ledger is caught up with
+    /// again.
     pub(crate) fn take_undone(&mut self) -> Option<u32> {
         if !self.is_current {
             return None;
@@ -304,8 +316,9 @@ impl LedgerFollower {
         self.is_current
     }
 
-    /// How far the ledger is followed, and for which round its registry is known: the next one, if possible, else `round`.
-    /// `proposed` says why we did not accept the registry in the last proposal. `None` on networks without a ledger.
+    /// How far the ledger is followed, and for which round its registry is known: the next one, if
+    /// possible, else `round`. `proposed` says why we did not accept the registry in the last
+    /// proposal. `None` on networks without a ledger.
     pub fn status(
         &self,
         round: Option<Round>,
@@ -326,7 +339,7 @@ impl LedgerFollower {
             LedgerFault::Damaged(format!("from block {height} on: {what}"))
         };
         let wrong = self.fault.clone().or(self.damage.as_ref().map(damage));
-        let known = |round: Round| self.height_of(round).map(|height| (round, height));
+        let known = |round: Round| self.cutoff_height(round).map(|height| (round, height));
         let known = round.and_then(|round| known(round.next()).or_else(|| known(round)));
         Some(LedgerStatus {
             state,

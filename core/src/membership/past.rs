@@ -1,7 +1,8 @@
-//! Who was a member earlier. The sealed state forgets a member that has left, but the seals keep each registry.
+//! Who was a member earlier. The sealed state forgets a member that has left, but the seals keep
+//! each registry.
 
 use crate::contract::pruned;
-use crate::contract::tables::{self, Extra, Reader};
+use crate::contract::tables::{self, Reader, RowKind};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::name::Name;
@@ -20,7 +21,7 @@ pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address)
 
 /// Whether an address was registered at any time up to a seal.
 pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: &Address) -> bool {
-    let kept = pruned::rows::<Vec<Registered>>(db, Extra::Registry, &[]).take(REGISTRIES_MAX);
+    let kept = pruned::rows::<Vec<Registered>>(db, RowKind::Registry, &[]).take(REGISTRIES_MAX);
     founder(network, member).is_some()
         || was_registered(db, 0, last, member)
         || kept.flat_map(|(_, registry)| registry).any(|hn| hn.address == *member)

@@ -1,10 +1,11 @@
-//! Our votes for rules 2 (`docs/protocol/19-rules-2.md`), and for the switch that follows them (`docs/protocol/22-switch.md`).
+//! Our votes for rules 2 (`docs/protocol/19-rules-2.md`), and for the switch that follows them
+//! (`docs/protocol/22-switch.md`).
 //!
 //! These votes are derived from the operator's yes or no and the sealed state. They are never among
 //! the stored votes of `ballot.rs`, which an older release would go on casting after a rollback.
 //! This way the older release withdraws them.
 
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::decisions;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Round;
@@ -25,43 +26,45 @@ pub(crate) struct Upgrade {
     /// The round in which the operator's vote for the switch expires. `Round(0)` is a no, which
     /// also stops our automatic vote.
     switch_until: Option<Round>,
-    /// Whether this process has run since the first seals of a network that was founded with a profile.
+    /// Whether this process has run since the first seals of a network that was founded with a
+    /// profile.
     pub has_seen_founding: bool,
     /// Whether this process has been connected with a node that does not know the switch.
     pub has_met_old_node: bool,
-    /// The round in which we have last looked at the members' versions, and whether they were ready for the switch.
+    /// The round in which we have last looked at the members' versions, and whether they were ready
+    /// for the switch.
     pub readiness: Option<(Round, bool)>,
 }
 
 impl Upgrade {
     /// Reads the operator's votes from the database.
-    pub fn open(db: &dyn Reader) -> Upgrade {
-        let read = |row| tables::parse(&db.get(Table::OwnRecords, &Extra::Upgrade.key(row))?);
+    pub(crate) fn open(db: &dyn Reader) -> Upgrade {
+        let read = |row| tables::parse(&db.get(Table::OwnRecords, &RowKind::Upgrade.key(row))?);
         Upgrade { until: read(&[]), switch_until: read(SWITCH_ROW), ..Upgrade::default() }
     }
 
     /// Stores the operator's vote for or against rules 2.
-    pub fn vote(&mut self, db: &mut Overlay, is_for: bool, round: Round, network: &Network) {
-        let until = if is_for { decisions::end_of_vote(round, network) } else { Round(0) };
-        db.put(Table::OwnRecords, Extra::Upgrade.key(&[]), &until);
+    pub(crate) fn vote(&mut self, db: &mut Overlay, is_for: bool, round: Round, network: &Network) {
+        let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
+        db.put(Table::OwnRecords, RowKind::Upgrade.key(&[]), &until);
         self.until = Some(until);
     }
 
     /// Stores the operator's vote for or against the switch.
-    pub fn vote_on_switch(
+    pub(crate) fn vote_on_switch(
         &mut self,
         db: &mut Overlay,
         is_for: bool,
         round: Round,
         network: &Network,
     ) {
-        let until = if is_for { decisions::end_of_vote(round, network) } else { Round(0) };
-        db.put(Table::OwnRecords, Extra::Upgrade.key(SWITCH_ROW), &until);
+        let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
+        db.put(Table::OwnRecords, RowKind::Upgrade.key(SWITCH_ROW), &until);
         self.switch_until = Some(until);
     }
 
     /// Our vote for the switch, if it is open and we are for it.
-    pub fn switch_vote(&self, state: &SealedState, round: Round) -> Option<Decision> {
+    pub(crate) fn switch_vote(&self, state: &SealedState, round: Round) -> Option<Decision> {
         let is_for = match self.switch_until {
             Some(Round(0)) => false,
             Some(until) if round < until => true,
@@ -72,13 +75,18 @@ impl Upgrade {
     }
 
     /// Whether the operator has never voted on rules 2.
-    pub fn is_undecided(&self) -> bool {
+    pub(crate) fn is_undecided(&self) -> bool {
         self.until.is_none()
     }
 
     /// The settings of the wanted profile that we still vote for. Empty once the pace is decided:
     /// from then on members change single values.
-    pub fn decisions(&self, state: &SealedState, round: Round, network: &Network) -> Vec<Decision> {
+    pub(crate) fn decisions(
+        &self,
+        state: &SealedState,
+        round: Round,
+        network: &Network,
+    ) -> Vec<Decision> {
         let Some(profile) = self.profile(state, round, network) else { return Vec::new() };
         let is_open = |it: &Setting| match Parameter::of(it.parameter) {
             Some(known) => u64::from(state.parameters.value(known)) < it.value,
@@ -86,13 +94,18 @@ impl Upgrade {
         };
         let settings = match state.has_rules_2() {
             true => profile.settings(),
-            false => vec![profile.switch(&network.clock)],
+            false => vec![profile.beat_setting(&network.clock)],
         };
         settings.into_iter().filter(is_open).map(Decision::Set).collect()
     }
 
     /// Whether we want a private network, and the members have not decided on that yet.
-    pub fn wants_private(&self, state: &SealedState, round: Round, network: &Network) -> bool {
+    pub(crate) fn wants_private(
+        &self,
+        state: &SealedState,
+        round: Round,
+        network: &Network,
+    ) -> bool {
         let settings = self.profile(state, round, network).map(Profile::settings);
         state.later_parameter(PRIVATE).is_none()
             && settings.iter().flatten().any(|it| it.parameter == PRIVATE)

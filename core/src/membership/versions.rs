@@ -14,18 +14,18 @@ pub(crate) struct Versions(BTreeMap<PublicKey, (u32, Monotonic)>);
 
 impl Versions {
     /// Reads the versions from the heartbeats in recent blocks, when the node starts.
-    pub fn after(recent: &[BlockBody], now: Monotonic) -> Versions {
+    pub(crate) fn from_blocks(recent: &[BlockBody], now: Monotonic) -> Versions {
         let mut versions = Versions::default();
-        recent.iter().for_each(|body| versions.applied(now, &body.messages));
+        recent.iter().for_each(|body| versions.on_block_applied(now, &body.messages));
         versions
     }
 
     /// Records the versions in the heartbeats of a block that has joined the best chain.
-    pub fn applied(&mut self, now: Monotonic, messages: &[Tx]) {
+    pub(crate) fn on_block_applied(&mut self, now: Monotonic, messages: &[Tx]) {
         if self.0.len() > 2 * REGISTRY_MAX {
             self.0.clear();
         }
-        for (sender, version) in shown_in(messages) {
+        for (sender, version) in heartbeat_versions(messages) {
             if self.0.get(&sender).is_none_or(|(known, _)| *known != version) {
                 self.0.insert(sender, (version, now));
             }
@@ -33,13 +33,13 @@ impl Versions {
     }
 
     /// Since when a member runs this version or a later one.
-    pub fn since(&self, member: &PublicKey, least: u32) -> Option<Monotonic> {
+    pub(crate) fn since(&self, member: &PublicKey, least: u32) -> Option<Monotonic> {
         self.0.get(member).filter(|(version, _)| *version >= least).map(|(_, since)| *since)
     }
 }
 
 /// The senders of heartbeats, with their versions.
-pub(crate) fn shown_in(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, u32)> {
+pub(crate) fn heartbeat_versions(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, u32)> {
     messages.iter().filter_map(|message| {
         let Body::Heartbeat { version, .. } = message.body else { return None };
         Some((message.sender, version))

@@ -1,16 +1,20 @@
 //! Judges the health of a node. This is the only place that does: `status`, `/health`, `check`, the
 //! devnet, the log and systemd all show the result.
 //!
-//! The trap is to call a node well because nothing bad is known. A node that reaches nobody hears of no better chain, so
-//! "no blocks are missing" is true and means nothing. Its own blocks do not help either: it may forge alone for hours.
-//! So each thing that makes a node useful must be shown by a fact:
+//! The trap is to call a node well because nothing bad is known. A node that reaches nobody hears
+//! of no better chain, so "no blocks are missing" is true and means nothing. Its own blocks do not
+//! help either: it may forge alone for hours. So each thing that makes a node useful must be shown
+//! by a fact:
 //!
 //! 1. Other masternodes are connected, and they have our tip.
-//! 2. Rounds are sealed: two thirds of the voters' weight agree, and we know of it. This is the measure of progress.
-//! 3. If the node is a masternode, nothing keeps it from signing: sign state, clock, too few connections.
+//! 2. Rounds are sealed: two thirds of the voters' weight agree, and we know of it. This is the
+//!    measure of progress.
+//! 3. If the node is a masternode, nothing keeps it from signing: sign state, clock, too few
+//!    connections.
 //!
-//! [`judge`] looks at each of these in turn. A fact that is missing makes a [`Reason`]; the worst reason is the health.
-//! A reason that is only a hint, such as "this node is an observer", leaves the node healthy.
+//! [`judge`] looks at each of these in turn. A fact that is missing makes a [`Reason`]; the worst
+//! reason is the health. A reason that is only a hint, such as "this node is an observer", leaves
+//! the node healthy.
 //!
 //! Facts that need a memory, such as how long nobody has shared our tip, are collected by the node
 //! and arrive in its [`Status`].
@@ -37,8 +41,8 @@ mod tests;
 /// For this long after its start, a node is reported as *starting* instead of *degraded*, since it
 /// may not have reached anybody yet.
 const STARTUP_GRACE_MS: u64 = 30_000;
-/// A seal comes at the end of its round, so the newest one is at most one round old. From this age on, in rounds, a whole
-/// round or more should have been sealed and was not.
+/// A seal comes at the end of its round, so the newest one is at most one round old. From this age
+/// on, in rounds, a whole round or more should have been sealed and was not.
 const SEAL_AGE_MAX: u64 = 3;
 /// Peers may have a different tip for this many slots before we report it. Blocks take time to
 /// spread, and a fork usually ends with the next block.
@@ -132,12 +136,14 @@ pub fn judge(status: &Status) -> Verdict {
     reasons.extend(check_peers(status));
     reasons.extend(check_version(status));
     if is_outdated(status) {
-        // The node cannot judge blocks any more, so it knows nothing of the network. To wait for blocks does not help.
+        // The node cannot judge blocks any more, so it knows nothing of the network. To wait for
+        // blocks does not help.
     } else if standing::is_shut_out(status) {
         // The node gets no blocks, and `lost_membership` below says why.
     } else if is_fetching(status) {
-        // An old tip and an old seal say nothing about the network while newer ones are being fetched. But a hostile member can
-        // keep us fetching blocks that never come, and that must not hide that sealing has stopped.
+        // An old tip and an old seal say nothing about the network while newer ones are being
+        // fetched. But a hostile member can keep us fetching blocks that never come, and that must
+        // not hide that sealing has stopped.
         reasons.push(sync_reason(status));
         if !is_clock_wrong && grows_without_seals(status) {
             reasons.extend(check_progress(status));
@@ -214,8 +220,8 @@ pub fn advice(reason: UnprovenReason) -> &'static str {
     }
 }
 
-/// Whether the node is fetching blocks that others have. The newest block does not count for the first slot, while it is on
-/// its way.
+/// Whether the node is fetching blocks that others have. The newest block does not count for the
+/// first slot, while it is on its way.
 fn is_fetching(status: &Status) -> bool {
     let sync = &status.sync;
     let next = status.tip.point.height.0 + 1;
@@ -243,8 +249,8 @@ fn is_outdated(status: &Status) -> bool {
     since.is_some_and(|since| since <= status.time)
 }
 
-/// Whether this version is too old for what the members have decided, or are about to decide. The operator should learn of it while
-/// the node still works.
+/// Whether this version is too old for what the members have decided, or are about to decide. The
+/// operator should learn of it while the node still works.
 fn check_version(status: &Status) -> Option<Reason> {
     let update = status.update?;
     let Some(since) = update.since else {
@@ -339,7 +345,8 @@ fn check_late_clock(status: &Status) -> Option<Reason> {
 
 fn check_peers(status: &Status) -> Option<Reason> {
     let peers = status.peers;
-    // While the node fetches blocks, its registry is old: it may take today's masternodes for observers. So count all peers.
+    // While the node fetches blocks, its registry is old: it may take today's masternodes for
+    // observers. So count all peers.
     let connected = match is_fetching(status) {
         true => peers.dialled + peers.accepted,
         false => peers.masternodes,
@@ -420,13 +427,15 @@ fn check_sealed_ahead(status: &Status) -> Option<Reason> {
     Some(Reason::new("sealed_ahead", Health::Degraded, text))
 }
 
-/// Whether the voters have prepared a round that is not over by the clock, and were interrupted before they sealed it. They
-/// must propose its checkpoint again and again, and cannot accept that checkpoint before the round is over (§3).
+/// Whether the voters have prepared a round that is not over by the clock, and were interrupted
+/// before they sealed it. They must propose its checkpoint again and again, and cannot accept that
+/// checkpoint before the round is over (§3).
 fn check_prepared_ahead(status: &Status) -> Option<Reason> {
     let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
     let rounds = prepared.0.checked_sub(now.0)?;
-    // The present round is prepared in its seal slot as a matter of course, and a moment before that if our clock is a little
-    // behind. In that case the round before it is sealed, and nothing waits.
+    // The present round is prepared in its seal slot as a matter of course, and a moment before
+    // that if our clock is a little behind. In that case the round before it is sealed, and nothing
+    // waits.
     if rounds == 0 && (status.seal_slot || status.seal.age_rounds? <= 1) {
         return None;
     }
@@ -456,7 +465,8 @@ fn check_progress(status: &Status) -> Option<Reason> {
         );
         return Some(Reason::new("votes_missing", Health::Degraded, text));
     }
-    // Before the first seal the age counts from the beginning of the network, whenever its nodes were started.
+    // Before the first seal the age counts from the beginning of the network, whenever its nodes
+    // were started.
     let watched = status.uptime_ms / status.round_ms.max(1);
     if seal.index == 0 && watched < SEAL_AGE_MAX {
         let text = "no round is sealed yet: the network begins, or this node has not heard of its seals; wait for a round";
@@ -504,13 +514,15 @@ fn describe_missing_voters(open: &OpenSeal, own: &str) -> String {
 pub fn seal_age(status: &Status) -> Option<u64> {
     let age = status.round.and(status.seal.age_rounds)?;
     let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
-    // With a pace a round is sealed after its end (§19), so that seal is not late in the first slot of the next.
+    // With a pace a round is sealed after its end (§19), so that seal is not late in the first slot
+    // of the next.
     let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
     let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));
     Some(age - u64::from(is_on_its_way))
 }
 
-/// While the network has nothing to do: the milliseconds from the start of this slot to the next beat.
+/// While the network has nothing to do: the milliseconds from the start of this slot to the next
+/// beat.
 pub fn idle_ms(status: &Status) -> Option<u64> {
     let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
     let (round, slot) = status.round.zip(status.slot)?;

@@ -1,21 +1,28 @@
-//! Runs the tests between members in which this node takes part, on either side (`docs/protocol.md` §17).
+//! Runs the tests between members in which this node takes part, on either side
+//! (`docs/protocol.md` §17).
 //!
-//! A heartbeat shows that a member's key signs. It does not show that others can reach the member, or that it can deliver the chain. So the plan of
-//! each round says who tests whom in each slot. One test goes like this:
+//! A heartbeat shows that a member's key signs. It does not show that others can reach the member,
+//! or that it can deliver the chain. So the plan of each round says who tests whom in each slot.
+//! One test goes like this:
 //!
-//! 1. The slot begins. If the two are not connected, both dial, so that one closed port does not spoil the test.
-//! 2. When the block of the slot has had time to spread, the tester sends a question. The tested member answers it from its own data,
-//!    and the tester compares that with the answer from its data ([`LocalData::solve`]).
+//! 1. The slot begins. If the two are not connected, both dial, so that one closed port does not
+//!    spoil the test.
+//! 2. When the block of the slot has had time to spread, the tester sends a question. The tested
+//!    member answers it from its own data, and the tester compares that with the answer from its
+//!    data ([`LocalData::solve`]).
 //! 3. The slot ends. Each side notes how the test went.
 //! 4. In the next round each side sends all its notes in one message, beside its heartbeat.
 //!
-//! Tests must not become a way to keep a node busy. So we answer only the member that the plan names, only during the slot, and only twice.
+//! Tests must not become a way to keep a node busy. So we answer only the member that the plan
+//! names, only during the slot, and only twice.
 //!
-//! Nothing here is kept on disk. A node that restarts loses its reports on that round, so for these tests only the word of its testers counts.
-//! How the reports of the two sides become one result is in `rules/test_results.rs`.
+//! Nothing here is kept on disk. A node that restarts loses its reports on that round, so for these
+//! tests only the word of its testers counts. How the reports of the two sides become one result is
+//! in `rules/test_results.rs`.
 //!
-//! There are five kinds of tests. A *ping* asks for nothing, and *bandwidth* for a long answer. *Tip* is about a new block, a *chain sample* about any sealed block with its
-//! messages, and a *ledger sample* about a block of the PoW ledger.
+//! There are five kinds of tests. A *ping* asks for nothing, and *bandwidth* for a long answer.
+//! *Tip* is about a new block, a *chain sample* about any sealed block with its messages, and a
+//! *ledger sample* about a block of the PoW ledger.
 
 use std::collections::BTreeMap;
 
@@ -46,22 +53,23 @@ const ASK_PERCENT: u64 = 30;
 const ASK_AGAIN_PERCENT: u64 = 70;
 /// How many questions one test may have.
 const QUESTIONS_MAX: u8 = 2;
-/// A node sends the data of a bandwidth test at most once in this time, and receives it as seldom. With short slots the plan has thousands
-/// of such tests in a day.
+/// A node sends the data of a bandwidth test at most once in this time, and receives it as seldom.
+/// With short slots the plan has thousands of such tests in a day.
 const BANDWIDTH_PAUSE_MS: u64 = 60 * 60_000;
 /// A ledger sample is drawn from this many blocks up to the cut-off height of the round. Every node
 /// with a ledger remembers these.
 const LEDGER_SAMPLE_BLOCKS: u64 = 1_000;
 
 /// Our tests of the present slot, and our reports on earlier ones.
-pub struct MemberTests {
+pub(crate) struct MemberTests {
     own: Address,
-    /// A secret that is hashed again for each question. From one stream of `Rng`, the tested member could work out our next questions.
+    /// A secret that is hashed again for each question. From one stream of `Rng`, the tested member
+    /// could work out our next questions.
     seed: Hash,
     slot: Option<CurrentSlot>,
     running: Vec<RunningTest>,
-    /// Our reports on this round and the one before. They are kept by round and by anchor, the seal from which the plan was drawn: a fork
-    /// with another anchor has other tests.
+    /// Our reports on this round and the one before. They are kept by round and by anchor, the seal
+    /// from which the plan was drawn: a fork with another anchor has other tests.
     reports: BTreeMap<(Round, SealRef), BTreeMap<(TestRole, TestId), TestReport>>,
     /// When we may next ask for the data of a bandwidth test. On a metered connection, never.
     next_download: Monotonic,
@@ -77,7 +85,8 @@ struct CurrentSlot {
     ask_at: Timestamp,
     ask_again_at: Timestamp,
     end: Timestamp,
-    /// Whether we were running before it was time to ask. If not, we do not report the other side as absent.
+    /// Whether we were running before it was time to ask. If not, we do not report the other side
+    /// as absent.
     is_watched_from_start: bool,
 }
 
@@ -105,14 +114,14 @@ struct OpenQuestion {
 
 /// The data of this node that tests are about.
 #[derive(Clone, Copy)]
-pub struct LocalData<'a> {
+pub(crate) struct LocalData<'a> {
     pub chain: &'a Chain,
     pub ledger: &'a LedgerFollower,
 }
 
 impl MemberTests {
     /// Starts without tests. If `is_metered`, the node takes part in no bandwidth test.
-    pub fn new(own: Address, is_metered: bool, seed: Hash) -> MemberTests {
+    pub(crate) fn new(own: Address, is_metered: bool, seed: Hash) -> MemberTests {
         let first = Monotonic(if is_metered { u64::MAX } else { 0 });
         MemberTests {
             own,
@@ -126,19 +135,26 @@ impl MemberTests {
     }
 
     /// The members with which we have a test in the present slot.
-    pub fn partners(&self) -> impl Iterator<Item = &Address> {
+    pub(crate) fn partners(&self) -> impl Iterator<Item = &Address> {
         self.running.iter().map(|test| &test.partner)
     }
 
-    /// When the next questions are due, or else when the next slot begins. `None` before the network has begun.
-    pub fn due(&self, now: Timestamp) -> Option<Timestamp> {
+    /// When the next questions are due, or else when the next slot begins. `None` before the
+    /// network has begun.
+    pub(crate) fn due(&self, now: Timestamp) -> Option<Timestamp> {
         let slot = self.slot?;
         let questions = self.running.iter().filter_map(|test| test.next_question_at(&slot));
         Some(questions.filter(|at| *at > now).min().unwrap_or(slot.end))
     }
 
-    /// If another slot has begun, ends the tests of the last one and looks up the new ones. Returns whether our partners may have changed.
-    pub fn follow_clock(&mut self, now: Timestamp, peers: &Peers, data: LocalData<'_>) -> bool {
+    /// If another slot has begun, ends the tests of the last one and looks up the new ones. Returns
+    /// whether our partners may have changed.
+    pub(crate) fn advance_slot(
+        &mut self,
+        now: Timestamp,
+        peers: &Peers,
+        data: LocalData<'_>,
+    ) -> bool {
         if self.slot.is_some_and(|slot| (slot.start..slot.end).contains(&now)) {
             return false;
         }
@@ -164,7 +180,7 @@ impl MemberTests {
     }
 
     /// Sends the questions that are due, to those tested members that are connected.
-    pub fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, data: LocalData<'_>) {
+    pub(crate) fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, data: LocalData<'_>) {
         let Some(slot) = self.slot else { return };
         for test in &mut self.running {
             if test.next_question_at(&slot).is_none_or(|at| ctx.now.wall < at) {
@@ -200,9 +216,9 @@ impl MemberTests {
         }
     }
 
-    /// Answers a question, if the plan says that this peer tests us now. Other questions are ignored without blame: an honest peer on another
-    /// fork may have another plan.
-    pub fn answer(
+    /// Answers a question, if the plan says that this peer tests us now. Other questions are
+    /// ignored without blame: an honest peer on another fork may have another plan.
+    pub(crate) fn answer(
         &mut self,
         ctx: &mut EventContext,
         from: &Peer,
@@ -235,7 +251,13 @@ impl MemberTests {
     }
 
     /// Judges the answer to one of our questions. Only the first answer counts.
-    pub fn judge(&mut self, now: Monotonic, from: PeerId, nonce: u64, answer: &TestAnswer) {
+    pub(crate) fn check_answer(
+        &mut self,
+        now: Monotonic,
+        from: PeerId,
+        nonce: u64,
+        answer: &TestAnswer,
+    ) {
         for test in &mut self.running {
             let Some(asked) = test.asked.take_if(|it| (it.peer, it.nonce) == (from, nonce)) else {
                 continue;
@@ -253,7 +275,11 @@ impl MemberTests {
     }
 
     /// Removes and returns our reports on a round with this anchor, as many as fit in one message.
-    pub fn take_reports(&mut self, round: Round, anchor: SealRef) -> Option<Vec<TestReport>> {
+    pub(crate) fn take_reports(
+        &mut self,
+        round: Round,
+        anchor: SealRef,
+    ) -> Option<Vec<TestReport>> {
         let reports = self.reports.remove(&(round, anchor))?;
         // Reports in which we are the tested member sort last, and have priority: without ours, the
         // tester's accusation stands.
@@ -286,7 +312,8 @@ impl MemberTests {
     /// Keeps the reports on the tests of the slot that is over.
     fn end_slot(&mut self, now: Timestamp, peers: &Peers) {
         let Some(slot) = self.slot.take() else { return };
-        // Silence is the other side's fault only if we were listening: our uplink worked, our process ran, and our clock did not jump.
+        // Silence is the other side's fault only if we were listening: our uplink worked, our
+        // process ran, and our clock did not jump.
         let grace_ms = slot.end.since(slot.start) / 4;
         let ends_in_time = (slot.end..slot.end.plus(grace_ms)).contains(&now);
         let is_online = peers.ready().any(|peer| peer.masternode);
@@ -304,7 +331,8 @@ impl MemberTests {
 }
 
 impl RunningTest {
-    /// When our next question is due, if there is to be one. The data of a bandwidth test is asked for only once.
+    /// When our next question is due, if there is to be one. The data of a bandwidth test is asked
+    /// for only once.
     fn next_question_at(&self, slot: &CurrentSlot) -> Option<Timestamp> {
         let is_open = self.role == TestRole::Tester && self.report.is_none() && !self.is_skipped;
         let most = if self.kind == TestKind::Bandwidth { 1 } else { QUESTIONS_MAX };
@@ -314,8 +342,8 @@ impl RunningTest {
 }
 
 impl LocalData<'_> {
-    /// Chooses the height for a question. `floor` is the height from which both sides have all blocks. `None` if there is no
-    /// block to ask about.
+    /// Chooses the height for a question. `floor` is the height from which both sides have all
+    /// blocks. `None` if there is no block to ask about.
     fn choose_height(
         &self,
         kind: TestKind,
@@ -337,14 +365,15 @@ impl LocalData<'_> {
                 (sealed >= lowest).then(|| lowest + rng.below(sealed + 1 - lowest))
             }
             TestKind::LedgerSample => {
-                let cutoff = self.ledger.height_of(round).filter(|height| *height > 0)?;
+                let cutoff = self.ledger.cutoff_height(round).filter(|height| *height > 0)?;
                 Some(cutoff - rng.below(cutoff.min(LEDGER_SAMPLE_BLOCKS)))
             }
         }
     }
 
-    /// The right answer according to our data. `None` if we do not have the block. The address of the tested member goes into it, or that
-    /// member could put the same question to somebody else and pass the answer on.
+    /// The right answer according to our data. `None` if we do not have the block. The address of
+    /// the tested member goes into it, or that member could put the same question to somebody else
+    /// and pass the answer on.
     fn solve(
         &self,
         kind: TestKind,
@@ -369,14 +398,14 @@ impl LocalData<'_> {
         })
     }
 
-    /// Whether it is our own fault that we cannot answer. We do not admit more than this, because a hostile tester can ask for a block
-    /// that does not exist.
+    /// Whether it is our own fault that we cannot answer. We do not admit more than this, because a
+    /// hostile tester can ask for a block that does not exist.
     fn is_own_fault(&self, kind: TestKind, question: &Question, db: &dyn Reader) -> bool {
         match kind {
             TestKind::ChainSample => {
                 (Floor::of(db).height.0.max(1)..=self.sealed_height()).contains(&question.height)
             }
-            TestKind::LedgerSample => self.ledger.height_of(question.round).is_none(),
+            TestKind::LedgerSample => self.ledger.cutoff_height(question.round).is_none(),
             TestKind::Ping | TestKind::Tip | TestKind::Bandwidth => false,
         }
     }

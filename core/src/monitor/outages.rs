@@ -1,11 +1,12 @@
 //! Keeps when each member went away and came back, and why (`docs/protocol.md` §21).
 //!
-//! The simple way is to write down what presence reports. That list is wrong on three kinds of node: one that was off has seen
-//! nothing, one whose uplink was dead has seen all others go, and no node knows when its own power failed. Copying the lists of
-//! others is no better, because a hostile member could then invent outages.
+//! The simple way is to write down what presence reports. That list is wrong on three kinds of
+//! node: one that was off has seen nothing, one whose uplink was dead has seen all others go, and
+//! no node knows when its own power failed. Copying the lists of others is no better, because a
+//! hostile member could then invent outages.
 //!
-//! So nobody stores outages. Each member keeps a [`Log`] of what it knows at first hand, and holds the logs of the others. The
-//! outages are computed from all these logs when somebody asks.
+//! So nobody stores outages. Each member keeps a [`Log`] of what it knows at first hand, and holds
+//! the logs of the others. The outages are computed from all these logs when somebody asks.
 //!
 //! - `recorder.rs` writes our own log.
 //! - This file exchanges the logs, and decides when they are stored.
@@ -34,7 +35,7 @@ use crate::types::hash::{Hash, hash};
 
 pub use history::{Cause, History, Outage, Tally, Undecided};
 use recorder::Recorder;
-pub(crate) use recorder::{Loss, Sight, Sights};
+pub(crate) use recorder::{LostConnection, Observation, Observations};
 pub(crate) use review::Review;
 
 /// For how long outages are kept.
@@ -42,7 +43,8 @@ pub const KEEP_MS: u64 = 90 * DAY_MS;
 /// The most memory that the logs take: an entry with all its links has less than 160 bytes.
 pub const MEMORY_BYTES: usize = (LOGS_MAX + 1) * ENTRIES_MAX * 160;
 
-/// The most logs of other members that we hold. In a larger network the rest are treated like members that keep no log.
+/// The most logs of other members that we hold. In a larger network the rest are treated like
+/// members that keep no log.
 const LOGS_MAX: usize = 32;
 /// The log is updated at most once in `UPDATE_MIN_MS`, and once in `UPDATE_IDLE_MS` if nothing has
 /// changed.
@@ -101,8 +103,14 @@ struct WriteLimiter {
 }
 
 impl Outages {
-    /// Reads the logs. `newest_block` is the time of the newest block in the database: the node ran at least until then.
-    pub fn open(own: Address, now: Monotonic, newest_block: Timestamp, db: &dyn Reader) -> Outages {
+    /// Reads the logs. `newest_block` is the time of the newest block in the database: the node ran
+    /// at least until then.
+    pub(crate) fn open(
+        own: Address,
+        now: Monotonic,
+        newest_block: Timestamp,
+        db: &dyn Reader,
+    ) -> Outages {
         let mut held = rows::load(db);
         let stored = held.remove(&own).map(|it| (it.log, it.until.max(newest_block)));
         Outages {
@@ -119,7 +127,7 @@ impl Outages {
 
     /// Whether it is time for [`Outages::update`]. If it is too early, [`Outages::due`] says when
     /// to ask again.
-    pub fn wants_look(&mut self, now: Monotonic, peer_changes: u64) -> bool {
+    pub(crate) fn is_update_due(&mut self, now: Monotonic, peer_changes: u64) -> bool {
         let Some((at, seen)) = self.last_update else { return true };
         let is_due = self.recorder.due().is_some_and(|at| at <= now);
         self.has_news |= is_due || seen != peer_changes || self.recorder.misses_somebody();
@@ -127,18 +135,18 @@ impl Outages {
     }
 
     /// When to wake for the next update. While nothing changes, pings wake the node often enough.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         let earliest = self.last_update?.0.plus(UPDATE_MIN_MS);
         if self.has_news { Some(earliest) } else { self.recorder.due().map(|at| at.max(earliest)) }
     }
 
     /// Records what has changed, stores it, and exchanges logs with the members that are connected.
-    pub fn look(
+    pub(crate) fn update(
         &mut self,
         ctx: &mut EventContext,
         peer_changes: u64,
         connected: &[(PeerId, Address)],
-        sights: &Sights,
+        sights: &Observations,
     ) {
         (self.last_update, self.has_news) = (Some((ctx.now.mono, peer_changes)), false);
         let before = self.recorder.log().clone();
@@ -162,7 +170,7 @@ impl Outages {
     }
 
     /// Handles a message. `member` is the sender, if we know it as a member.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -194,7 +202,7 @@ impl Outages {
     }
 
     /// Handles the end of a connection. `loss` is given if the peer was a member.
-    pub fn disconnected(&mut self, peer: PeerId, loss: Option<Loss>) {
+    pub(crate) fn on_disconnected(&mut self, peer: PeerId, loss: Option<LostConnection>) {
         self.exchanges.remove(&peer);
         for held in self.peer_logs.values_mut().filter(|it| it.source == Some(peer)) {
             held.source = None;
@@ -207,14 +215,14 @@ impl Outages {
     }
 
     /// Records and stores that the node is shutting down cleanly.
-    pub fn stop(&mut self, ctx: &mut EventContext) {
+    pub(crate) fn stop(&mut self, ctx: &mut EventContext) {
         if self.recorder.stop(ctx.now) {
             self.save(ctx);
         }
     }
 
     /// All logs, ready to be weighed against each other.
-    pub fn review(&self, now: Now) -> Review<'_> {
+    pub(crate) fn review(&self, now: Now) -> Review<'_> {
         let own = (self.own, self.recorder.log(), self.recorder.until(now.wall));
         let others =
             self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.until(now.wall)));

@@ -1,27 +1,33 @@
 //! Detects when a member goes offline, and when it is back (`docs/protocol.md` §15).
 //!
-//! When a board loses its power, the other members should notice within two minutes. The simple way is to report a member as away when our
-//! connection to it ends. That is wrong most of the time: packets get lost, nodes restart, connections are reassigned in each round, or our
-//! own internet connection is down. And in a large network most members are not connected with each other.
+//! When a board loses its power, the other members should notice within two minutes. The simple way
+//! is to report a member as away when our connection to it ends. That is wrong most of the time:
+//! packets get lost, nodes restart, connections are reassigned in each round, or our own internet
+//! connection is down. And in a large network most members are not connected with each other.
 //!
 //! So a lost connection is only the beginning:
 //!
 //! 1. For [`GRACE_MS`] we wait: most connections come back.
-//! 2. Then we send a *search* to all connected members, and they pass it on, until it reaches the missing member, or one that has heard of it
-//!    since. The missing member answers with a *life sign*: a signed statement that it is online. Each member that has passed the search on
-//!    passes the life sign on, too. So a member counts as online as long as anybody can reach it, and nobody can fake that.
+//! 2. Then we send a *search* to all connected members, and they pass it on, until it reaches the
+//!    missing member, or one that has heard of it since. The missing member answers with a *life
+//!    sign*: a signed statement that it is online. Each member that has passed the search on passes
+//!    the life sign on, too. So a member counts as online as long as anybody can reach it, and
+//!    nobody can fake that.
 //! 3. If there is no life sign within [`ANSWER_MS`], the member is *away*.
 //!
-//! A node that is shut down in order says goodbye with a signed message. It may only be restarting, so it has more time to come back.
+//! A node that is shut down in order says goodbye with a signed message. It may only be restarting,
+//! so it has more time to come back.
 //!
 //! Silence does not always mean that the member is down. In two cases we do not call it away:
 //!
-//! - No member is connected any more, or searches for more than half of all members stay unanswered. Our own uplink is the more likely cause, so
-//!   we are *cut off*. The members that we used to reach directly are only *suspected*: they are away if our uplink works, which a watcher
-//!   proves by delivering its message. If some member stays connected, we accept after two minutes that the others are offline. If a single
-//!   member is missing, we cannot tell, and report it as away.
-//! - We reached the member only through others, and no open port is within our reach any more. It would be silent also if it ran, so it is
-//!   *stranded*, and nothing is known about it.
+//! - No member is connected any more, or searches for more than half of all members stay
+//!   unanswered. Our own uplink is the more likely cause, so we are *cut off*. The members that we
+//!   used to reach directly are only *suspected*: they are away if our uplink works, which a
+//!   watcher proves by delivering its message. If some member stays connected, we accept after two
+//!   minutes that the others are offline. If a single member is missing, we cannot tell, and report
+//!   it as away.
+//! - We reached the member only through others, and no open port is within our reach any more. It
+//!   would be silent also if it ran, so it is *stranded*, and nothing is known about it.
 
 use std::collections::BTreeMap;
 
@@ -42,29 +48,32 @@ use crate::types::watch::{LifeSign, WatchMessage};
 const GRACE_MS: u64 = 15_000;
 /// How long an answer to a search may take.
 const ANSWER_MS: u64 = 45_000;
-/// A member that runs answers a search long before this time is over. Until then its silence is no sign of any trouble: a member that we
-/// reach only through others is searched for again and again.
+/// A member that runs answers a search long before this time is over. Until then its silence is no
+/// sign of any trouble: a member that we reach only through others is searched for again and again.
 const QUICK_ANSWER_MS: u64 = 15_000;
-/// An absence begins when the member was last heard, if that was within this time. Otherwise we had not been listening to it.
+/// An absence begins when the member was last heard, if that was within this time. Otherwise we had
+/// not been listening to it.
 const RECENT_MS: u64 = 3 * 60_000;
 /// A search is repeated after this time.
 const SEARCH_AGAIN_MS: u64 = 20_000;
 /// How long a member that has said goodbye has to come back. A board restarts in less.
 const RESTART_MS: u64 = 5 * 60_000;
-/// A life sign is ignored if it is dated less than this after the one before, unless somebody searches for the member.
+/// A life sign is ignored if it is dated less than this after the one before, unless somebody
+/// searches for the member.
 const RENEWAL_MS: u64 = 5_000;
 /// The least time between two life signs if the second says something new, such as a goodbye.
 const CHANGE_MS: u64 = 1_000;
-/// A node that has missed more than half of the others for this long, and is connected with some member, is not cut off: perhaps a whole
-/// street has lost its power.
+/// A node that has missed more than half of the others for this long, and is connected with some
+/// member, is not cut off: perhaps a whole street has lost its power.
 const CUT_OFF_MS: u64 = 2 * 60_000;
-/// If `tick` was not called for this long, the machine was suspended, or our process was stopped: normally events are much more frequent.
+/// If `tick` was not called for this long, the machine was suspended, or our process was stopped:
+/// normally events are much more frequent.
 const FROZEN_MS: u64 = 40_000;
-/// How many searches we take from one member in a minute, counting those that it passes on. Otherwise a hostile member could keep all
-/// others busy with life signs.
+/// How many searches we take from one member in a minute, counting those that it passes on.
+/// Otherwise a hostile member could keep all others busy with life signs.
 const SEARCHES_MAX: u32 = 256;
-/// How many life signs of one member we pass on in a minute, apart from answers to searches and those that end an absence. Their dates
-/// are no limit: a member can sign millions for the past.
+/// How many life signs of one member we pass on in a minute, apart from answers to searches and
+/// those that end an absence. Their dates are no limit: a member can sign millions for the past.
 const FORWARDS_MAX: u32 = 12;
 const MINUTE_MS: u64 = 60_000;
 
@@ -172,7 +181,8 @@ impl Presence {
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
     }
 
-    /// Since when a member has been missing. Unlike [`Presence::away`], this does not wait for the answer to a search.
+    /// Since when a member has been missing. Unlike [`Presence::away`], this does not wait for the
+    /// answer to a search.
     pub fn missing(&self, member: &PublicKey) -> Option<Away> {
         let absence = self.members.get(member)?.absence?;
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
@@ -186,14 +196,16 @@ impl Presence {
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
     }
 
-    /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, or does not answer.
+    /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, or
+    /// does not answer.
     pub fn not_up_since(&self, member: &PublicKey) -> Option<Timestamp> {
         let absence = self.members.get(member)?.absence?;
         (absence.is_reported || absence.is_leaving || absence.is_unanswered)
             .then_some(absence.since)
     }
 
-    /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or we are cut off, or it is stranded.
+    /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or
+    /// we are cut off, or it is stranded.
     pub fn is_unknown(&self, member: &PublicKey) -> bool {
         let absence = self.members.get(member).and_then(|member| member.absence);
         absence
@@ -218,7 +230,8 @@ impl Presence {
         absence.is_some_and(|it| it.was_stranded && !it.is_away)
     }
 
-    /// Whether we are alone, and have lost a member that we reached directly. It is down if our own uplink works.
+    /// Whether we are alone, and have lost a member that we reached directly. It is down if our own
+    /// uplink works.
     pub(crate) fn is_down_unless_we_are(&self, member: &PublicKey) -> bool {
         self.is_alone && self.members.get(member).is_some_and(|it| it.route == Some(Route::Direct))
     }
@@ -256,7 +269,8 @@ impl Presence {
         self.cut_off
     }
 
-    /// Whether this node is cut off, or so many active members are away that the others cannot seal: a third of them, ignoring weights.
+    /// Whether this node is cut off, or so many active members are away that the others cannot
+    /// seal: a third of them, ignoring weights.
     pub fn is_split(&self, peers: &Peers, state: &SealedState) -> bool {
         let is_away = |key: PublicKey| self.away(&key).is_some();
         let away = || state.active().filter(|it| is_away(it.public_key)).count();
@@ -304,7 +318,8 @@ impl Presence {
         if self.peer_changes == Some(peers.changes()) { self.due } else { Monotonic(0) }
     }
 
-    /// Checks who is connected, searches for those who should be and are not, and reports who is away.
+    /// Checks who is connected, searches for those who should be and are not, and reports who is
+    /// away.
     pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, state: &SealedState) {
         let before = std::mem::replace(&mut self.ticked_at, ctx.now.mono);
         if ctx.now.mono.since(before) > FROZEN_MS {
@@ -335,7 +350,8 @@ impl Presence {
         }
         self.connected_since = self.connected_since.or(Some(ctx.now.mono)).filter(|_| !is_alone);
         if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
-            // Our searches have reached nobody so far, and who was away may have come back unnoticed.
+            // Our searches have reached nobody so far, and who was away may have come back
+            // unnoticed.
             for member in self.members.values_mut() {
                 let Some(absence) = &mut member.absence else { continue };
                 absence.is_away = false;
@@ -343,7 +359,8 @@ impl Presence {
                 absence.restart_deadlines(ctx.now.mono, GRACE_MS);
             }
         }
-        // Missing are members that should be connected and are not, and those that have said goodbye and are gone.
+        // Missing are members that should be connected and are not, and those that have said
+        // goodbye and are gone.
         let leaving = self.members.iter().filter(|(_, member)| member.is_leaving());
         let wanted = peers.wanted_members().filter(|key| {
             peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
@@ -351,7 +368,7 @@ impl Presence {
         let expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
         for key in expected.iter().filter(|key| peers.member(key).is_none()) {
             let member = self.members.entry(*key).or_default();
-            if member.route.is_none() && peers.knows_way_to(key) {
+            if member.route.is_none() && peers.has_trusted_endpoint(key) {
                 member.route = Some(Route::Direct);
             }
             if member.seen_at.is_none() {
@@ -369,8 +386,9 @@ impl Presence {
         self.check_missing_members(ctx, peers);
     }
 
-    /// Notes when a member was last heard on a connection that has ended. That can be some seconds before we noticed the end.
-    pub(crate) fn disconnected(&mut self, now: Now, peer: &Peer) {
+    /// Notes when a member was last heard on a connection that has ended. That can be some seconds
+    /// before we noticed the end.
+    pub(crate) fn on_disconnected(&mut self, now: Now, peer: &Peer) {
         let Some(member) = peer.key.and_then(|key| self.members.get_mut(&key)) else { return };
         let heard_at = peer.heard_at(now);
         member.seen_at = Some(heard_at);
@@ -385,7 +403,8 @@ impl Presence {
         self.members.values_mut().filter_map(|it| it.absence.as_mut()).filter(|it| !it.is_away)
     }
 
-    /// Checks whether so many active members are missing at once that our own internet connection is the more likely cause.
+    /// Checks whether so many active members are missing at once that our own internet connection
+    /// is the more likely cause.
     fn update_cut_off(&mut self, now: Now, state: &SealedState) {
         let mut is_restarting = false;
         for absence in self.absences_mut() {
@@ -398,7 +417,8 @@ impl Presence {
             return;
         }
         let members = || state.active().filter_map(|it| self.members.get(&it.public_key));
-        // While the member with the open port restarts, it is no wonder that those behind it are silent.
+        // While the member with the open port restarts, it is no wonder that those behind it are
+        // silent.
         let is_excused = |it: &&Member| is_restarting && it.is_stranded(self.has_open_port);
         let missing = || {
             let absences = members().filter(|it| !is_excused(it)).filter_map(|it| it.absence);
@@ -424,11 +444,13 @@ impl Presence {
             debug_assert!(absence.overdue_at <= absence.away_at);
             if is_stranded {
                 absence.was_stranded = true;
-                // When a port is open again, the member needs time to find it. The next search comes before this time is over.
+                // When a port is open again, the member needs time to find it. The next search
+                // comes before this time is over.
                 absence.postpone(now.plus(SEARCH_AGAIN_MS + GRACE_MS + ANSWER_MS));
             }
             if self.cut_off.is_some() {
-                // We go on searching. The members that we still reach learn from it who is missing here, and so find out that they are cut off, too.
+                // We go on searching. The members that we still reach learn from it who is missing
+                // here, and so find out that they are cut off, too.
                 absence.away_at = absence.away_at.max(now.plus(ANSWER_MS));
             }
             if absence.away_at <= now {
@@ -452,8 +474,8 @@ impl Presence {
         }
     }
 
-    /// Handles a search for a member. We answer if we are that member, or if we have a life sign of it that is not older than the loss.
-    /// Otherwise we pass the search on.
+    /// Handles a search for a member. We answer if we are that member, or if we have a life sign of
+    /// it that is not older than the loss. Otherwise we pass the search on.
     pub fn sought(
         &mut self,
         ctx: &mut EventContext,
@@ -468,7 +490,8 @@ impl Presence {
         if !self.may_search(ctx.now.mono, searcher) || lost_at > ctx.now.wall.plus(AHEAD_MS) {
             return;
         }
-        // An honest search begins `GRACE_MS` after the loss. A hostile one may name a time for which the member cannot have a life sign yet.
+        // An honest search begins `GRACE_MS` after the loss. A hostile one may name a time for
+        // which the member cannot have a life sign yet.
         let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_MS)));
         if sought == key.public() {
             let sign = self.life_sign(ctx.now, identity);
@@ -496,8 +519,8 @@ impl Presence {
         member.absence.get_or_insert(Absence {
             since: lost_at,
             lost_at,
-            // We repeat the search ourselves, because a hostile member would not. If the missing member's clock is behind ours, only a later
-            // life sign will count.
+            // We repeat the search ourselves, because a hostile member would not. If the missing
+            // member's clock is behind ours, only a later life sign will count.
             search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
             ..Absence::new(ctx.now, 0)
         });
@@ -505,8 +528,8 @@ impl Presence {
         send_to_all(ctx, peers, Some(from), search);
     }
 
-    /// Handles a life sign of another member. We pass it on if it tells us something new, or if we have passed on a search for the member.
-    /// Returns false if the signature is wrong.
+    /// Handles a life sign of another member. We pass it on if it tells us something new, or if we
+    /// have passed on a search for the member. Returns false if the signature is wrong.
     pub fn heard_of(
         &mut self,
         ctx: &mut EventContext,
@@ -530,7 +553,8 @@ impl Presence {
                 false => CHANGE_MS,
             };
             if sign.at < held.at.plus(wait) {
-                // If the member's clock is ahead of ours, the sign that we hold already is the answer to our search.
+                // If the member's clock is ahead of ours, the sign that we hold already is the
+                // answer to our search.
                 if sign == held && !sign.is_leaving {
                     self.mark_online(ctx, &sign.member, sign.at);
                 }
@@ -543,7 +567,8 @@ impl Presence {
         }
         let is_sought =
             member.searched_at.take().is_some_and(|at| ctx.now.mono < at.plus(ANSWER_MS));
-        // A first life sign that only says "I am online" is no news. If it were, every greeting would cross every connection of the network.
+        // A first life sign that only says "I am online" is no news. If it were, every greeting
+        // would cross every connection of the network.
         let has_changed = match &member.sign {
             Some(held) => !says_the_same(held),
             None => sign.is_leaving || sign.can_tell,
@@ -571,7 +596,8 @@ impl Presence {
         true
     }
 
-    /// After a seal: forgets former members. And a member is online if a block contains a message that it has signed after it went missing.
+    /// After a seal: forgets former members. And a member is online if a block contains a message
+    /// that it has signed after it went missing.
     pub fn sealed(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
         self.members.retain(|key, _| state.member(&network.address_of(key)).is_some());
         for heard in &state.heard {
@@ -674,7 +700,8 @@ impl Absence {
         Absence { is_leaving: true, search_at: absence.away_at, ..absence }
     }
 
-    /// Gives the member as much time as if it went missing now, since it had no chance to answer so far.
+    /// Gives the member as much time as if it went missing now, since it had no chance to answer so
+    /// far.
     fn restart_deadlines(&mut self, now: Monotonic, grace_ms: u64) {
         self.unanswered_at = self.unanswered_at.max(now.plus(grace_ms + QUICK_ANSWER_MS));
         (self.is_unanswered, self.is_overdue) = (false, false);
@@ -708,7 +735,8 @@ mod tests {
     use crate::fixture::{self, ChainBuilder, Disk, key};
     use crate::p2p::peers::Target;
 
-    /// Members 3 and 4 run an old version behind closed ports, so member 2 answers our searches for them, a second later.
+    /// Members 3 and 4 run an old version behind closed ports, so member 2 answers our searches for
+    /// them, a second later.
     #[test]
     fn members_known_only_by_life_signs_stay_there_even_if_their_clocks_are_ahead() {
         for ahead_ms in [0, 2_500, 40_000] {

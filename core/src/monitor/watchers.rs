@@ -1,20 +1,25 @@
 //! Notifies the owner of a member that has gone offline (`docs/protocol.md` §15).
 //!
-//! A board without power cannot notify its owner. So each member gives the contact of its owner to up to three other members, its
-//! *watchers*, and one of them writes when the member is away, and again when it is back. This file has both sides: our own watchers, and
-//! the members that we watch.
+//! A board without power cannot notify its owner. So each member gives the contact of its owner to
+//! up to three other members, its *watchers*, and one of them writes when the member is away, and
+//! again when it is back. This file has both sides: our own watchers, and the members that we
+//! watch.
 //!
-//! The owner should get one message, not three. So the member puts its watchers in an order. The first one that can send messages does it,
-//! and tells all members so in a signed statement. Each of the others waits a minute longer than the one before it, and writes only if
-//! nobody else has. What the owner has been told is stored on disk, so a watcher that restarts does not write twice.
+//! The owner should get one message, not three. So the member puts its watchers in an order. The
+//! first one that can send messages does it, and tells all members so in a signed statement. Each
+//! of the others waits a minute longer than the one before it, and writes only if nobody else has.
+//! What the owner has been told is stored on disk, so a watcher that restarts does not write twice.
 //!
-//! A watcher that is cut off cannot know whether the member is down or its own uplink is. It writes all the same, because the message arrives
-//! only if its uplink works. But it does not hear what the watchers before it have written, so it leaves them half an hour.
+//! A watcher that is cut off cannot know whether the member is down or its own uplink is. It writes
+//! all the same, because the message arrives only if its uplink works. But it does not hear what
+//! the watchers before it have written, so it leaves them half an hour.
 //!
-//! The core sends no mail. A client of this node does that (`hypernode watch`): it polls the node for messages to send, and reports those
-//! that it has sent. A node without such a client is never chosen as a watcher.
+//! The core sends no mail. A client of this node does that (`hypernode watch`): it polls the node
+//! for messages to send, and reports those that it has sent. A node without such a client is never
+//! chosen as a watcher.
 //!
-//! A hostile member could give the contact of a stranger, and go offline and come back all day. So there is a daily limit.
+//! A hostile member could give the contact of a stranger, and go offline and come back all day. So
+//! there is a daily limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,13 +51,17 @@ const TURN_MS: u64 = 60_000;
 /// How long we wait for an earlier watcher that may be running, but cannot tell us that it has
 /// notified the owner.
 const UNHEARD_TURN_MS: u64 = 30 * 60_000;
-/// How much longer a watcher waits that has been away itself. The others may be giving a member that has said goodbye five minutes.
+/// How much longer a watcher waits that has been away itself. The others may be giving a member
+/// that has said goodbye five minutes.
 const RETURNED_MS: u64 = 7 * 60_000;
-/// After a start or a time without connections, the other watchers need this long to connect and say what they have written meanwhile.
+/// After a start or a time without connections, the other watchers need this long to connect and
+/// say what they have written meanwhile.
 const CATCH_UP_MS: u64 = 20_000;
-/// A client that has not polled for this long counts as stopped, and this node as one that cannot send messages.
+/// A client that has not polled for this long counts as stopped, and this node as one that cannot
+/// send messages.
 const CLIENT_TIMEOUT_MS: u64 = 3 * 60_000;
-/// How often we check whether we need other watchers. The first check comes so late that most members are connected.
+/// How often we check whether we need other watchers. The first check comes so late that most
+/// members are connected.
 const REVIEW_MS: u64 = 30_000;
 /// A test message is sent within this time or not at all: its owner is waiting for it.
 const TEST_TIMEOUT_MS: u64 = 10 * 60_000;
@@ -65,13 +74,15 @@ const STATEMENTS_MS: u64 = 10 * 60_000;
 /// The status lists at most this many members that cannot notify our owner.
 const SHOWN_MAX: usize = 16;
 
-/// What this node stores about a member that it watches: the member's request, and which messages its owner has received.
+/// What this node stores about a member that it watches: the member's request, and which messages
+/// its owner has received.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Watched {
     request: Entrusted,
     /// The last message of each kind, whichever watcher has sent it.
     told: BTreeMap<Occasion, Told>,
-    /// When the present day of the daily limit began, and how many messages we have sent since then.
+    /// When the present day of the daily limit began, and how many messages we have sent since
+    /// then.
     sent: (Timestamp, u32),
 }
 
@@ -89,11 +100,11 @@ pub struct Watchers {
     watched: BTreeMap<PublicKey, Watched>,
     /// Messages that somebody should send, and since when.
     pending_since: BTreeMap<(PublicKey, Occasion), Monotonic>,
-    /// The latest statements of each member, and when we received them. With this list each statement is passed on once, and nobody can make
-    /// too many.
+    /// The latest statements of each member, and when we received them. With this list each
+    /// statement is passed on once, and nobody can make too many.
     statements: BTreeMap<PublicKey, Vec<(Monotonic, Told)>>,
-    /// Members whose entries have changed. They are written to the database at the next check, so that no peer can cause a write with each of
-    /// its messages.
+    /// Members whose entries have changed. They are written to the database at the next check, so
+    /// that no peer can cause a write with each of its messages.
     unsaved: BTreeSet<PublicKey>,
     /// When our client counts as stopped, unless it polls before.
     client_until: Option<Monotonic>,
@@ -116,7 +127,8 @@ impl Watched {
         self.notified_at(Occasion::Away) > self.notified_at(Occasion::Back)
     }
 
-    /// The message that the owner should receive next, if any: what has happened, when, and whether the member had said goodbye.
+    /// The message that the owner should receive next, if any: what has happened, when, and whether
+    /// the member had said goodbye.
     fn due_notice(
         &self,
         member: &PublicKey,
@@ -190,8 +202,8 @@ impl Watchers {
         self.client_until.is_some_and(|until| now < until)
     }
 
-    /// A client polls: it reports what it has sent, and may ask for silence or for a test message. Returns the messages that it should send
-    /// now.
+    /// A client polls: it reports what it has sent, and may ask for silence or for a test message.
+    /// Returns the messages that it should send now.
     pub fn call(
         &mut self,
         ctx: &mut EventContext,
@@ -246,8 +258,8 @@ impl Watchers {
             pending_since.insert((*member, occasion), since);
             let before = watched.request.watchers.iter().take_while(|key| **key != self.own);
             let mut wait_ms: u64 = before.map(|key| wait_for_watcher_ms(key, presence)).sum();
-            // If we were called away after we last heard from the member, it has probably replaced us. Then the other watchers would
-            // not believe our statement.
+            // If we were called away after we last heard from the member, it has probably replaced
+            // us. Then the other watchers would not believe our statement.
             let called_away_at = self.watched[&self.own].last_notification().map(|told| told.at);
             let is_replaced =
                 presence.gap_since(member).is_some_and(|at| Some(at) < called_away_at);
@@ -288,7 +300,8 @@ impl Watchers {
         send_to_all(ctx, peers, None, WatchMessage::Told(told));
     }
 
-    /// Another watcher states that it has sent a message to the owner of a member. Returns false if the signature is wrong.
+    /// Another watcher states that it has sent a message to the owner of a member. Returns false if
+    /// the signature is wrong.
     pub fn told(
         &mut self,
         ctx: &mut EventContext,
@@ -313,7 +326,8 @@ impl Watchers {
         }
         statements.push((now.mono, *told));
         if let Some(watched) = self.watched.get_mut(&told.member) {
-            // Only statements of the member's own watchers count. Otherwise any member could keep the owner from being told.
+            // Only statements of the member's own watchers count. Otherwise any member could keep
+            // the owner from being told.
             if watched.request.watchers.contains(&told.by)
                 && told.at > watched.notified_at(told.occasion)
             {
@@ -360,7 +374,8 @@ impl Watchers {
         own.request.watchers.retain(is_member);
     }
 
-    /// A member has connected. Tells it whether it is a watcher of ours, and what the owners of members have been told last.
+    /// A member has connected. Tells it whether it is a watcher of ours, and what the owners of
+    /// members have been told last.
     pub fn greet(&self, ctx: &mut EventContext, peers: &Peers, member: &PublicKey) {
         self.send_watch_request(ctx, peers, &[*member]);
         let Some(peer) = peers.member(member) else { return };
@@ -395,8 +410,9 @@ impl Watchers {
         has_client
     }
 
-    /// Keeps the watchers that are not away, and adds connected members that can send messages. New ones are taken in an order that is always
-    /// the same for us, so that over time few members learn the contact.
+    /// Keeps the watchers that are not away, and adds connected members that can send messages. New
+    /// ones are taken in an order that is always the same for us, so that over time few members
+    /// learn the contact.
     fn choose_watchers(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) {
         let own = self.own_request();
         let mut watchers = Vec::new();
@@ -412,8 +428,9 @@ impl Watchers {
             let mut able: Vec<PublicKey> = able.collect();
             able.sort_by_key(|key| hash("watcher", &[&self.own.0, &key.0]));
             watchers.extend(able);
-            // Watchers that cannot reach our owner any more are replaced by others that can. Relayed ones come after the others, since
-            // they know nothing about us while the relay is down.
+            // Watchers that cannot reach our owner any more are replaced by others that can.
+            // Relayed ones come after the others, since they know nothing about us while the relay
+            // is down.
             watchers.sort_by_key(|key| (!self.reaches_owner(key, presence), is_relayed(key)));
             watchers.truncate(WATCHERS_MAX);
         }
@@ -428,7 +445,8 @@ impl Watchers {
         self.send_watch_request(ctx, peers, &concerned.into_iter().collect::<Vec<_>>());
     }
 
-    /// Tells these members what we want of them, if they are connected. Those that are not our watchers delete the contact.
+    /// Tells these members what we want of them, if they are connected. Those that are not our
+    /// watchers delete the contact.
     fn send_watch_request(&self, ctx: &mut EventContext, peers: &Peers, members: &[PublicKey]) {
         let own = self.own_request();
         for member in members {
@@ -441,7 +459,12 @@ impl Watchers {
 
     /// Stores what our client can send, and tells connected members of a change. A client may lack
     /// a mail account, and members need to pick watchers that can reach their owners.
-    pub(crate) fn report(&mut self, ctx: &mut EventContext, report: SendingReport, peers: &Peers) {
+    pub(crate) fn set_client_capabilities(
+        &mut self,
+        ctx: &mut EventContext,
+        report: SendingReport,
+        peers: &Peers,
+    ) {
         let members = || peers.masternodes().filter_map(|peer| Some((peer.id, peer.key?)));
         let is_first = self.report.is_none();
         let before: Vec<Sending> = members().map(|(_, key)| self.capabilities_for(&key)).collect();
@@ -462,7 +485,7 @@ impl Watchers {
     }
 
     /// Stores which kinds of messages a member can send to our owner.
-    pub(crate) fn heard_sending(&mut self, member: PublicKey, sending: Sending) {
+    pub(crate) fn set_member_capabilities(&mut self, member: PublicKey, sending: Sending) {
         self.senders.insert(member, sending);
     }
 

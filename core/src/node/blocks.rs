@@ -1,9 +1,11 @@
-//! The part of the node that keeps the chain, its seals (`blocks/seals.rs`) and the messages that wait for a block
-//! (`blocks/messages.rs`). Other parts can read these, but change them only through the methods here.
+//! The part of the node that keeps the chain, its seals (`blocks/seals.rs`) and the messages that
+//! wait for a block (`blocks/messages.rs`). Other parts can read these, but change them only
+//! through the methods here.
 //!
-//! A peer's block comes in at `on_new_block`, our own at `add_own_block`. Its header goes to the chain, and the relay asks for the
-//! messages that the mempool lacks. After each event, `advance` stores the blocks that have become complete and moves towards the
-//! best chain. Then `announce_tip` tells the peers.
+//! A peer's block comes in at `on_new_block`, our own at `add_own_block`. Its header goes to the
+//! chain, and the relay asks for the messages that the mempool lacks. After each event, `advance`
+//! stores the blocks that have become complete and moves towards the best chain. Then
+//! `announce_tip` tells the peers.
 
 mod early;
 mod messages;
@@ -64,7 +66,8 @@ pub(super) struct Blocks {
     relay: Relay,
     sync: Sync,
     early: EarlyBlocks,
-    /// Messages that clients have submitted, each with its round. Each has a row in `Table::Pool` until it expires.
+    /// Messages that clients have submitted, each with its round. Each has a row in `Table::Pool`
+    /// until it expires.
     submitted: BTreeMap<TxId, Round>,
     /// The tip that we last announced to peers.
     announced: Point,
@@ -120,7 +123,8 @@ impl Blocks {
         Ok((blocks, recent))
     }
 
-    /// Opens the chain again after a jump has stored a new start. Returns false if that cannot be read.
+    /// Opens the chain again after a jump has stored a new start. Returns false if that cannot be
+    /// read.
     pub(super) fn reopen(&mut self, ctx: &mut EventContext, verifier: &Verifier) -> bool {
         let from = self.chain.sealed().seal.index;
         // All that is read here was just written. If the disk fails, the driver drops this event.
@@ -131,7 +135,7 @@ impl Blocks {
         self.mempool.restart(&recent);
         self.load_submitted(ctx.now, &ctx.db);
         self.relay.retain(&self.mempool);
-        self.sync = Sync::after(&self.sync);
+        self.sync = Sync::restarted(&self.sync);
         self.membership.search_history(&self.network, &self.chain, &ctx.db);
         let sealed = self.chain.sealed();
         let (seal, point, round) =
@@ -198,14 +202,18 @@ impl Blocks {
             && !self.is_shut_out()
     }
 
-    /// Whether we were a member, and are refused blocks. Our sealed state then stays as it is, and may still list us.
+    /// Whether we were a member, and are refused blocks. Our sealed state then stays as it is, and
+    /// may still list us.
     pub(super) fn is_shut_out(&self) -> bool {
         self.standing().is_shut_out(self.sync.is_refused)
     }
 
     /// When this part has work again. No seals are fetched before `seals_wait_until`.
     pub(super) fn due(&self, now: Now, seals_wait_until: Option<Monotonic>) -> Monotonic {
-        if self.chain.has_work() || self.sync.has_headers() || self.certificates.has_work() {
+        if self.chain.has_work()
+            || self.sync.has_unchecked_headers()
+            || self.certificates.has_work()
+        {
             return now.mono;
         }
         let fetching = self.sync.due().min(seals_wait_until.unwrap_or(self.certificates.due()));
@@ -217,19 +225,20 @@ impl Blocks {
         self.round.replace(round)
     }
 
-    /// Sends a new peer our tip and, if we are a member, the ids of the messages that wait for a block.
+    /// Sends a new peer our tip and, if we are a member, the ids of the messages that wait for a
+    /// block.
     pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: PeerId) {
         ctx.out.send(peer, Message::Tip(self.own_tip(ctx.now)));
         if self.is_masternode(peers) {
-            self.relay.greet(ctx, peer, &self.mempool);
+            self.relay.announce_mempool(ctx, peer, &self.mempool);
         }
         self.sync.wake();
     }
 
     /// Forgets a peer. Returns whether it has left a request of ours unanswered.
     pub(super) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) -> bool {
-        self.relay.disconnected(now, peer);
-        self.sync.disconnected(peer) | self.certificates.disconnected(peer)
+        self.relay.on_disconnected(now, peer);
+        self.sync.on_disconnected(peer) | self.certificates.on_disconnected(peer)
     }
 
     /// Notes a peer's new tip, which may show blocks or seals that we lack.
@@ -237,8 +246,8 @@ impl Blocks {
         if let Some(peer) = peers.peer_mut(from) {
             peer.tip = Some(tip);
         }
-        self.sync.tip_moved(from);
-        self.certificates.tip_moved();
+        self.sync.on_tip_moved(from);
+        self.certificates.on_tip_moved();
     }
 
     /// Hands an answer to sync. An error is the peer's fault.
@@ -252,15 +261,15 @@ impl Blocks {
     ) -> Result<(), ByeReason> {
         let (sync, chain) = (&mut self.sync, &mut self.chain);
         if let Message::Intersect { request, point } = answer {
-            return sync.intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
+            return sync.on_intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
         }
         let mut was_asked = false;
         if let Message::Bodies { request, bodies } = answer {
             was_asked = sync
-                .bodies(ctx, from, *request, bodies, peers, chain)
+                .on_bodies(ctx, from, *request, bodies, peers, chain)
                 .map_err(|_| ByeReason::Invalid)?;
         } else if let Message::Headers { request, headers } = answer {
-            was_asked = sync.headers(ctx, from, *request, headers, chain)?;
+            was_asked = sync.on_headers(ctx, from, *request, headers, chain)?;
         }
         peers.answered(from, was_asked, bytes);
         Ok(())
@@ -268,7 +277,7 @@ impl Blocks {
 
     /// Handles a peer's answer that it cannot serve a request.
     pub(super) fn on_gone(&mut self, peers: &mut Peers, now: Now, from: PeerId, request: u32) {
-        self.sync.gone(now, from, request, peers);
+        self.sync.on_gone(now, from, request, peers);
     }
 
     /// Adds fetched headers to the chain, and bans a peer that has sent an invalid one.
@@ -278,7 +287,8 @@ impl Blocks {
         }
     }
 
-    /// Lets stored blocks count again once their slot has begun. If our clock is right, it sets aside those that are in the future.
+    /// Lets stored blocks count again once their slot has begun. If our clock is right, it sets
+    /// aside those that are in the future.
     pub(super) fn review_future_blocks(&mut self, ctx: &EventContext, is_clock_right: bool) {
         self.chain.readmit_early(ctx.now.wall, &ctx.db);
         if is_clock_right {
@@ -286,22 +296,24 @@ impl Blocks {
         }
     }
 
-    /// Sets the block that the voting needs, and that must be fetched even if it is not on the best chain.
+    /// Sets the block that the voting needs, and that must be fetched even if it is not on the best
+    /// chain.
     pub(super) fn want_block(&mut self, wanted: Option<Point>, proposer: Option<PublicKey>) {
         if self.chain.want(wanted) {
-            self.sync.want(wanted, proposer);
+            self.sync.on_wanted_block(wanted, proposer);
         }
     }
 
-    /// Sets whose records we leave out of our own blocks, and whose records make us decline a block of others.
+    /// Sets whose records we leave out of our own blocks, and whose records make us decline a block
+    /// of others.
     pub(super) fn refuse_records(
         &mut self,
         unforged: BTreeSet<Refused>,
         declined: BTreeSet<Refused>,
         db: &dyn Reader,
     ) {
-        self.mempool.refuse(unforged);
-        self.chain.decline(declined, db);
+        self.mempool.set_refused_writers(unforged);
+        self.chain.set_declined_writers(declined, db);
     }
 
     /// Announces our tip and new messages, and asks for the messages and blocks that we lack.
@@ -328,8 +340,8 @@ impl Blocks {
         }
         let point = header.point();
         peer.holds_block(point.hash);
-        // Blocks are announced when they are new. An older one may be a tip, for sync to look at; checking it here would
-        // let a peer have us draw the jurors of any round.
+        // Blocks are announced when they are new. An older one may be a tip, for sync to look at;
+        // checking it here would let a peer have us draw the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
         if !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
@@ -339,10 +351,11 @@ impl Blocks {
             self.add_announced(ctx, peers, block);
         }
         self.note_tip(peers, from, header, point);
-        self.sync.tip_moved(from);
+        self.sync.on_tip_moved(from);
     }
 
-    /// Adds the header of an announced block to the chain, or lets the block wait if it cannot be checked yet.
+    /// Adds the header of an announced block to the chain, or lets the block wait if it cannot be
+    /// checked yet.
     fn add_announced(&mut self, ctx: &mut EventContext, peers: &mut Peers, block: AnnouncedBlock) {
         let (header, point) = (&block.header, block.point);
         ctx.budget.spend(1);
@@ -355,16 +368,17 @@ impl Blocks {
             }
             HeaderVerdict::Known => {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
-                // Sync takes further headers for a slot if a chain goes on above them, however light that chain is. We leave their
-                // bodies to sync, too, which fetches only those of a better chain.
+                // Sync takes further headers for a slot if a chain goes on above them, however
+                // light that chain is. We leave their bodies to sync, too, which fetches only those
+                // of a better chain.
                 if lacks && !self.chain.is_surplus(header) && !self.relay.is_pending(&point.hash) {
                     self.assemble_body(ctx, peers, block);
                 }
             }
             HeaderVerdict::Future => self.early.keep(ctx.now, peers, block),
             HeaderVerdict::Refused(Refusal::UnknownSeal) => {
-                // It names a seal that we have not adopted yet: it waits. If we have adopted one of this index, it is
-                // another one, and the block can never be on our chain.
+                // It names a seal that we have not adopted yet: it waits. If we have adopted one of
+                // this index, it is another one, and the block can never be on our chain.
                 if header.header.seal.index > block.seen_at_seal {
                     self.early.keep(ctx.now, peers, block);
                 }
@@ -380,7 +394,8 @@ impl Blocks {
     /// Stores the block that we have just forged. Returns false if the chain refuses its header.
     pub(super) fn add_own_block(&mut self, ctx: &mut EventContext, forged: &Forged) -> bool {
         for (id, why) in &forged.left_out {
-            // A message that is too early stays: it is for the next round, and came a little before it.
+            // A message that is too early stays: it is for the next round, and came a little before
+            // it.
             if *why != Refusal::TooEarly {
                 self.mempool.remove(id);
             }
@@ -398,7 +413,8 @@ impl Blocks {
     pub(super) fn confirm_own_block(&mut self, ctx: &EventContext, forged: &Forged) -> bool {
         let is_accepted = self.chain.knows(&forged.point, &ctx.db);
         if !is_accepted {
-            // One of the messages is invalid, and we do not know which. All leave the mempool, or our next block would be refused, too.
+            // One of the messages is invalid, and we do not know which. All leave the mempool, or
+            // our next block would be refused, too.
             for message in &forged.block.messages {
                 self.mempool.remove(&message.id());
             }
@@ -416,9 +432,9 @@ impl Blocks {
         is_new
     }
 
-    /// An announced block may be the second one that its forger made for this slot. Then we send it once to all masternodes
-    /// that may have seen only the first, so that they have the evidence, too. They would take it for our tip, so we send
-    /// them our real tip after it.
+    /// An announced block may be the second one that its forger made for this slot. Then we send it
+    /// once to all masternodes that may have seen only the first, so that they have the evidence,
+    /// too. They would take it for our tip, so we send them our real tip after it.
     fn forward_equivocation(
         &mut self,
         ctx: &mut EventContext,
@@ -442,14 +458,15 @@ impl Blocks {
         ctx.out.broadcast(peers, Message::Tip(tip));
     }
 
-    /// Stores the announced blocks whose messages have all arrived, and moves towards the best chain. Returns what has changed.
+    /// Stores the announced blocks whose messages have all arrived, and moves towards the best
+    /// chain. Returns what has changed.
     pub(super) fn advance(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Option<Change> {
         self.retry_early(ctx, peers);
         for evidence in self.chain.take_equivocations() {
             self.keep_evidence(ctx, evidence);
         }
         if self.relay.has_pending() {
-            for (point, messages) in self.relay.completed(&self.mempool) {
+            for (point, messages) in self.relay.take_completed(&self.mempool) {
                 self.store_body(ctx, point, messages);
             }
         }
@@ -462,8 +479,9 @@ impl Blocks {
         Some(change)
     }
 
-    /// Tells peers when our tip has changed or we hold a newer seal. A masternode sends the block itself when it follows the
-    /// tip that it announced last. In all other cases the tip is enough: whoever lacks the blocks asks for them.
+    /// Tells peers when our tip has changed or we hold a newer seal. A masternode sends the block
+    /// itself when it follows the tip that it announced last. In all other cases the tip is enough:
+    /// whoever lacks the blocks asks for them.
     fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let best = *self.chain.tip();
         let sealed = self.chain.certified_index() != self.announced_seal;
@@ -481,8 +499,8 @@ impl Blocks {
         if let Some((header, body)) = step {
             let ids = body.ids().to_vec();
             let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
-            // Those who hold the block already need to know that we share their tip: it lets them forge. And all need to
-            // know of a new seal: that is how certificates spread.
+            // Those who hold the block already need to know that we share their tip: it lets them
+            // forge. And all need to know of a new seal: that is how certificates spread.
             to.retain(|peer| sealed || !told.contains(peer));
         }
         self.announced = best.point;
@@ -497,8 +515,8 @@ impl Blocks {
         let best = self.chain.tip();
         let (round, slot) = best.at.unwrap_or_default();
         let forger = self.present_juror(now);
-        // A tip promises that the chain goes through the seal that it shows. During a rollback ours may not: then we show
-        // the last seal that is on it for sure.
+        // A tip promises that the chain goes through the seal that it shows. During a rollback ours
+        // may not: then we show the last seal that is on it for sure.
         let seal = match self.chain.is_rolling_back() {
             true => self.chain.adopted().seal(),
             false => self.chain.certified_seal(),
@@ -519,26 +537,29 @@ impl Blocks {
     fn retry_early(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let seen_at_seal = self.chain.sealed().checkpoint.index;
         for block in self.early.take_ready(ctx.now, self.round.unwrap_or_default(), &self.chain) {
-            if ctx.budget.left_for(Consumer::Early) == 0 {
+            if ctx.budget.left_for(Consumer::EarlyBlocks) == 0 {
                 self.early.put_back(block);
                 continue;
             }
-            // The block is not noted as the peer's tip, because the peer may have sent a newer one since.
+            // The block is not noted as the peer's tip, because the peer may have sent a newer one
+            // since.
             self.add_announced(ctx, peers, AnnouncedBlock { seen_at_seal, ..block });
             self.sync.wake();
         }
     }
 
-    /// Stores a block if the mempool has all of its messages. Otherwise the relay asks for those that are missing.
+    /// Stores a block if the mempool has all of its messages. Otherwise the relay asks for those
+    /// that are missing.
     fn assemble_body(&mut self, ctx: &mut EventContext, peers: &mut Peers, block: AnnouncedBlock) {
         let AnnouncedBlock { from, point, ids, .. } = block;
-        let found = self.relay.block_announced(ctx, from, point, ids, &self.mempool, peers);
+        let found = self.relay.on_block_announced(ctx, from, point, ids, &self.mempool, peers);
         if let Some(messages) = found {
             self.store_body(ctx, point, messages);
         }
     }
 
-    /// Stores an announced block. The messages are those of its ids, so they need not be compared with the header.
+    /// Stores an announced block. The messages are those of its ids, so they need not be compared
+    /// with the header.
     fn store_body(&mut self, ctx: &mut EventContext, point: Point, messages: Vec<Tx>) {
         if let Some(entry) = self.chain.entry(&point.hash) {
             ctx.out.note(Note::stored(point, &entry.header, &messages));
@@ -546,17 +567,18 @@ impl Blocks {
         self.chain.store_body(&point.hash, messages.into(), &mut ctx.db);
     }
 
-    /// Updates the mempool after blocks have joined or left the best chain, and reports the change to the driver.
+    /// Updates the mempool after blocks have joined or left the best chain, and reports the change
+    /// to the driver.
     fn on_chain_changed(&mut self, ctx: &mut EventContext, peers: &mut Peers, change: &Change) {
         change.undone.iter().for_each(|block| self.mempool.left(&block.body));
         for block in &change.applied {
             self.mempool.joined(&block.body);
         }
-        // Messages of undone blocks wait for a block again. They are announced anew, because peers that were never on that
-        // fork may not have them.
+        // Messages of undone blocks wait for a block again. They are announced anew, because peers
+        // that were never on that fork may not have them.
         for id in change.undone.iter().flat_map(|block| block.body.ids()) {
             if self.mempool.waiting_tx(id).is_some() {
-                self.relay.accepted(ctx.now.mono, *id);
+                self.relay.on_accepted(ctx.now.mono, *id);
             }
         }
         for (blocks, is_undone) in [(&change.undone, true), (&change.applied, false)] {
@@ -579,7 +601,8 @@ impl Blocks {
         }
     }
 
-    /// Counts and reports a refused block. The sender is blamed only for what is wrong on every chain.
+    /// Counts and reports a refused block. The sender is blamed only for what is wrong on every
+    /// chain.
     fn refuse(
         &mut self,
         ctx: &mut EventContext,
@@ -595,13 +618,15 @@ impl Blocks {
         }
     }
 
-    /// A peer that announces a block usually has it as its tip: we remember it as that, until the peer sends its real one.
+    /// A peer that announces a block usually has it as its tip: we remember it as that, until the
+    /// peer sends its real one.
     fn note_tip(&mut self, peers: &mut Peers, from: PeerId, header: &SignedHeader, point: Point) {
         let fields = &header.header;
         let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
         let better = self.chain.tip().weight + 1;
         let Some(peer) = peers.peer_mut(from) else { return };
-        // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it showed before.
+        // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it
+        // showed before.
         let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
         let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
         peer.tip = Some(Tip {
@@ -614,8 +639,8 @@ impl Blocks {
         });
     }
 
-    /// The header of our tip, if we are to announce the block: as a masternode, and when it follows the tip that we
-    /// announced last.
+    /// The header of our tip, if we are to announce the block: as a masternode, and when it follows
+    /// the tip that we announced last.
     fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
         let entry = self.chain.entry(&self.chain.tip().point.hash)?;
         let step = entry.header.header.previous == self.announced.hash;

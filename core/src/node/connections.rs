@@ -1,5 +1,6 @@
-//! The part of the node with which members find each other. The plan says whom we dial, the address book says where, and
-//! `Reachability` says which addresses we publish for ourselves (`docs/protocol.md` §18).
+//! The part of the node with which members find each other. The plan says whom we dial, the address
+//! book says where, and `Reachability` says which addresses we publish for ourselves
+//! (`docs/protocol.md` §18).
 
 use super::replica::Replica;
 use super::setup::Setup;
@@ -21,14 +22,16 @@ use crate::types::message::ByeReason;
 use crate::types::peer_record::AddressMessage;
 use crate::types::point::SealRef;
 
-/// Addresses are reviewed at most this often. Address records that arrive in between are forwarded together.
+/// Addresses are reviewed at most this often. Address records that arrive in between are forwarded
+/// together.
 const REVIEW_MS: u64 = 1_000;
 
 /// Owns the addresses of the members and our own, and chooses whom to dial.
 pub(super) struct Connections {
     address_book: AddressBook,
     reachability: Reachability,
-    /// The anchor of the plan from which the dial list was made. `None` only before the first event.
+    /// The anchor of the plan from which the dial list was made. `None` only before the first
+    /// event.
     dial_anchor: Option<SealRef>,
     /// When `review_addresses` has last run.
     reviewed_at: Monotonic,
@@ -66,7 +69,7 @@ impl Connections {
     }
 
     pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        self.address_book.retain(ctx, replica.sealed_state());
+        self.address_book.remove_former_members(ctx, replica.sealed_state());
     }
 
     /// The hosts at which this node can be reached, as far as it knows.
@@ -98,7 +101,8 @@ impl Connections {
             let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
             self.inactive_members(replica, state).take(room).collect()
         };
-        // Connections of the round before stay open for one more slot, so that nobody is without peers in between.
+        // Connections of the round before stay open for one more slot, so that nobody is without
+        // peers in between.
         replica.peers.set_targets(list, absentees, now.mono.plus(replica.network.clock.slot_ms));
         replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
         replica.peers.set_round(anchor, plan);
@@ -140,7 +144,7 @@ impl Connections {
         if replica.sealed_state().member(&replica.own).is_some() {
             let hosts = self.own_hosts(replica);
             self.reachability.check(ctx, &hosts, &replica.peers, &self.address_book);
-            replica.peers.set_port(self.reachability.is_open());
+            replica.peers.set_port_open(self.reachability.is_open());
             if signing.is_clock_trusted() {
                 let identity = replica.identity();
                 self.address_book.announce(ctx, hosts, self.reachability.opened_at(), identity);
@@ -157,18 +161,19 @@ impl Connections {
         }
     }
 
-    /// Handles what the driver has found out: the addresses of a name, a node in the local network, or a change of our uplink.
+    /// Handles what the driver has found out: the addresses of a name, a node in the local network,
+    /// or a change of our uplink.
     pub(super) fn on_discovery(&mut self, replica: &mut Replica, now: Now, discovery: &Discovery) {
         match discovery {
             Discovery::Resolved { name, ips } => {
-                replica.peers.resolved(name, ips);
-                self.reachability.resolved(name, ips, &replica.peers);
+                replica.peers.on_resolved(name, ips);
+                self.reachability.on_resolved(name, ips, &replica.peers);
             }
             Discovery::Neighbour(endpoint) => replica.peers.add_neighbour(*endpoint, now.mono),
             Discovery::Uplink(family, uplink) => {
                 if self.reachability.set_uplink(*family, *uplink) {
                     self.has_address_news = true;
-                    replica.peers.line_changed();
+                    replica.peers.on_uplink_changed();
                 }
             }
         }
@@ -182,7 +187,8 @@ impl Connections {
         from: PeerId,
         message: &AddressMessage,
     ) {
-        // A node that is catching up takes members for strangers. What they see counts as soon as it knows better.
+        // A node that is catching up takes members for strangers. What they see counts as soon as
+        // it knows better.
         if let AddressMessage::Summary { yours, .. } = message {
             if let Some(peer) = replica.peers.peer_mut(from) {
                 peer.sees_us_at = Some(*yours);
@@ -194,24 +200,24 @@ impl Connections {
         self.has_address_news = true;
         match message {
             AddressMessage::Summary { digests, .. } => {
-                self.address_book.compare(ctx, from, digests)
+                self.address_book.request_differing_buckets(ctx, from, digests)
             }
             AddressMessage::Want { buckets } => {
-                // The question has three bytes, and the answer may have half a megabyte. A byte of it costs more than one of a block,
-                // because an honest member asks once in a round.
+                // The question has three bytes, and the answer may have half a megabyte. A byte of
+                // it costs more than one of a block, because an honest member asks once in a round.
                 let before = ctx.out.count();
                 self.address_book.send_buckets(ctx, from, *buckets);
                 replica.peers.charge(ctx, from, 16 * ctx.out.bytes_after(before));
             }
             AddressMessage::Records(records) => {
                 let state = replica.sealed_state();
-                if !self.address_book.received(ctx, from, records, state, &replica.peers) {
+                if !self.address_book.on_records(ctx, from, records, state, &replica.peers) {
                     replica.peers.ban(ctx, from, ByeReason::Invalid);
                 }
             }
             AddressMessage::Probe(endpoint) => replica.peers.probe(ctx, from, *endpoint),
             AddressMessage::Probed(endpoint, found) => {
-                self.reachability.probed(from, *endpoint, *found)
+                self.reachability.on_probe_result(from, *endpoint, *found)
             }
         }
     }

@@ -1,5 +1,5 @@
-//! A node among peers that say anything at any time: it does not panic, its bounds hold, its timers rest, and its disk
-//! opens as it was left.
+//! A node among peers that say anything at any time: it does not panic, its bounds hold, its timers
+//! rest, and its disk opens as it was left.
 
 use std::rc::Rc;
 

@@ -1,4 +1,5 @@
-//! The part of the node that lets newcomers in. It keeps our operator's invitations and the requests to join (`docs/protocol.md` §5).
+//! The part of the node that lets newcomers in. It keeps our operator's invitations and the
+//! requests to join (`docs/protocol.md` §5).
 
 mod progress;
 
@@ -49,10 +50,12 @@ impl Joining {
         from: PeerId,
         request: &JoinRequest,
     ) {
-        // Each request costs two signature checks, so it is charged to the peer like other messages.
+        // Each request costs two signature checks, so it is charged to the peer like other
+        // messages.
         if replica.peers.charge(ctx, from, 0) {
             self.check_request(ctx, replica, address_book, from, request);
-            // Members repeat open requests in each round. So a member that has missed or forgotten our refusal hears it again.
+            // Members repeat open requests in each round. So a member that has missed or forgotten
+            // our refusal hears it again.
             self.send_decline(ctx, replica, request.invitation, vec![from]);
         }
     }
@@ -112,7 +115,9 @@ impl Joining {
             return Err(Refusal::Unregistered);
         }
         match order {
-            InvitationOrder::Remember(invitation) => JoinRequests::remember(ctx, invitation),
+            InvitationOrder::Remember(invitation) => {
+                JoinRequests::remember_invitation(ctx, invitation)
+            }
             InvitationOrder::Decline(invitation) => {
                 self.withdraw_admission(ctx, replica, members, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
@@ -137,7 +142,7 @@ impl Joining {
         for invitation in invitations.iter().take(REVOCATIONS_MAX) {
             self.withdraw_admission(ctx, replica, members, &invitation.key)?;
             let revocation = Revocation::sign(&replica.key, *invitation, &id, &replica.verifier);
-            if self.join_requests.takes(&revocation, &own, ctx.now.wall) {
+            if self.join_requests.accepts_revocation(&revocation, &own, ctx.now.wall) {
                 self.join_requests.revoke(&mut ctx.db, revocation, own);
                 made.push(revocation);
             }
@@ -162,7 +167,8 @@ impl Joining {
         vote.map_or(Ok(()), |decision| members.vote_on(ctx, replica, decision, false))
     }
 
-    /// A member passes revocations on. It sends them again in each round, so one event checks only a few.
+    /// A member passes revocations on. It sends them again in each round, so one event checks only
+    /// a few.
     pub(super) fn on_revocations(
         &mut self,
         ctx: &mut EventContext,
@@ -181,7 +187,8 @@ impl Joining {
                 continue;
             }
             for inviter in possible_inviters(replica, address_book, &revocation.voucher, sender) {
-                let is_new = self.join_requests.takes(revocation, &inviter, ctx.now.wall);
+                let is_new =
+                    self.join_requests.accepts_revocation(revocation, &inviter, ctx.now.wall);
                 if !is_new || checks == REVOCATION_CHECKS_MAX || !replica.peers.charge(ctx, from, 0)
                 {
                     continue;
@@ -206,7 +213,8 @@ fn possible_inviters(
     sender: Option<PublicKey>,
 ) -> Vec<PublicKey> {
     let state = replica.sealed_state();
-    // A member that has been away for long is heard in no block, and one that has just been admitted is not heard yet.
+    // A member that has been away for long is heard in no block, and one that has just been
+    // admitted is not heard yet.
     let heard = state.heard.iter().map(|heard| heard.public_key);
     let keys = heard.chain(address_book.keys().values().copied());
     // The record of a new member takes a moment, too, and it may invite at once.

@@ -1,5 +1,6 @@
-//! The part of the node that takes part in decisions. It follows the PoW ledger and sends our ballot. Besides our operator's votes,
-//! the ballot has those that cold keys ask for (`members/cold_keys.rs`), and those for new rules (`members/upgrade.rs`).
+//! The part of the node that takes part in decisions. It follows the PoW ledger and sends our
+//! ballot. Besides our operator's votes, the ballot has those that cold keys ask for
+//! (`members/cold_keys.rs`), and those for new rules (`members/upgrade.rs`).
 
 mod cold_keys;
 mod upgrade;
@@ -40,7 +41,7 @@ impl Members {
         Members {
             ledger: LedgerFollower::new(replica.network.clone()),
             ballot: BallotKeeper::open(replica.key.public(), db),
-            versions: Versions::after(recent, replica.started),
+            versions: Versions::from_blocks(recent, replica.started),
             cold_keys: ColdKeyReader::default(),
         }
     }
@@ -91,7 +92,7 @@ impl Members {
     /// Reads the members' versions from the heartbeats in blocks that have joined the chain.
     pub(super) fn note_versions(&mut self, now: Monotonic, change: &Change) {
         for block in &change.applied {
-            self.versions.applied(now, &block.body.messages);
+            self.versions.on_block_applied(now, &block.body.messages);
         }
     }
 
@@ -141,14 +142,16 @@ impl Members {
             return;
         }
         self.check_switch_readiness(replica, ctx.now, round);
-        let whole = self.ballot.whole(&sealed, round, &replica.network);
-        if let Some(decisions) = self.ballot.due_as(ctx, &sealed.state, round, whole) {
-            // If the chain or the mempool has another ballot of ours for this round, the next round has room for this one.
+        let whole = self.ballot.full_ballot(&sealed, round, &replica.network);
+        if let Some(decisions) = self.ballot.ballot_to_send(ctx, &sealed.state, round, whole) {
+            // If the chain or the mempool has another ballot of ours for this round, the next round
+            // has room for this one.
             let _ = replica.publish(ctx, round, Body::Ballot(decisions));
         }
     }
 
-    /// Whether only members may read records. If we have voted for that, we act as if it were decided.
+    /// Whether only members may read records. If we have voted for that, we act as if it were
+    /// decided.
     fn is_private(&self, replica: &Replica) -> bool {
         let (state, round) = (replica.sealed_state(), replica.blocks.round().unwrap_or_default());
         let is_for_it =

@@ -1,5 +1,6 @@
-//! The part of the node that watches the other members: who is present and who alerts the owner of a missing member
-//! (`docs/protocol.md` §15), the tests between members (§17), and the record of outages (§21). It also watches our own progress.
+//! The part of the node that watches the other members: who is present and who alerts the owner of
+//! a missing member (`docs/protocol.md` §15), the tests between members (§17), and the record of
+//! outages (§21). It also watches our own progress.
 
 use super::connections::Connections;
 use super::replica::Replica;
@@ -11,7 +12,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::membership::ledger::LedgerFollower;
 use crate::monitor::member_tests::{LocalData, MemberTests};
-use crate::monitor::outages::{Loss, Outages, Sight, Sights};
+use crate::monitor::outages::{LostConnection, Observation, Observations, Outages};
 use crate::monitor::presence::{Away, Presence};
 use crate::monitor::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
@@ -37,8 +38,8 @@ pub(super) struct Monitoring {
     progress: Progress,
 }
 
-/// When the node has last made progress, and since when its tip differs from that of its peers. `monitor/health.rs` judges from this whether
-/// the node is stuck or on a fork of its own.
+/// When the node has last made progress, and since when its tip differs from that of its peers.
+/// `monitor/health.rs` judges from this whether the node is stuck or on a fork of its own.
 pub(super) struct Progress {
     /// Our tip, the index of our newest certificate, and whether we lack blocks.
     position: (Point, u64, bool),
@@ -46,7 +47,8 @@ pub(super) struct Progress {
     pub(super) moved_at: Monotonic,
     /// Since when at most half of the connected masternodes on our dial list share our tip.
     pub(super) apart_since: Option<Monotonic>,
-    /// The value of `Peers::changes` when we last compared our tip with those of our peers. It saves a comparison after most events.
+    /// The value of `Peers::changes` when we last compared our tip with those of our peers. It
+    /// saves a comparison after most events.
     compared: Option<u64>,
     /// The round of the first block that we have held without a seal.
     pub(super) unsealed_since: Option<Round>,
@@ -103,13 +105,13 @@ impl Monitoring {
 
     pub(super) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
-        self.presence.disconnected(now, peer);
-        let loss = member_at(peer).map(|member| Loss {
+        self.presence.on_disconnected(now, peer);
+        let loss = member_at(peer).map(|member| LostConnection {
             member,
             heard_at: peer.heard_at(now),
             was_link: peer.relayed.is_none() && !is_rotated,
         });
-        self.outages.disconnected(peer.id, loss);
+        self.outages.on_disconnected(peer.id, loss);
     }
 
     /// Records that the node stops on purpose, so that this is not taken for a power cut later.
@@ -162,7 +164,7 @@ impl Monitoring {
     /// Notes through which channels a member can send alerts to our owner.
     pub(super) fn on_peer_channels(&mut self, replica: &Replica, from: PeerId, sending: Sending) {
         if let Some(member) = replica.member_key(from) {
-            self.watchers.heard_sending(member, sending);
+            self.watchers.set_member_capabilities(member, sending);
         }
     }
 
@@ -173,7 +175,7 @@ impl Monitoring {
         replica: &Replica,
         report: SendingReport,
     ) {
-        self.watchers.report(ctx, report, &replica.peers);
+        self.watchers.set_client_capabilities(ctx, report, &replica.peers);
     }
 
     /// Returns the alerts that our `hypernode watch` has to send.
@@ -235,11 +237,11 @@ impl Monitoring {
         address_book: &AddressBook,
     ) {
         let changes = replica.peers.changes();
-        if records_outages(replica, signing) && self.outages.wants_look(ctx.now.mono, changes) {
+        if records_outages(replica, signing) && self.outages.is_update_due(ctx.now.mono, changes) {
             let connected = replica.peers.ready().filter_map(|it| Some((it.id, member_at(it)?)));
             let connected: Vec<(PeerId, Address)> = connected.collect();
             let sights = self.observe_members(replica, address_book, ctx.now, &connected);
-            self.outages.look(ctx, changes, &connected, &sights);
+            self.outages.update(ctx, changes, &connected, &sights);
         }
     }
 
@@ -250,35 +252,36 @@ impl Monitoring {
         address_book: &AddressBook,
         now: Now,
         connected: &[(PeerId, Address)],
-    ) -> Sights {
+    ) -> Observations {
         let state = replica.sealed_state();
-        let unheard = Sight::Missing { since: now.wall, said_goodbye: false, is_away: false };
+        let unheard = Observation::Missing { since: now.wall, said_goodbye: false, is_away: false };
         let others = state.members().filter(|member| member.address != replica.own);
         let sights = others.map(|Registered { address, .. }| {
             let active = state.active_at(address).map(|it| &it.public_key);
             let key = active.or_else(|| address_book.keys().get(address));
-            let usual = if active.is_some() { Sight::NotMissed } else { unheard };
+            let usual = if active.is_some() { Observation::NotMissed } else { unheard };
             let sight = match is_watching(replica) {
                 true => key.and_then(|key| self.observe(key)).unwrap_or(usual),
-                false => Sight::Unwatched,
+                false => Observation::Unwatched,
             };
             (*address, sight)
         });
-        let mut sights: Sights = sights.collect();
+        let mut sights: Observations = sights.collect();
         for (_, member) in connected {
-            sights.entry(*member).and_modify(|sight| *sight = Sight::There);
+            sights.entry(*member).and_modify(|sight| *sight = Observation::Online);
         }
         sights
     }
 
-    /// What we know about whether a member is up. `None` if it is neither known to be present nor missed.
-    fn observe(&self, member: &PublicKey) -> Option<Sight> {
+    /// What we know about whether a member is up. `None` if it is neither known to be present nor
+    /// missed.
+    fn observe(&self, member: &PublicKey) -> Option<Observation> {
         if self.presence.is_there(member) {
-            return Some(Sight::There);
+            return Some(Observation::Online);
         }
         let Away { since, is_leaving } = self.presence.missing(member)?;
         let is_away = self.presence.away(member).or(self.presence.suspected(member)).is_some();
-        Some(Sight::Missing { since, said_goodbye: is_leaving, is_away })
+        Some(Observation::Missing { since, said_goodbye: is_leaving, is_away })
     }
 
     /// Dials our partners when a slot has begun, and asks the questions that are due.
@@ -290,7 +293,7 @@ impl Monitoring {
         ledger: &LedgerFollower,
     ) {
         let data = LocalData { chain: replica.blocks.chain(), ledger };
-        if self.member_tests.follow_clock(ctx.now.wall, &replica.peers, data) {
+        if self.member_tests.advance_slot(ctx.now.wall, &replica.peers, data) {
             let state = &replica.blocks.chain().sealed().state;
             let partners =
                 self.member_tests.partners().filter_map(|it| connections.dial_target(state, it));
@@ -318,7 +321,7 @@ impl Monitoring {
                 self.member_tests.answer(ctx, peer, question, data);
             }
             TestMessage::Answer { nonce, answer } => {
-                self.member_tests.judge(ctx.now.mono, from, *nonce, answer);
+                self.member_tests.check_answer(ctx.now.mono, from, *nonce, answer);
             }
         }
     }
@@ -337,8 +340,8 @@ impl Monitoring {
         let _ = replica.publish(ctx, round, Body::TestReports(reports));
     }
 
-    /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs
-    /// after each event.
+    /// Keeps track of when our chain has last moved, and since when half of the others or more have
+    /// been on another tip. Runs after each event.
     pub(super) fn track_progress(&mut self, replica: &Replica, storage: &Storage, now: Monotonic) {
         let chain = replica.chain();
         let tip = chain.tip().point;
@@ -359,8 +362,9 @@ impl Monitoring {
             return;
         }
         self.progress.compared = changes;
-        let (connected, sharing) = replica.peers.dial_list_sharing(&tip);
-        // A newcomer to a private network cannot have the others' tip. That time must not count against it once it is in.
+        let (connected, sharing) = replica.peers.count_sharing_tip(&tip);
+        // A newcomer to a private network cannot have the others' tip. That time must not count
+        // against it once it is in.
         let is_served = !replica.blocks.sync().is_refused || replica.is_masternode();
         let is_apart = is_served && connected > 0 && sharing * 2 <= connected;
         let since = self.progress.apart_since.unwrap_or(now);
@@ -373,12 +377,14 @@ fn member_at(peer: &Peer) -> Option<Address> {
     peer.address.filter(|_| peer.masternode)
 }
 
-/// Whether we look for missing members. While we catch up with the seals, we do not know whom to expect.
+/// Whether we look for missing members. While we catch up with the seals, we do not know whom to
+/// expect.
 fn is_watching(replica: &Replica) -> bool {
     replica.is_masternode() && !replica.chain().is_behind()
 }
 
-/// Whether we record outages. Only members do, and a board without a clock chip must first wait for the right time.
+/// Whether we record outages. Only members do, and a board without a clock chip must first wait for
+/// the right time.
 fn records_outages(replica: &Replica, signing: &Signing) -> bool {
     replica.is_masternode() && signing.is_clock_trusted()
 }

@@ -1,14 +1,14 @@
 //! What a peer that knows only rules 1 is told after the switch (`docs/protocol/19-rules-2.md`).
 //!
-//! It would ban whoever shows it a quick seal, a further block or a long record. So for it our chain ends at the seal of the switch,
-//! from which it learns that it needs an update.
+//! It would ban whoever shows it a quick seal, a further block or a long record. So for it our
+//! chain ends at the seal of the switch, from which it learns that it needs an update.
 
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::{self, Extra, Reader, Table};
+use crate::contract::tables::{self, Reader, RowKind, Table};
 use crate::p2p::peers::Peers;
 use crate::types::message::{Message, Tip};
 use crate::types::version::FIRST_WITH_RULES_2;
@@ -23,16 +23,16 @@ pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain:
     match chain.has_rules_2() {
         true => {
             let end = tip_at_switch(&ctx.db);
-            ctx.out.edit_for(&old, |message| truncate_at(end, message));
+            ctx.out.rewrite_messages_to(&old, |message| truncate_at(end, message));
         }
         // While we catch up, we can hold seals from after a switch that we have not reached.
-        false => ctx.out.edit_for(&old, |message| Some(without_quick_seals(message))),
+        false => ctx.out.rewrite_messages_to(&old, |message| Some(without_quick_seals(message))),
     }
 }
 
 /// Our tip at the seal that began rules 2. `None` if we have jumped over the switch, or pruned it.
 fn tip_at_switch(db: &dyn Reader) -> Option<Tip> {
-    let index = tables::parse(&db.get(Table::OwnRecords, &Extra::Switch.key(&[]))?)?;
+    let index = tables::parse(&db.get(Table::OwnRecords, &RowKind::Switch.key(&[]))?)?;
     let seal = *tables::seal(db, index)?.checkpoint();
     let (point, block) = (seal.point(), tables::header(db, &seal.point())?);
     let (slot, weight) = (block.header.header.slot, block.weight);
@@ -64,36 +64,7 @@ fn truncate_at(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
         | Message::Vote(_)
         | Message::Votes(_)
         | Message::Prepared(_) => return None,
-        Message::Hello(_)
-        | Message::Ping { .. }
-        | Message::Pong { .. }
-        | Message::Want(_)
-        | Message::Messages(_)
-        | Message::WantBodies { .. }
-        | Message::Bodies { .. }
-        | Message::Find { .. }
-        | Message::Intersect { .. }
-        | Message::WantHeaders { .. }
-        | Message::WantAncestors { .. }
-        | Message::Gone { .. }
-        | Message::WantVotes { .. }
-        | Message::WantSeals { .. }
-        | Message::WantState { .. }
-        | Message::State { .. }
-        | Message::Addresses(_)
-        | Message::Join(_)
-        | Message::Joined { .. }
-        | Message::Watch(_)
-        | Message::Test(_)
-        | Message::Bye(_)
-        | Message::Sending(_)
-        | Message::Revoked(_)
-        | Message::Recoveries(_)
-        | Message::Floor(_)
-        | Message::Space(_)
-        | Message::Cold(_)
-        | Message::WantPast { .. }
-        | Message::Past { .. } => return Some(message.clone()),
+        _ => return Some(message.clone()),
     };
     Some(Rc::new(edited))
 }

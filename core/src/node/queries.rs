@@ -39,8 +39,8 @@ use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 use crate::types::watch::WatchMessage;
 
-/// The longest definition of a network that is told to somebody who joins, in bytes. It must fit into a frame of the usual size.
-/// More than 1,000 founders do not fit.
+/// The longest definition of a network that is told to somebody who joins, in bytes. It must fit
+/// into a frame of the usual size. More than 1,000 founders do not fit.
 const DEFINITION_MAX: usize = 60_000;
 
 impl Node {
@@ -79,24 +79,27 @@ impl Node {
         self.replica.blocks.halt().record()
     }
 
-    /// The plan of a round, if this seal is its anchor. Nothing if we do not have the state at that seal, or no longer.
+    /// The plan of a round, if this seal is its anchor. Nothing if we do not have the state at that
+    /// seal, or no longer.
     pub fn plan(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
         self.replica.chain().plan_from(seal, round)
     }
 
-    /// Whether a round is a beat, if this seal is its anchor. Nothing if that is not known any more.
+    /// Whether a round is a beat, if this seal is its anchor. Nothing if that is not known any
+    /// more.
     pub fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
         self.replica.chain().is_beat(anchor, round)
     }
 
-    /// Whether a slot that is over needed a block. Nothing unless this node was connected at the time, and has run since.
+    /// Whether a slot that is over needed a block. Nothing unless this node was connected at the
+    /// time, and has run since.
     pub fn was_block_needed(&self, round: Round, slot: Slot) -> Option<bool> {
         self.signing.duty().was_block_needed(self.replica.network.clock.start_of(round, slot))
     }
 
     /// When the vote on the seal of a round begins, by the present rules.
     pub fn voting_starts_at(&self, round: Round) -> Timestamp {
-        self.replica.chain().finish_of(round)
+        self.replica.chain().sealable_at(round)
     }
 
     /// Messages waiting for a block, at most `limit`.
@@ -109,14 +112,16 @@ impl Node {
         self.replica.blocks.mempool().waiting_tx(id)
     }
 
-    /// Proves that the block of a height holds a message. Nothing when it does not, or when no seal covers it yet.
+    /// Proves that the block of a height holds a message. Nothing when it does not, or when no seal
+    /// covers it yet.
     pub fn prove(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
         proofs::prove(db, &self.replica.network, self.replica.chain().adopted(), (height, id))
     }
 
-    /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a time.
+    /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a
+    /// time.
     pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
-        let first = proofs::first_seal_over(db, height, self.replica.chain().adopted().index);
+        let first = proofs::first_seal_covering(db, height, self.replica.chain().adopted().index);
         let timed = first.filter(|seal| seal.vouched_time().is_some());
         let proof =
             timed.and_then(|seal| proofs::prove(db, &self.replica.network, &seal, (height, id)));
@@ -160,8 +165,9 @@ impl Node {
         keys.into_iter().map(|key| self.replica.display_name(&key))
     }
 
-    /// A checkpoint for the network file, with which operators can go on when too many voters are gone for good (§2). It is
-    /// about the last block up to `round`. Its voters are the masternodes that were heard since `seen_since`.
+    /// A checkpoint for the network file, with which operators can go on when too many voters are
+    /// gone for good (§2). It is about the last block up to `round`. Its voters are the masternodes
+    /// that were heard since `seen_since`.
     pub fn listing(
         &self,
         round: Round,
@@ -172,8 +178,9 @@ impl Node {
         self.replica.chain().listing(round, seen_since, settings, db)
     }
 
-    /// The checkpoint with which all members but these go on, when these are gone for good. Every node computes the same one, whenever it
-    /// is asked: it seals the first round with blocks after the last seal. Nothing until that round is over.
+    /// The checkpoint with which all members but these go on, when these are gone for good. Every
+    /// node computes the same one, whenever it is asked: it seals the first round with blocks after
+    /// the last seal. Nothing until that round is over.
     pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
         let height = self.replica.chain().sealed().checkpoint.height.next();
         let first = tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })?;
@@ -182,8 +189,8 @@ impl Node {
         let stays = |hn: &Heard| {
             !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)
         };
-        let is_over = now.wall >= self.replica.chain().finish_of(round);
-        is_over.then(|| self.replica.chain().listing_of(round, stays, &[], db)).flatten()
+        let is_over = now.wall >= self.replica.chain().sealable_at(round);
+        is_over.then(|| self.replica.chain().listing_with_voters(round, stays, &[], db)).flatten()
     }
 
     /// All connections, in the order of their numbers.
@@ -233,7 +240,8 @@ impl Node {
             .collect()
     }
 
-    /// The present IP addresses of a member. The one at which it is connected replaces what it says for that family.
+    /// The present IP addresses of a member. The one at which it is connected replaces what it says
+    /// for that family.
     pub fn ips_of(&self, member: &Registered) -> Vec<IpAddr> {
         let mut ips = self.connections.address_book().ips_of(member);
         let peer = self.replica.peers.ready().find(|peer| peer.address == Some(member.address));
@@ -254,7 +262,8 @@ impl Node {
         self.monitoring.watchers()
     }
 
-    /// What the driver sends to all peers before the node ends, so that nobody takes it for a failure. Nothing if we are no member.
+    /// What the driver sends to all peers before the node ends, so that nobody takes it for a
+    /// failure. Nothing if we are no member.
     pub fn farewell(&self, now: Now) -> Option<Message> {
         let sign = || self.monitoring.presence().farewell(now, self.replica.identity());
         self.replica
@@ -292,7 +301,7 @@ impl Node {
             state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
         let round = replica.network.clock.at(now.wall).map_or(state.round, |(round, _)| round);
         let mut own = members.ballot().decisions();
-        own.extend(members.ballot().whole(replica.chain().sealed(), round, &replica.network));
+        own.extend(members.ballot().full_ballot(replica.chain().sealed(), round, &replica.network));
         own.sort_unstable();
         own.dedup();
         decisions::cast(&mut ballots, replica.key.public(), round, &own);
@@ -304,8 +313,8 @@ impl Node {
         self.members.cold_key_of(member)
     }
 
-    /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or if a PoW ledger says who
-    /// is one.
+    /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or
+    /// if a PoW ledger says who is one.
     pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
         let until = now.wall.plus(INVITATION_MS);
         let may_invite = self.replica.members_decide()
@@ -319,7 +328,7 @@ impl Node {
 
     /// Our own invitations that can still be used, or whose requests are open.
     pub fn open_invitations(&self, db: &dyn Reader, now: Now) -> Vec<OpenInvitation> {
-        self.joining.join_requests().open_of(&self.replica.key.public(), db, now.wall)
+        self.joining.join_requests().open_invitations(&self.replica.key.public(), db, now.wall)
     }
 
     /// The open requests to join.

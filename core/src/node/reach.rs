@@ -7,7 +7,8 @@ use crate::monitor::health::{Health, Reason, Verdict};
 use crate::p2p::peers::Peer;
 use crate::types::key::PublicKey;
 
-/// How this node reaches the members with which it should be connected. Each is given by its name, or by its address if it has none.
+/// How this node reaches the members with which it should be connected. Each is given by its name,
+/// or by its address if it has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Reach {
@@ -51,7 +52,8 @@ impl Node {
         reach
     }
 
-    /// Adds to a verdict what the owner should know about the open ports of the network. A status cannot express that.
+    /// Adds to a verdict what the owner should know about the open ports of the network. A status
+    /// cannot express that.
     pub fn explain_reach(&self, verdict: &mut Verdict) {
         let hint =
             |code: &str, text| Reason { code: code.to_owned(), health: Health::Healthy, text };
@@ -94,7 +96,8 @@ impl Node {
         })
     }
 
-    /// Warns while at most one port is open. Two members need no more: when one of them is gone, there is nobody left to reach.
+    /// Warns while at most one port is open. Two members need no more: when one of them is gone,
+    /// there is nobody left to reach.
     fn single_port_hint(&self) -> Option<String> {
         let ports: Vec<_> = self.ports().collect();
         // A node that is too old to speak of its port is not waited for.

@@ -1,5 +1,6 @@
-//! The part of the node that serves clients and programs. It sends their records until the chain has them
-//! (`records/own_records.rs`), confirms that a read is fresh (`fetch/fresh.rs`), and fetches snapshots (`fetch/parts.rs`).
+//! The part of the node that serves clients and programs. It sends their records until the chain
+//! has them (`records/own_records.rs`), confirms that a read is fresh (`fetch/fresh.rs`), and
+//! fetches snapshots (`fetch/parts.rs`).
 
 use super::replica::Replica;
 use super::signing::Signing;
@@ -9,10 +10,10 @@ use crate::contract::event::{PeerId, RequestId, WriteOrder, WriteRefusal};
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::tables::{self, Reader};
 use crate::fetch::fresh::{self, FreshReads};
-use crate::fetch::parts::Parts;
+use crate::fetch::parts::SnapshotPartRequests;
 use crate::records::own_records::{self, OwnRecords};
 use crate::rules::beats::Beats;
-use crate::rules::written::number_of;
+use crate::rules::written::record_number;
 use crate::types::clock::{Monotonic, Now, Round};
 use crate::types::message::Message;
 use crate::types::message::past::OldBlock;
@@ -28,7 +29,7 @@ const ROUNDS_BEHIND_MAX: u64 = 2;
 pub(super) struct Records {
     own_records: OwnRecords,
     reads: FreshReads,
-    parts: Parts,
+    parts: SnapshotPartRequests,
     /// Whether we have had all blocks at some time since the start. It never goes back to false.
     has_caught_up: bool,
 }
@@ -38,7 +39,7 @@ impl Records {
         Records {
             own_records: OwnRecords::open(db),
             reads: FreshReads::default(),
-            parts: Parts::default(),
+            parts: SnapshotPartRequests::default(),
             has_caught_up: false,
         }
     }
@@ -73,12 +74,13 @@ impl Records {
         // If the first order of a list is unknown to the chain, so are the others.
         for order in &orders {
             self.recover_from_chain(ctx, replica, order);
-            if self.own_records.repeated(order).is_none() {
+            if self.own_records.answer_for_retry(order).is_none() {
                 break;
             }
         }
         // What was accepted stays accepted, whatever has happened to the node since.
-        let repeated: Option<_> = orders.iter().map(|it| self.own_records.repeated(it)).collect();
+        let repeated: Option<_> =
+            orders.iter().map(|it| self.own_records.answer_for_retry(it)).collect();
         if let Some(answer) = repeated {
             return answer;
         }
@@ -93,7 +95,7 @@ impl Records {
         }
         let share = replica.sealed_state().record_share(&replica.own);
         let rules = replica.chain().rule_set();
-        self.own_records.order_all(ctx, orders, self.last_own_record(replica), share, rules)
+        self.own_records.submit_all(ctx, orders, self.last_own_record(replica), share, rules)
     }
 
     /// Looks in the chain for the record of a repeated write that our database has lost.
@@ -103,19 +105,20 @@ impl Records {
         replica: &Replica,
         order: &WriteOrder,
     ) {
-        let is_new = self.own_records.repeated(order).is_none();
+        let is_new = self.own_records.answer_for_retry(order).is_none();
         let Some(key) = order.key.filter(|_| is_new) else { return };
         let marked = self.own_records.candidates(order).into_iter().find_map(|number| {
             let tx = own_record_in_chain(ctx, replica, number)?;
-            let again = Tx::sign_marked((tx.round, tx.body), &key, replica.identity());
+            let again = Tx::sign_marked(tx.round, tx.body, &key, replica.identity());
             (again.signature == tx.signature).then_some(again.body)
         });
         if let Some(Body::Record(record)) = marked {
-            self.own_records.recognised(ctx, record, key);
+            self.own_records.restore_key(ctx, record, key);
         }
     }
 
-    /// Signs the waiting records of clients and puts them into the mempool, as far as our quota for this round allows.
+    /// Signs the waiting records of clients and puts them into the mempool, as far as our quota for
+    /// this round allows.
     pub(super) fn send_records(
         &mut self,
         ctx: &mut EventContext,
@@ -136,20 +139,23 @@ impl Records {
         }
         let sender = replica.key.public();
         for number in self.own_records.numbers_after(last) {
-            if replica.blocks.mempool().holds(&TxKey::Record { sender, number }) {
+            if replica.blocks.mempool().contains_key(&TxKey::Record { sender, number }) {
                 continue;
             }
             if ctx.budget.left_for(Consumer::Messages) == 0 {
                 return;
             }
-            let (mark, body) =
-                (self.own_records.order_key(number), Body::Record(self.own_records.record(number)));
+            let (mark, body) = (
+                self.own_records.idempotency_key(number),
+                Body::Record(self.own_records.record(number)),
+            );
             let tx = match mark {
-                Some(mark) => Tx::sign_marked((round, body), &mark, replica.identity()),
+                Some(mark) => Tx::sign_marked(round, body, &mark, replica.identity()),
                 None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
             };
             if replica.blocks.accept_message(ctx, &replica.peers, tx.id(), &tx).is_err() {
-                // Our share is used up, or the mempool is full. There is room when blocks have taken something.
+                // Our share is used up, or the mempool is full. There is room when blocks have
+                // taken something.
                 break;
             }
         }
@@ -177,13 +183,19 @@ impl Records {
         for block in change.applied.iter().filter(|block| block.body.messages.iter().any(is_own)) {
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
-            self.own_records.look_into(ctx, &own, block.point.height, at, &block.body.messages);
-            // A quick seal writes nothing. So what it has made final is forgotten with the next block.
+            self.own_records.scan_block(ctx, &own, block.point.height, at, &block.body.messages);
+            // A quick seal writes nothing. So what it has made final is forgotten with the next
+            // block.
             if replica.chain().adopted().is_quick()
                 && block.point.height <= replica.sealed_height().next()
             {
-                let first =
-                    block.body.messages.iter().filter(|it| is_own(it)).filter_map(number_of).min();
+                let first = block
+                    .body
+                    .messages
+                    .iter()
+                    .filter(|it| is_own(it))
+                    .filter_map(record_number)
+                    .min();
                 self.forget_records(ctx, replica, storage, first.unwrap_or(0).saturating_sub(1));
             }
         }
@@ -198,11 +210,12 @@ impl Records {
     ) {
         for block in blocks {
             let (height, at) = (block.header.header.height, block.header.header.timestamp);
-            self.own_records.look_into(ctx, &replica.key.public(), height, at, &block.messages);
+            self.own_records.scan_block(ctx, &replica.key.public(), height, at, &block.messages);
         }
     }
 
-    /// Forgets the records that the seal covers. After a jump each record is kept until its block is fetched, because that block may have another text under its number.
+    /// Forgets the records that the seal covers. After a jump each record is kept until its block
+    /// is fetched, because that block may have another text under its number.
     pub(super) fn on_seal_adopted(
         &mut self,
         ctx: &mut EventContext,
@@ -233,13 +246,15 @@ impl Records {
         replica.chain().state().last_record(&replica.key.public())
     }
 
-    /// Whether our chain has all records that we have signed. A node that was restored from a backup has to catch up first.
+    /// Whether our chain has all records that we have signed. A node that was restored from a
+    /// backup has to catch up first.
     fn knows_own_numbers(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
         let present = replica.network.clock.at(now.wall).map_or(Round(0), |(round, _)| round);
         let start = Round(replica.network.first_round.0.saturating_sub(1));
         let last = replica.chain().tip().at.map_or(start, |(round, _)| round);
         let beats = replica.chain().beats(present);
-        // A beat has no block if the network is split during it. Then no member has a recent one until somebody writes.
+        // A beat has no block if the network is split during it. Then no member has a recent one
+        // until somebody writes.
         let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
             || self.has_caught_up && beats != Beats::ALWAYS && has_common_tip(replica);
         signing.may_sign_message(replica, present)
@@ -264,7 +279,8 @@ impl Records {
         self.parts.ask(ctx, id, part, source, &replica.peers);
     }
 
-    /// Handles a peer's message about a fresh read or a snapshot. Only members run programs, so others are ignored.
+    /// Handles a peer's message about a fresh read or a snapshot. Only members run programs, so
+    /// others are ignored.
     pub(super) fn on_space_message(
         &mut self,
         ctx: &mut EventContext,
@@ -285,17 +301,18 @@ impl Records {
                     ctx.out.send(from, Message::Space(SpaceMessage::Index { request, index }));
                 }
             }
-            SpaceMessage::Index { request, index } => self.reads.answered(member, request, index),
+            SpaceMessage::Index { request, index } => self.reads.on_answer(member, request, index),
             // A request for a part goes through the queue of requests instead.
             SpaceMessage::WantPart { .. } => {}
             SpaceMessage::Part { request, bytes: ref part } => {
-                let was_asked = self.parts.answered(ctx, from, request, part);
+                let was_asked = self.parts.on_answer(ctx, from, request, part);
                 replica.peers.answered(from, was_asked, bytes);
             }
         }
     }
 
-    /// Sends the questions of fresh reads, and answers the clients whose reads are confirmed or have timed out.
+    /// Sends the questions of fresh reads, and answers the clients whose reads are confirmed or
+    /// have timed out.
     pub(super) fn settle_reads(
         &mut self,
         ctx: &mut EventContext,
@@ -303,8 +320,15 @@ impl Records {
         signing: &Signing,
     ) {
         let certificates = replica.blocks.certificates();
-let (newest, voters) = (certificates.last(), certificates.electorate());
-        self.reads.tick(ctx, newest, voters, &replica.peers, replica.key.public(), signing.signed());
+        let (newest, voters) = (certificates.last(), certificates.electorate());
+        self.reads.tick(
+            ctx,
+            newest,
+            voters,
+            &replica.peers,
+            replica.key.public(),
+            signing.signed(),
+        );
         self.parts.tick(ctx);
     }
 }
@@ -316,8 +340,9 @@ fn own_record_in_chain(ctx: &EventContext, replica: &Replica, number: u64) -> Op
     body.messages.iter().find(|tx| tx.key() == wanted).cloned()
 }
 
-/// Whether most of our peers share our tip. On an idle network the age of our last block does not show whether we are up to date.
+/// Whether most of our peers share our tip. On an idle network the age of our last block does not
+/// show whether we are up to date.
 fn has_common_tip(replica: &Replica) -> bool {
-    let (connected, sharing) = replica.peers.dial_list_sharing(&replica.chain().tip().point);
+    let (connected, sharing) = replica.peers.count_sharing_tip(&replica.chain().tip().point);
     2 * sharing > connected || seals_alone(replica.sealed_state(), &replica.key.public())
 }

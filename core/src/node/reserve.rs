@@ -1,15 +1,19 @@
 //! Keeps the last free space on the disk for ballots and seals (`docs/protocol/20-programs.md`).
 //!
-//! A node with a full disk signs nothing. So a member that filled the others' disks could not even be voted out. Once the reserve
-//! is in use, a node therefore refuses new records of the member that has stored most, and all new records once half of it is used.
+//! A node with a full disk signs nothing. So a member that filled the others' disks could not even
+//! be voted out. Once the reserve is in use, a node therefore refuses new records of the member
+//! that has stored most, and all new records once half of it is used.
 //!
-//! It is not enough to leave these records out of our own blocks, since the writer forges too. And it would stop all seals if we
-//! only voted against such blocks, because the best chain would still go through them. So a refusal has two stages:
+//! It is not enough to leave these records out of our own blocks, since the writer forges too. And
+//! it would stop all seals if we only voted against such blocks, because the best chain would still
+//! go through them. So a refusal has two stages:
 //!
 //! 1. We forge none of these records, and tell the connected members so.
-//! 2. If the other voters cannot seal without those who refuse, the records could not become final anyway. Then every node that
-//!    knows this stops forging them, whatever its own disk says. A slot later it also stops following blocks that have them, and so
-//!    prepares none (`blocks/chain/declined.rs`). The slot lets honest blocks through that were already on their way.
+//! 2. If the other voters cannot seal without those who refuse, the records could not become final
+//!    anyway. Then every node that knows this stops forging them, whatever its own disk says. A
+//!    slot later it also stops following blocks that have them, and so prepares none
+//!    (`blocks/chain/declined.rs`). The slot lets honest blocks through that were already on their
+//!    way.
 //!
 //! So a minority that is short of space delays no seal, and protects only its own blocks.
 
@@ -35,9 +39,11 @@ pub(super) struct Reserve {
     level: DiskReserve,
     /// How much each member has stored. It is counted only while the reserve is in use.
     stored: Option<StoredBytes>,
-    /// What each connected member has said that it refuses. Invariant: no value is `Refused::Nobody`.
+    /// What each connected member has said that it refuses. Invariant: no value is
+    /// `Refused::Nobody`.
     heard: BTreeMap<PeerId, Refused>,
-    /// What we have told each connected member that we refuse. Invariant: no value is `Refused::Nobody`.
+    /// What we have told each connected member that we refuse. Invariant: no value is
+    /// `Refused::Nobody`.
     told: BTreeMap<PeerId, Refused>,
     /// The refusals that leave too few voters for a seal, each with the time at which that began.
     binding: BTreeMap<Refused, Monotonic>,

@@ -1,6 +1,7 @@
 //! Hands each input to the part of the node that it is for.
 //!
-//! Requests of peers first wait for their turn (`fetch/serve/queue.rs`). The peer is then charged what the answer has cost.
+//! Requests of peers first wait for their turn (`fetch/serve/queue.rs`). The peer is then charged
+//! what the answer has cost.
 
 use super::Node;
 use crate::contract::event::step::Input;
@@ -13,7 +14,8 @@ use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
 
-/// What a request to join is charged, in bytes. Checking its two signatures takes a board as long as sending this much.
+/// What a request to join is charged, in bytes. Checking its two signatures takes a board as long
+/// as sending this much.
 const JOIN_BYTES: u64 = 32 * 1024;
 
 impl Node {
@@ -26,7 +28,7 @@ impl Node {
                 }
             }
             Input::Relayed { peer, ticket, channel } => {
-                self.replica.peers.relayed(ctx, peer, ticket, channel)
+                self.replica.peers.on_relayed_connection(ctx, peer, ticket, channel)
             }
             Input::Stopping => self.monitoring.on_stopping(ctx),
             Input::DiskReserve(level) => self.reserve.set_level(level),
@@ -50,7 +52,7 @@ impl Node {
             Event::Connected { peer, endpoint, dialled, channel } => {
                 replica.peers.connected(ctx, peer, endpoint, dialled, channel);
             }
-            Event::DialFailed { endpoint, why } => replica.peers.dial_failed(ctx, endpoint, why),
+            Event::DialFailed { endpoint, why } => replica.peers.on_dial_failed(ctx, endpoint, why),
             Event::Discovery(discovery) => {
                 self.connections.on_discovery(replica, ctx.now, &discovery)
             }
@@ -60,7 +62,7 @@ impl Node {
                 }
             }
             Event::Disconnected { peer, fault } => {
-                replica.peers.disconnected(ctx, peer, fault);
+                replica.peers.on_disconnected(ctx, peer, fault);
             }
             Event::Ledger(news) => self.members.on_ledger_news(ctx, &news),
             Event::LedgerSummary(bytes) => self.members.resume_ledger(&bytes),
@@ -226,7 +228,9 @@ impl Node {
         }
     }
 
-    /// Answers a request for messages. Gossip must be fast, so members skip the queue. They are charged for the answer, because it may be thirty times as long as the question and could fill our line.
+    /// Answers a request for messages. Gossip must be fast, so members skip the queue. They are
+    /// charged for the answer, because it may be thirty times as long as the question and could
+    /// fill our line.
     fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
         let is_masternode = self.replica.is_masternode_peer(from);
         if is_masternode
@@ -244,22 +248,23 @@ impl Node {
         }
     }
 
-    /// Answers the request whose turn it is. Each event answers only one, so that a vote or a block never waits for more than one answer.
+    /// Answers the request whose turn it is. Each event answers only one, so that a vote or a block
+    /// never waits for more than one answer.
     pub(super) fn answer_request(&mut self, ctx: &mut EventContext) {
         let Some((to, request)) = self.requests.next(ctx.now.mono) else { return };
         if let Some(refusal) =
             refusal_of(&request).filter(|_| !self.members.may_read(&self.replica, to))
         {
             ctx.out.send(to, refusal);
-            return self.requests.pay(to, serve::cost(Default::default(), 0));
+            return self.requests.charge(to, serve::cost(Default::default(), 0));
         }
         ctx.db.take_reads();
         let unread_bytes = self.serve(ctx, to, &request);
-        self.requests.pay(to, serve::cost(ctx.db.take_reads(), unread_bytes));
+        self.requests.charge(to, serve::cost(ctx.db.take_reads(), unread_bytes));
     }
 
-    /// Answers a request. Returns its cost in bytes apart from database reads, such as for data that is sent from memory.
-    #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of message")]
+    /// Answers a request. Returns its cost in bytes apart from database reads, such as for data
+    /// that is sent from memory.
     fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) -> u64 {
         let replica = &mut self.replica;
         let sent_before = ctx.out.count();
@@ -310,33 +315,8 @@ impl Node {
                 self.joining.answer_join(ctx, replica, book, to, request);
                 unread_bytes = ctx.out.bytes_after(sent_before) + JOIN_BYTES;
             }
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Messages(_)
-            | Message::NewBlock { .. }
-            | Message::Bodies { .. }
-            | Message::Intersect { .. }
-            | Message::Headers { .. }
-            | Message::Gone { .. }
-            | Message::Proposal(_)
-            | Message::Vote(_)
-            | Message::Votes(_)
-            | Message::Prepared(_)
-            | Message::Seals { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Past { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_) => {}
+            // Only requests are queued.
+            _ => {}
         }
         unread_bytes
     }

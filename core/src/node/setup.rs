@@ -25,16 +25,19 @@ pub struct Setup {
     pub built: Timestamp,
     /// What our key has signed before, from the file of the sign state.
     pub signed: SignState,
-    /// The same, as it was when the database was last written. If this is newer than the file, the file is an old copy.
+    /// The same, as it was when the database was last written. If this is newer than the file, the
+    /// file is an old copy.
     pub seen: SignState,
     /// Verifies signatures and remembers the valid ones; shared by the nodes of a simulation.
     pub verifier: Verifier,
     pub limits: Limits,
     /// The endpoint at which the driver accepts connections.
     pub listen: Endpoint,
-    /// The name or address under which other members should dial this node, if the operator has configured one.
+    /// The name or address under which other members should dial this node, if the operator has
+    /// configured one.
     pub public: Option<HostPort>,
-    /// Hosts of other nodes that the operator has named. They are dialled while members are missing.
+    /// Hosts of other nodes that the operator has named. They are dialled while members are
+    /// missing.
     pub entry_points: Vec<HostPort>,
     /// The contact of this node's owner: its watchers send a message there when it is away.
     pub contact: Option<Contact>,

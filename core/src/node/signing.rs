@@ -1,8 +1,9 @@
 //! The part of the node that signs blocks, votes and heartbeats. It alone changes the sign state.
 //!
-//! Four things can keep it from signing: a halt, a clock that is not trusted, a version that is too old, and double-sign protection.
-//! `validator/double_sign.rs` judges each signature of our key that it is shown. This file decides where to look for those: in what
-//! peers send, in certificates, and at the start in the database.
+//! Four things can keep it from signing: a halt, a clock that is not trusted, a version that is too
+//! old, and double-sign protection. `validator/double_sign.rs` judges each signature of our key
+//! that it is shown. This file decides where to look for those: in what peers send, in
+//! certificates, and at the start in the database.
 
 use super::replica::Replica;
 use super::setup::Setup;
@@ -27,14 +28,15 @@ use crate::types::version;
 use crate::validator::double_sign::{DoubleSignProtection, ListeningInputs, SignatureCheck};
 use crate::validator::duty::{self, DutyKeeper, Forged};
 use crate::validator::timekeeper::Timekeeper;
-use crate::validator::waking::Waking;
+use crate::validator::waking::WakeHeartbeats;
 
 /// How many masternodes this one can serve at once. Its heartbeat says so.
 const CAPACITY: u16 = 96;
 
 /// Owns forging, voting, heartbeats, and the protection against signing twice.
 pub(super) struct Signing {
-    /// What our key has signed. Each change is written to the sign state's file before any peer sees the signature.
+    /// What our key has signed. Each change is written to the sign state's file before any peer
+    /// sees the signature.
     signed: SignState,
     double_sign: DoubleSignProtection,
     timekeeper: Timekeeper,
@@ -42,8 +44,9 @@ pub(super) struct Signing {
     built: Timestamp,
     consensus: Consensus,
     duty: DutyKeeper,
-    waking: Waking,
-    /// The index of the seal after which our operator allows one block without peers (`Request::ForgeAlone`).
+    waking: WakeHeartbeats,
+    /// The index of the seal after which our operator allows one block without peers
+    /// (`Request::ForgeAlone`).
     forges_alone_after: Option<u64>,
 }
 
@@ -57,7 +60,8 @@ impl Signing {
             network.clone(),
             verifier.clone(),
             &chain.tip().point,
-            &mut signed, &setup.seen,
+            &mut signed,
+            &setup.seen,
             db,
         );
         Signing {
@@ -67,7 +71,7 @@ impl Signing {
             built: setup.built,
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
             duty: DutyKeeper::open(replica.own, network, now, db),
-            waking: Waking::new(chain.sealed(), &key.public(), signed.vote),
+            waking: WakeHeartbeats::new(chain.sealed(), &key.public(), signed.vote),
             forges_alone_after: None,
         }
     }
@@ -92,7 +96,7 @@ impl Signing {
         &self.duty
     }
 
-    pub(super) fn waking(&self) -> &Waking {
+    pub(super) fn waking(&self) -> &WakeHeartbeats {
         &self.waking
     }
 
@@ -120,7 +124,8 @@ impl Signing {
         matches!(distrust, Some(ClockDistrust::Stepped | ClockDistrust::AheadOfPeers))
     }
 
-    /// Whether nothing may be signed, in this event and the next ones: the node has halted, or its sign state is not proven.
+    /// Whether nothing may be signed, in this event and the next ones: the node has halted, or its
+    /// sign state is not proven.
     pub(super) fn is_blocked(&self, replica: &Replica) -> bool {
         replica.blocks.halt().is_halted() || self.signed.protection != ProtectionState::Proven
     }
@@ -133,8 +138,9 @@ impl Signing {
             && round >= replica.network.first_round
     }
 
-    /// Why no block may be signed in this event: the node has halted, its version is too old for this round, its sign state is not
-    /// proven, or the one record that an event can write to the sign state is used up. The clock is checked elsewhere.
+    /// Why no block may be signed in this event: the node has halted, its version is too old for
+    /// this round, its sign state is not proven, or the one record that an event can write to the
+    /// sign state is used up. The clock is checked elsewhere.
     fn reason_not_to_forge(&self, ctx: &EventContext, replica: &Replica) -> Option<MissReason> {
         if replica.blocks.halt().is_halted() {
             return Some(MissReason::Halted);
@@ -142,7 +148,7 @@ impl Signing {
         if replica.blocks.round().is_some_and(|round| !replica.knows_rules_of(round)) {
             return Some(MissReason::UpdateNeeded);
         }
-        (self.is_blocked(replica) || ctx.out.is_guarded()).then_some(MissReason::SignState)
+        (self.is_blocked(replica) || ctx.out.writes_sign_state()).then_some(MissReason::SignState)
     }
 
     /// Allows one block after the present seal to be forged without peers.
@@ -165,7 +171,8 @@ impl Signing {
             forges_alone: self.forges_alone_after == Some(chain.sealed().seal.index)
                 && chain.tip().point.height == replica.sealed_height(),
             signing_blocked: self.reason_not_to_forge(ctx, replica),
-            settled: ctx.now.mono.since(replica.started) >= replica.network.clock.slot_ms,
+            has_run_for_a_slot: ctx.now.mono.since(replica.started)
+                >= replica.network.clock.slot_ms,
         };
         let forged = self.duty.tick(ctx, &inputs, &self.signed)?;
         self.signed = forged.signed;
@@ -179,7 +186,7 @@ impl Signing {
         forged: &Forged,
         is_accepted: bool,
     ) {
-        self.duty.settled(ctx, forged, is_accepted);
+        self.duty.record_forged(ctx, forged, is_accepted);
     }
 
     /// Makes us send a heartbeat soon, even if the network is idle.
@@ -194,7 +201,7 @@ impl Signing {
         replica: &mut Replica,
     ) -> Option<Round> {
         let (round, _) = replica.network.clock.at(ctx.now.wall)?;
-        if self.duty.has_sent(round) || round < replica.network.first_round {
+        if self.duty.has_sent_heartbeat(round) || round < replica.network.first_round {
             return None;
         }
         let wakes = self.waking.is_wanted
@@ -209,7 +216,12 @@ impl Signing {
         if !replica.may_send() || !may_sign || !self.is_clock_trusted() {
             return None;
         }
-        if self.duty.heartbeat(ctx.now, round, &replica.network, ctx.out.is_guarded()) {
+        if self.duty.take_due_heartbeat(
+            ctx.now,
+            round,
+            &replica.network,
+            ctx.out.writes_sign_state(),
+        ) {
             self.waking.is_wanted = false;
             self.send_heartbeat(ctx, replica, round);
             return Some(round);
@@ -217,8 +229,8 @@ impl Signing {
         None
     }
 
-    /// Sends our heartbeat, the message which says that we run. It also contains the hash of a secret. If we forge a block two
-    /// rounds later, that block reveals the secret (§6).
+    /// Sends our heartbeat, the message which says that we run. It also contains the hash of a
+    /// secret. If we forge a block two rounds later, that block reveals the secret (§6).
     fn send_heartbeat(&mut self, ctx: &mut EventContext, replica: &mut Replica, round: Round) {
         let secret = replica
             .chain()
@@ -227,15 +239,17 @@ impl Signing {
             .map(|due| replica.verifier.secret_of(&replica.key, &replica.network.id(), due));
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
         let body = Body::Heartbeat { version: version::OWN, commitment, capacity: CAPACITY };
-        // We must remember this heartbeat, whatever happens to the database. If our clock is ahead now, it is for a round that is still to come. In
-        // that round a peer may show it to us, and we would think that another node signs with our key.
+        // We must remember this heartbeat, whatever happens to the database. If our clock is ahead
+        // now, it is for a round that is still to come. In that round a peer may show it to us, and
+        // we would think that another node signs with our key.
         if self.signed.heartbeat < Some(round) {
             let record = SignRecord::Heartbeat(round);
             let Ok(signed) = self.signed.admit(record) else { return };
             self.signed = signed;
             ctx.out.guard(record);
         }
-        // After a restart, this heartbeat may be in the chain already. Then it is refused, and nothing is lost.
+        // After a restart, this heartbeat may be in the chain already. Then it is refused, and
+        // nothing is lost.
         let _ = replica.publish(ctx, round, body);
     }
 
@@ -249,7 +263,7 @@ impl Signing {
     }
 
     pub(super) fn on_seal_adopted(&mut self, replica: &Replica) {
-        self.waking.adopted(replica.chain().sealed(), &replica.key.public());
+        self.waking.on_seal_adopted(replica.chain().sealed(), &replica.key.public());
     }
 
     /// Answers a member's `WantVotes` with the votes that it lacks.
@@ -264,10 +278,11 @@ impl Signing {
         if let Some(peer) = replica.peers.peer_mut(to) {
             peer.has_asked_for_votes = true;
         }
-        self.consensus.serve(ctx, to, (*index, *view), (prepares, commits));
+        self.consensus.serve_votes(ctx, to, *index, *view, prepares, commits);
     }
 
-    /// A peer has sent a vote, a proposal or a prepare quorum. Only masternodes vote and pass votes on, so others are ignored.
+    /// A peer has sent a vote, a proposal or a prepare quorum. Only masternodes vote and pass votes
+    /// on, so others are ignored.
     pub(super) fn on_votes(
         &mut self,
         replica: &Replica,
@@ -279,15 +294,16 @@ impl Signing {
             return;
         }
         if let Message::Proposal(proposal) = message {
-            self.consensus.proposal(now, from, proposal);
+            self.consensus.handle_proposal(now, from, proposal);
         } else if let Message::Prepared(quorum) = message {
-            self.consensus.prepared(from, quorum);
+            self.consensus.handle_prepare_quorum(from, quorum);
         } else {
-            message.votes().iter().for_each(|vote| self.consensus.vote(now, from, vote));
+            message.votes().iter().for_each(|vote| self.consensus.handle_vote(now, from, vote));
         }
     }
 
-    /// Lets the voting do what has become possible, and carries out what it reports. Runs after each event.
+    /// Lets the voting do what has become possible, and carries out what it reports. Runs after
+    /// each event.
     pub(super) fn vote(
         &mut self,
         ctx: &mut EventContext,
@@ -317,7 +333,8 @@ impl Signing {
                         self.on_decided(ctx, replica, &checkpoint);
                     }
                 }
-                // Every instance begins with view 0. Only a later one is worth a note: the view before it has failed.
+                // Every instance begins with view 0. Only a later one is worth a note: the view
+                // before it has failed.
                 Outcome::Entered { view: 0, .. } => {}
                 Outcome::Entered { index, view } => {
                     ctx.out.note(Note::ViewEntered { index, view });
@@ -336,8 +353,8 @@ impl Signing {
         checkpoint: &Checkpoint,
     ) {
         if !checkpoint.is_quick() {
-            let end = replica.chain().finish_of(checkpoint.round);
-            self.consensus.decided(checkpoint.index, ctx.now.wall.since(end));
+            let end = replica.chain().sealable_at(checkpoint.round);
+            self.consensus.record_decision(checkpoint.index, ctx.now.wall.since(end));
         }
         self.apply_certificates(ctx, replica);
     }
@@ -350,21 +367,22 @@ impl Signing {
             self.scan_certificate(ctx, replica, &certificate);
             let checkpoint = &certificate.checkpoint;
             if checkpoint.is_quick() {
-                replica.peers.earn_seal();
+                replica.peers.credit_quick_seal();
                 continue;
             }
             let (seal, point, round) = (checkpoint.seal(), checkpoint.point(), checkpoint.round);
-            let delay_ms = self.consensus.delay_of(index);
+            let delay_ms = self.consensus.decision_delay_ms(index);
             ctx.out.note(Note::Sealed { seal, point, round, delay_ms });
         }
     }
 
-    /// Lets double-sign protection decide, after everything in an event was looked at and before anything is signed.
+    /// Lets double-sign protection decide, after everything in an event was looked at and before
+    /// anything is signed.
     pub(super) fn run_double_sign_protection(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        if self.double_sign.begins() {
+        if self.double_sign.take_first_event() {
             self.scan_database(ctx, replica);
         }
-        let is_listening = replica.peers.is_listening();
+        let is_listening = replica.peers.can_hear_members();
         let is_behind = replica.chain().is_behind();
         let (built, distrust) = (self.built, self.timekeeper.distrust());
         let inputs = ListeningInputs { built, distrust, is_listening, is_behind };
@@ -373,12 +391,13 @@ impl Signing {
         self.double_sign.tick(ctx, &inputs, &mut self.signed);
     }
 
-    /// Looks for signatures of our key in a message. Returns false when one of them is invalid: then the peer is blamed, and the
-    /// message must not be used.
+    /// Looks for signatures of our key in a message. Returns false when one of them is invalid:
+    /// then the peer is blamed, and the message must not be used.
     ///
-    /// Messages of observers are searched, too. By its old state, a node that was restored from a backup takes most of today's
-    /// masternodes for observers, and it is just this node that may have lost signatures. An attacker cannot abuse this much: one
-    /// invalid signature costs us one check, and ends the connection.
+    /// Messages of observers are searched, too. By its old state, a node that was restored from a
+    /// backup takes most of today's masternodes for observers, and it is just this node that may
+    /// have lost signatures. An attacker cannot abuse this much: one invalid signature costs us one
+    /// check, and ends the connection.
     pub(super) fn scan_message(
         &mut self,
         ctx: &mut EventContext,
@@ -409,7 +428,8 @@ impl Signing {
         }
     }
 
-    /// Looks for our vote in a certificate that we hold, unless we have voted for a later seal already.
+    /// Looks for our vote in a certificate that we hold, unless we have voted for a later seal
+    /// already.
     fn scan_certificate(
         &mut self,
         ctx: &mut EventContext,
@@ -432,9 +452,10 @@ impl Signing {
 
     /// Looks for our vote in a prepare quorum that a peer shows.
     ///
-    /// A quorum names its voters by position. When the network has split, an honest peer from the other side may have other
-    /// voters, and at our position stands the signature of somebody else. So we do not blame a peer for an invalid signature
-    /// here. We only stop looking into the quorums that it shows.
+    /// A quorum names its voters by position. When the network has split, an honest peer from the
+    /// other side may have other voters, and at our position stands the signature of somebody else.
+    /// So we do not blame a peer for an invalid signature here. We only stop looking into the
+    /// quorums that it shows.
     fn scan_quorum(
         &mut self,
         ctx: &mut EventContext,
@@ -465,7 +486,8 @@ impl Signing {
         self.double_sign.check_quorum(ctx, quorum, Step::Prepare, &electorate, &mut self.signed)
     }
 
-    /// Looks for our votes in the database: in the certificate of the newest seal, and in the prepare quorum of the next one.
+    /// Looks for our votes in the database: in the certificate of the newest seal, and in the
+    /// prepare quorum of the next one.
     fn scan_database(&mut self, ctx: &mut EventContext, replica: &Replica) {
         let index = replica.chain().certified_index();
         if let Some(stored) = tables::seal(&ctx.db, index) {
@@ -478,8 +500,8 @@ impl Signing {
     }
 }
 
-/// A voter has signed two votes for one step. We keep them as evidence, and send both to all masternodes once, because some
-/// may have seen only one of them.
+/// A voter has signed two votes for one step. We keep them as evidence, and send both to all
+/// masternodes once, because some may have seen only one of them.
 fn on_double_vote(ctx: &mut EventContext, replica: &mut Replica, first: Vote, second: Vote) {
     let Some(evidence) = Evidence::of_votes(&first, &second) else { return };
     if replica.blocks.keep_evidence(ctx, evidence) {

@@ -23,7 +23,8 @@ const EVIDENCE_SHOWN_MAX: usize = 64;
 const LEAVING_SHOWN_MAX: usize = 16;
 /// For this long after a start, connections are still being made.
 const CONNECTING_MS: u64 = 20_000;
-/// For this long after its connection has ended, a voter may be down without being reported as away yet.
+/// For this long after its connection has ended, a voter may be down without being reported as away
+/// yet.
 const UNDECIDED_MS: u64 = 6 * 60_000;
 
 impl Node {
@@ -99,7 +100,8 @@ impl Node {
         }
     }
 
-    /// Which rules hold. Nothing if this node is a stranger that is not served, and so has only an old state.
+    /// Which rules hold. Nothing if this node is a stranger that is not served, and so has only an
+    /// old state.
     pub fn rules_status(&self, now: Now) -> Option<RulesStatus> {
         self.members.rules_status(&self.replica, &self.storage, now)
     }
@@ -209,7 +211,7 @@ impl Node {
         let replica = &self.replica;
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let (dial_list, sharing_tip) =
-            replica.peers.dial_list_sharing(&replica.chain().tip().point);
+            replica.peers.count_sharing_tip(&replica.chain().tip().point);
         let seals_alone = duty::seals_alone(replica.sealed_state(), &replica.key.public());
         PeerCounts {
             dialled: count(replica.peers.ready().filter(|peer| peer.dialled).count()),

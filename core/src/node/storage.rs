@@ -1,5 +1,6 @@
-//! The part of the node that decides which blocks are on disk. It prunes old blocks, jumps ahead when the node is far behind, fetches
-//! older blocks afterwards (`retention.rs`), and indexes the records in them.
+//! The part of the node that decides which blocks are on disk. It prunes old blocks, jumps ahead
+//! when the node is far behind, fetches older blocks afterwards (`retention.rs`), and indexes the
+//! records in them.
 
 use super::replica::Replica;
 use crate::contract::event::PeerId;
@@ -10,11 +11,11 @@ use crate::contract::tables::{self, Reader};
 use crate::finality::certificates::Certificates;
 use crate::membership::versions::Versions;
 use crate::records::index::RecordIndex;
-use crate::retention::backfill::{Backfill, Outcome};
+use crate::retention::backfill::{Backfill, PageOutcome};
 use crate::retention::jump::Jump;
 use crate::retention::policy::{Keep, Retention};
 use crate::retention::pruner::Pruner;
-use crate::retention::serve::Sources;
+use crate::retention::serve::HistoryServer;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::message::Message;
 use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
@@ -70,7 +71,7 @@ impl Storage {
         retention: Retention,
         is_paused: bool,
     ) -> Option<Monotonic> {
-        self.pruner.set(retention, is_paused);
+        self.pruner.set_retention(retention, is_paused);
         self.pruner.due()
     }
 
@@ -85,10 +86,11 @@ impl Storage {
 
     /// Until when seals are not fetched one by one, because a jump may make that unnecessary.
     pub(super) fn seals_wait_until(&self, replica: &Replica, now: Now) -> Option<Monotonic> {
-        self.jump.holds_walk_until(now, replica.chain())
+        self.jump.delays_seal_fetch_until(now, replica.chain())
     }
 
-    /// Takes the next step of a jump to a recent seal. Returns whether the jump is complete and has replaced the chain.
+    /// Takes the next step of a jump to a recent seal. Returns whether the jump is complete and has
+    /// replaced the chain.
     pub(super) fn try_jump(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
         if replica.blocks.halt().is_halted() || replica.blocks.chain().needs_update() {
             self.jump.stop();
@@ -130,12 +132,13 @@ impl Storage {
         if has_pruned || has_all_seals {
             self.announce_floor(ctx, replica);
         }
-        self.record_index.set_waiting(self.backfill.lacks_records());
+        self.record_index.set_paused(self.backfill.lacks_records());
         let sealed = replica.blocks.chain().sealed();
         self.record_index.tick(&mut ctx.db, &replica.network, sealed, ctx.now.mono);
     }
 
-    /// Handles a peer's answer `Past`, `State` or `Gone`. Returns the older blocks that were stored.
+    /// Handles a peer's answer `Past`, `State` or `Gone`. Returns the older blocks that were
+    /// stored.
     pub(super) fn on_answer<'a>(
         &mut self,
         ctx: &mut EventContext,
@@ -155,18 +158,14 @@ impl Storage {
         } else {
             None
         };
-        match self.backfill.receive(
-            ctx,
-            from, request,
-            page,
-            &replica.network, &mut replica.peers,
-        ) {
-            Outcome::Unasked => {}
-            Outcome::Stored(count) => {
+        match self.backfill.receive(ctx, from, request, page, &replica.network, &mut replica.peers)
+        {
+            PageOutcome::Unasked => {}
+            PageOutcome::Stored(count) => {
                 replica.peers.answered(from, true, bytes);
                 return page.map_or(&[], |(blocks, _)| &blocks[..count.min(blocks.len())]);
             }
-            Outcome::Contradicts => {
+            PageOutcome::Contradicts => {
                 if let Some(stored) =
                     tables::seal(&ctx.db, replica.blocks.chain().sealed().seal.index)
                 {
@@ -177,7 +176,8 @@ impl Storage {
         &[]
     }
 
-    /// Hands the seals that a peer has sent to whoever has asked for them: the chain, or the fetching of older seals.
+    /// Hands the seals that a peer has sent to whoever has asked for them: the chain, or the
+    /// fetching of older seals.
     pub(super) fn on_seals(
         &mut self,
         ctx: &mut EventContext,
@@ -199,12 +199,12 @@ impl Storage {
     }
 
     pub(super) fn on_peer_tip(&mut self) {
-        self.older_seals.iter_mut().for_each(Certificates::tip_moved);
+        self.older_seals.iter_mut().for_each(Certificates::on_tip_moved);
     }
 
     pub(super) fn on_disconnected(&mut self, peer: PeerId) {
         if let Some(older) = &mut self.older_seals {
-            older.disconnected(peer);
+            older.on_disconnected(peer);
         }
     }
 
@@ -218,8 +218,12 @@ impl Storage {
         question: &PastQuestion,
     ) {
         let sealed = &replica.chain().sealed().checkpoint;
-        let sources =
-            Sources { db: &ctx.db, network: &replica.network, sealed, index: &self.record_index };
+        let sources = HistoryServer {
+            db: &ctx.db,
+            network: &replica.network,
+            sealed,
+            index: &self.record_index,
+        };
         let answer = sources
             .answer(question)
             .map(|answer| Message::Past { request, answer: Box::new(answer) });
@@ -240,23 +244,30 @@ impl Storage {
         }
     }
 
-    /// Fetches the seals below the floor, and returns whether the last missing one has just arrived.
+    /// Fetches the seals below the floor, and returns whether the last missing one has just
+    /// arrived.
     fn fetch_older_seals(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
         let Some((after, end)) = self.backfill.missing_seals() else {
             self.older_seals = None;
             return false;
         };
         let open = || {
-            Certificates::older(replica.network.clone(), replica.verifier.clone(), &ctx.db, after, end)
+            Certificates::for_old_seals(
+                replica.network.clone(),
+                replica.verifier.clone(),
+                &ctx.db,
+                after,
+                end,
+            )
         };
         let older = self.older_seals.get_or_insert_with(open);
-        if let Some((peer, reason)) = older.check(ctx, &mut replica.peers).blamed {
+        if let Some((peer, reason)) = older.verify_page(ctx, &mut replica.peers).blamed {
             replica.peers.ban(ctx, peer, reason);
         }
         if older.last().index < end {
             older.tick(ctx, &mut replica.peers);
         }
-        self.backfill.seals_came(&mut ctx.db, older.last().index)
+        self.backfill.on_seals_stored(&mut ctx.db, older.last().index)
     }
 
     /// Tells all peers from which height on we have every block.

@@ -1,18 +1,22 @@
-//! Keeps a node running on a disk that can fail. The program and the simulator both run their nodes with this, so what the
-//! simulator finds out about full disks is true of the program.
+//! Keeps a node running on a disk that can fail. The program and the simulator both run their nodes
+//! with this, so what the simulator finds out about full disks is true of the program.
 //!
-//! A node relies on the order of its effects. For example, it has each signature written to the sign state, the record of what its
-//! key has signed, before any peer sees it. If such a write fails, nothing that was to come after it may happen, and the node
-//! remembers what its disk does not. So the supervisor drops both, the effects and the node. A new node is opened from what is on
-//! disk, and as long as that does not help, the pauses get longer.
+//! A node relies on the order of its effects. For example, it has each signature written to the
+//! sign state, the record of what its key has signed, before any peer sees it. If such a write
+//! fails, nothing that was to come after it may happen, and the node remembers what its disk does
+//! not. So the supervisor drops both, the effects and the node. A new node is opened from what is
+//! on disk, and as long as that does not help, the pauses get longer.
 //!
-//! Nothing is written or sent here, and no clock is read. Whoever runs a node does that, for each event:
+//! Nothing is written or sent here, and no clock is read. Whoever runs a node does that, for each
+//! event:
 //!
-//! 1. Give the event to [`Supervisor::node_mut`], and the outputs that come of it to [`Supervisor::queue`].
-//! 2. Carry out what [`Supervisor::next_output`] returns, one after another until there is nothing more. If the sign state refuses
-//!    a signature, call [`Supervisor::refused`]; if any other write fails, [`Supervisor::failed`].
-//! 3. If there is no node any more, close its connections. At [`Supervisor::next_wake`] open a new one for
-//!    [`Supervisor::run`].
+//! 1. Give the event to [`Supervisor::node_mut`], and the outputs that come of it to
+//!    [`Supervisor::queue`].
+//! 2. Carry out what [`Supervisor::next_output`] returns, one after another until there is nothing
+//!    more. If the sign state refuses a signature, call [`Supervisor::refused`]; if any other write
+//!    fails, [`Supervisor::failed`].
+//! 3. If there is no node any more, close its connections. At [`Supervisor::next_wake`] open a new
+//!    one for [`Supervisor::run`].
 
 use std::collections::VecDeque;
 
@@ -21,7 +25,8 @@ use crate::contract::event::Effect;
 use crate::contract::event::step::Output;
 use crate::types::clock::Monotonic;
 
-/// Pause before a node is opened again. It doubles with each failure, and begins anew when something was written to the database.
+/// Pause before a node is opened again. It doubles with each failure, and begins anew when
+/// something was written to the database.
 const RETRY_MS: u64 = 30_000;
 /// The longest pause.
 const RETRY_MS_MAX: u64 = 300_000;
@@ -81,12 +86,14 @@ impl<E> Supervisor<E> {
         std::iter::from_fn(|| self.next_output()).find_map(Output::into_effect)
     }
 
-    /// Takes the outputs of a step. Call it only when `next_output` has nothing more from the step before.
+    /// Takes the outputs of a step. Call it only when `next_output` has nothing more from the step
+    /// before.
     pub fn queue(&mut self, outputs: Vec<Output>) {
         self.effects = outputs.into();
     }
 
-    /// The output to carry out now. To ask for it says that the one before has happened, unless it was reported as failed.
+    /// The output to carry out now. To ask for it says that the one before has happened, unless it
+    /// was reported as failed.
     pub fn next_output(&mut self) -> Option<Output> {
         if self.is_persisting {
             self.retry_ms = RETRY_MS;
@@ -102,9 +109,9 @@ impl<E> Supervisor<E> {
         self.retry_ms = (2 * self.retry_ms).min(RETRY_MS_MAX);
     }
 
-    /// The sign state has refused a signature, because it holds another one that the node did not know. A new node reads the sign
-    /// state when it is opened, so this is done at once. If a signature is refused again soon, that did not help, and there is a
-    /// pause.
+    /// The sign state has refused a signature, because it holds another one that the node did not
+    /// know. A new node reads the sign state when it is opened, so this is done at once. If a
+    /// signature is refused again soon, that did not help, and there is a pause.
     pub fn refused(&mut self, now: Monotonic, cause: E) {
         let last = self.refused_at.replace(now);
         match last.is_some_and(|last| now.since(last) < RETRY_MS) {

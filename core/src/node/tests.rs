@@ -1,5 +1,5 @@
-//! Two nodes and a map for a disk: the whole core in a few hundred events. Faults are the simulator's business, but for
-//! one, of which every case is tried: see `crash_while_forging`.
+//! Two nodes and a map for a disk: the whole core in a few hundred events. Faults are the
+//! simulator's business, but for one, of which every case is tried: see `crash_while_forging`.
 
 mod budget;
 mod catchup;

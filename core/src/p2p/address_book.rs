@@ -1,14 +1,18 @@
-//! Keeps the newest peer record of each member, and exchanges these with other members (`docs/protocol.md` §18).
+//! Keeps the newest peer record of each member, and exchanges these with other members
+//! (`docs/protocol.md` §18).
 //!
-//! Home connections get new IP addresses, so the chain cannot say for long where a member is. Each member signs a *peer record* that says it, and
-//! the newest one counts. Records are told to members only, since an IP address tells where somebody lives.
+//! Home connections get new IP addresses, so the chain cannot say for long where a member is. Each
+//! member signs a *peer record* that says it, and the newest one counts. Records are told to
+//! members only, since an IP address tells where somebody lives.
 //!
-//! A new record is passed on to all connected members. A node that was offline has missed some. Sending it all records would take 60 kB on
-//! each new connection in a network of 500. So the records are sorted into 16 buckets, a node sends a digest of each bucket, and its peer
-//! asks for the buckets that differ.
+//! A new record is passed on to all connected members. A node that was offline has missed some.
+//! Sending it all records would take 60 kB on each new connection in a network of 500. So the
+//! records are sorted into 16 buckets, a node sends a digest of each bucket, and its peer asks for
+//! the buckets that differ.
 //!
-//! A record proves only what a member says, which may be the address of a victim. So the book also remembers at which of these addresses we
-//! have met the member. `peers/dialler.rs` tries the other ones rarely. Our own addresses come from `reachability.rs`.
+//! A record proves only what a member says, which may be the address of a victim. So the book also
+//! remembers at which of these addresses we have met the member. `peers/dialler.rs` tries the other
+//! ones rarely. Our own addresses come from `reachability.rs`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -32,8 +36,8 @@ use crate::types::network::Network;
 use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX};
 use crate::types::watch::AHEAD_MS;
 
-/// The least time between two records of one member. Others ignore one that comes sooner, so nobody can keep all members busy
-/// with records of itself.
+/// The least time between two records of one member. Others ignore one that comes sooner, so nobody
+/// can keep all members busy with records of itself.
 const RECORD_INTERVAL_MIN_MS: u64 = 10_000;
 
 /// The newest record of each member.
@@ -41,7 +45,8 @@ pub struct AddressBook {
     /// The endpoints of founders in the network file.
     founders: BTreeMap<PublicKey, Endpoint>,
     entries: BTreeMap<PublicKey, Entry>,
-    /// The keys of `founders` and `entries`, by their chain addresses. This saves hashing a key for each lookup.
+    /// The keys of `founders` and `entries`, by their chain addresses. This saves hashing a key for
+    /// each lookup.
     keys: BTreeMap<Address, PublicKey>,
     /// When we accepted each member's last record, by our own clock. The date in the record cannot
     /// be used for this, since the member chooses it.
@@ -89,7 +94,8 @@ impl AddressBook {
         }
     }
 
-    /// Lists the hosts of a member for the dialler: its registered endpoint, then those in its record, then the one in the network file.
+    /// Lists the hosts of a member for the dialler: its registered endpoint, then those in its
+    /// record, then the one in the network file.
     pub(crate) fn target(&self, member: &Registered, key: PublicKey) -> Target {
         let registered = Some(member.endpoint()).filter(Endpoint::is_dialable);
         let founder = self.founders.get(&key).copied();
@@ -135,7 +141,12 @@ impl AddressBook {
     }
 
     /// Asks a member for the buckets whose digests differ from ours.
-    pub(crate) fn compare(&self, ctx: &mut EventContext, with: PeerId, theirs: &[u32; BUCKETS]) {
+    pub(crate) fn request_differing_buckets(
+        &self,
+        ctx: &mut EventContext,
+        with: PeerId,
+        theirs: &[u32; BUCKETS],
+    ) {
         let differs = |bucket: &usize| ![0, self.digests[*bucket]].contains(&theirs[*bucket]);
         let buckets: u16 = (0..BUCKETS).filter(differs).map(|bucket| 1 << bucket).sum();
         if buckets != 0 {
@@ -151,7 +162,7 @@ impl AddressBook {
 
     /// Stores those of a peer's records that are newer than ours. Returns false if a signature is
     /// wrong, which is the sender's fault.
-    pub(crate) fn received(
+    pub(crate) fn on_records(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -164,8 +175,9 @@ impl AddressBook {
             let is_later =
                 record.signed_at >= self.signed_at(&record.key).plus(RECORD_INTERVAL_MIN_MS);
             let is_ahead = record.signed_at > ctx.now.wall.plus(AHEAD_MS);
-            // Records must be dated `RECORD_INTERVAL_MIN_MS` apart, which limits the current ones. But a member
-            // can sign millions with past dates, so those are limited by their arrival time.
+            // Records must be dated `RECORD_INTERVAL_MIN_MS` apart, which limits the current ones.
+            // But a member can sign millions with past dates, so those are limited by their arrival
+            // time.
             let is_past = record.signed_at.plus(AHEAD_MS) < ctx.now.wall;
             let is_too_soon = || {
                 self.accepted_at
@@ -213,7 +225,8 @@ impl AddressBook {
         }
     }
 
-    /// Passes new records on, together, and notes where members are connected. Returns whether a [`Target`] has changed since the last call.
+    /// Passes new records on, together, and notes where members are connected. Returns whether a
+    /// [`Target`] has changed since the last call.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
         let unsent = std::mem::take(&mut self.unsent);
         let mut has_changed = !unsent.is_empty();
@@ -242,7 +255,7 @@ impl AddressBook {
     }
 
     /// Deletes the records of former members.
-    pub(crate) fn retain(&mut self, ctx: &mut EventContext, state: &SealedState) {
+    pub(crate) fn remove_former_members(&mut self, ctx: &mut EventContext, state: &SealedState) {
         let count = self.entries.len();
         self.keys.retain(|address, key| {
             let is_member = state.member(address).is_some();
@@ -269,7 +282,8 @@ impl AddressBook {
         network: &Network,
     ) {
         let key = record.key;
-        // With another port, an address has to be proven again: by now it may belong to somebody else.
+        // With another port, an address has to be proven again: by now it may belong to somebody
+        // else.
         let proven = self.entries.get(&key).into_iter().flat_map(Entry::proven_endpoints);
         let unchanged = proven.filter(|it| record.hosts.contains(&HostPort::Ip(*it)));
         let entry = Entry { met_at: unchanged.map(|it| it.ip).collect(), record };
@@ -281,8 +295,9 @@ impl AddressBook {
     }
 }
 
-/// For each bucket, the first four bytes of a hash of its keys and dates. The hosts are left out: a member could sign two records for one
-/// date, and those who hold different ones would ask each other for ever.
+/// For each bucket, the first four bytes of a hash of its keys and dates. The hosts are left out: a
+/// member could sign two records for one date, and those who hold different ones would ask each
+/// other for ever.
 fn digests(entries: &BTreeMap<PublicKey, Entry>) -> [u32; BUCKETS] {
     let mut buckets: [Vec<u8>; BUCKETS] = Default::default();
     for Entry { record, .. } in entries.values() {
@@ -319,7 +334,7 @@ mod tests {
             let hosts = vec![HostPort::Ip(endpoint(7))];
             let record = PeerRecord::sign(&key(2), hosts, signed_at, network, &builder.verifier);
             let peers = builder.peers();
-            assert!(book.received(&mut ctx, PeerId(3), &[record], &builder.anchor.state, &peers));
+            assert!(book.on_records(&mut ctx, PeerId(3), &[record], &builder.anchor.state, &peers));
             book.signed_at(&key(2).public()) == signed_at
         };
         assert_eq!((10..100).rev().filter(|minutes| is_taken(0, minutes * 60)).count(), 1);

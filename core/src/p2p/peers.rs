@@ -1,9 +1,10 @@
 //! Connections: whom we dial, who may stay connected, and who is closed (`docs/protocol.md` §11).
 //!
-//! Anybody can connect to us, and then say nothing, flood us, or claim to be a masternode. So every wait has a deadline, every
-//! peer has a budget, and before anything else a peer must prove its key in its hello. A peer that sends what no honest node
-//! sends is *banned*: for a few minutes we do not dial it, and refuse its hello. The plan of the round says whom we dial
-//! (our *dial list*). What peers say about blocks and messages is other machines' business.
+//! Anybody can connect to us, and then say nothing, flood us, or claim to be a masternode. So every
+//! wait has a deadline, every peer has a budget, and before anything else a peer must prove its key
+//! in its hello. A peer that sends what no honest node sends is *banned*: for a few minutes we do
+//! not dial it, and refuse its hello. The plan of the round says whom we dial (our *dial list*).
+//! What peers say about blocks and messages is other machines' business.
 
 mod bans;
 mod budget;
@@ -82,9 +83,10 @@ pub struct Peers {
     is_split: bool,
     probes: Probes,
     mesh: Mesh,
-    /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks (`Peer::clock`), or `None` if
-    /// we know fewer than five. If our clock is ahead of the first, it is ahead of more than half of the list. If it is behind
-    /// the second, it is behind more than half. Both are stored because they are needed at every event.
+    /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks
+    /// (`Peer::clock`), or `None` if we know fewer than five. If our clock is ahead of the first,
+    /// it is ahead of more than half of the list. If it is behind the second, it is behind more
+    /// than half. Both are stored because they are needed at every event.
     majority_clocks: (Option<i128>, Option<i128>),
     /// The anchor and plan of the current round, which determine who has us on their dial list.
     /// `None` before the first round.
@@ -183,7 +185,7 @@ impl Peers {
 
     /// All that a ping or pong can change for other machines: the connections, and whether our
     /// clock agrees with theirs.
-    pub(crate) fn standing(&self, now: Now) -> (u64, bool, bool) {
+    pub(crate) fn change_marker(&self, now: Now) -> (u64, bool, bool) {
         (self.changes, self.is_clock_ahead(now), self.is_clock_behind(now))
     }
 
@@ -261,8 +263,9 @@ impl Peers {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         peer.greeted(ctx.now.mono, hello, address, masternode);
         if masternode {
-            // This must come after the old connection is closed (above), because that stores what is left of the budget. Before
-            // that nothing is stored, and the masternode would get a full budget each time it connects again.
+            // This must come after the old connection is closed (above), because that stores what
+            // is left of the budget. Before that nothing is stored, and the masternode would get a
+            // full budget each time it connects again.
             peer.budget = self.budgets.restore(&hello.key, ctx.now.mono);
         }
         peer.dials_us = dials_us;
@@ -288,7 +291,7 @@ impl Peers {
     }
 
     /// Handles a connection that the peer, the network or the driver has ended.
-    pub(crate) fn disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Fault) {
+    pub(crate) fn on_disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Fault) {
         self.due = Monotonic(0);
         let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         self.end_dial(ctx, &peer, peer.bye);
@@ -309,7 +312,8 @@ impl Peers {
         }
     }
 
-    /// Ends a connection, saying why. If we had dialled it, we wait before we dial again, because the cause may last.
+    /// Ends a connection, saying why. If we had dialled it, we wait before we dial again, because
+    /// the cause may last.
     pub fn close(&mut self, ctx: &mut EventContext, id: PeerId, reason: ByeReason) {
         let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         if let Some(closed) = self.closed.last_mut() {
@@ -345,7 +349,7 @@ impl Peers {
             self.close(ctx, id, ByeReason::Protocol);
             return false;
         }
-        if matches!(message, Message::Space(it) if it.is_of_read()) {
+        if matches!(message, Message::Space(it) if it.is_fresh_read()) {
             peer.budget.discount_read();
         }
         if !peer.spend(ctx.now.mono, bytes) {
@@ -374,8 +378,11 @@ impl Peers {
 
     /// Tops up the budgets of masternodes after a quick seal, to pay for the frames of the next
     /// one.
-    pub(crate) fn earn_seal(&mut self) {
-        self.peers.values_mut().filter(|it| it.masternode).for_each(|it| it.budget.earn_seal());
+    pub(crate) fn credit_quick_seal(&mut self) {
+        self.peers
+            .values_mut()
+            .filter(|it| it.masternode)
+            .for_each(|it| it.budget.credit_quick_seal());
     }
 
     /// Refunds the cost of a frame's length if we had `asked` for that frame.
@@ -426,7 +433,8 @@ impl Peers {
         let ping_interval_ms =
             (self.network.clock.slot_ms / 2).clamp(PING_INTERVAL_MIN_MS, PING_INTERVAL_MAX_MS);
         let mut due = ctx.now.mono.plus(ping_interval_ms);
-        // Peers that we would ping soon are pinged now, so that the node wakes once for all of them.
+        // Peers that we would ping soon are pinged now, so that the node wakes once for all of
+        // them.
         let soon = ctx.now.mono.plus(ping_interval_ms / 2);
         let mut late = Vec::new();
         for peer in self.peers.values_mut() {
@@ -464,7 +472,8 @@ impl Peers {
         self.due
     }
 
-    /// Checks a hello. If we have dialled, the dialler learns who is there, even if we do not want the connection.
+    /// Checks a hello. If we have dialled, the dialler learns who is there, even if we do not want
+    /// the connection.
     fn check_hello(&mut self, id: PeerId, hello: &Hello) -> Result<(), ByeReason> {
         let peer = self.peers.get(&id).ok_or(ByeReason::Protocol)?;
         // The peer signed its own role in the handshake, which is the opposite of ours.
@@ -489,8 +498,9 @@ impl Peers {
         if self.bans.contains(&hello.key) {
             return Err(ByeReason::Banned);
         }
-        // Whoever holds an address that we dial can pass our bytes on to any node. If that node got our hello, it would replace our
-        // direct connection by one that the holder can delay or cut.
+        // Whoever holds an address that we dial can pass our bytes on to any node. If that node got
+        // our hello, it would replace our direct connection by one that the holder can delay or
+        // cut.
         let old = self.keys.get(&hello.key).and_then(|id| self.peers.get(id));
         let is_better = |old: &Peer| {
             old.relayed.is_some()
@@ -504,10 +514,11 @@ impl Peers {
         Ok(())
     }
 
-    /// Which of two connections to one key is closed. Two nodes may dial each other at the same moment, and see the two hellos in
-    /// different order. If each kept the first, both connections could be closed. So both keep the one dialled by the node with
-    /// the lower key. If one node has dialled both, the older one is closed: it is a detour, or left over from before a restart.
-    /// Before all that, a direct connection wins over a relayed one.
+    /// Which of two connections to one key is closed. Two nodes may dial each other at the same
+    /// moment, and see the two hellos in different order. If each kept the first, both connections
+    /// could be closed. So both keep the one dialled by the node with the lower key. If one node
+    /// has dialled both, the older one is closed: it is a detour, or left over from before a
+    /// restart. Before all that, a direct connection wins over a relayed one.
     fn duplicate_to_close(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
         let is_relayed = |id: &PeerId| self.peers.get(id).is_some_and(|it| it.relayed.is_some());
         if is_relayed(&old) || is_relayed(&new) {
@@ -562,7 +573,7 @@ impl Peers {
     }
 
     /// Updates which peers count as masternodes. Returns those that have just become one.
-    pub(crate) fn recognise(&mut self, state: &SealedState) -> Vec<PeerId> {
+    pub(crate) fn update_masternodes(&mut self, state: &SealedState) -> Vec<PeerId> {
         let is_member = |peer: &Peer| Some(self.is_member(peer.address.as_ref()?, state));
         let members: Vec<(PeerId, bool)> =
             self.peers.values().filter_map(|peer| Some((peer.id, is_member(peer)?))).collect();
@@ -599,9 +610,10 @@ impl Peers {
     /// Evicts a connection if we have accepted too many of the same kind as `new`. Returns false if
     /// `new` itself is gone.
     ///
-    /// There are three kinds, each with its own limit, so that none can take what another needs: peers that have not said who
-    /// they are, observers, and masternodes. Of masternodes we keep those that have us on their dial list: the lottery decides
-    /// who these are, so that nobody can be on many lists by wanting to.
+    /// There are three kinds, each with its own limit, so that none can take what another needs:
+    /// peers that have not said who they are, observers, and masternodes. Of masternodes we keep
+    /// those that have us on their dial list: the lottery decides who these are, so that nobody can
+    /// be on many lists by wanting to.
     fn make_room(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
         let kind = |peer: &Peer| (peer.dialled, peer.is_ready(), peer.masternode);
         let Some(kind_of_new) = self.peers.get(&new).map(kind) else { return false };
@@ -643,24 +655,25 @@ impl Peers {
         offsets.get(offsets.len() / 2).copied()
     }
 
-    /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3). Their
-    /// clocks are recent, because a peer that stops answering is disconnected.
+    /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3).
+    /// Their clocks are recent, because a peer that stops answering is disconnected.
     pub(crate) fn is_clock_ahead(&self, now: Now) -> bool {
         let (low, _) = self.majority_clocks;
-        low.is_some_and(|low| low + i128::from(self.network.clock.slot_ms) < now.wall_less_mono())
+        low.is_some_and(|low| low + i128::from(self.network.clock.slot_ms) < now.wall_offset_ms())
     }
 
     /// Whether our clock is behind more than half of the dial list by more than a slot.
     pub(crate) fn is_clock_behind(&self, now: Now) -> bool {
         let (_, high) = self.majority_clocks;
         high.is_some_and(|high| {
-            high - i128::from(self.network.clock.slot_ms) > now.wall_less_mono()
+            high - i128::from(self.network.clock.slot_ms) > now.wall_offset_ms()
         })
     }
 
-    /// Runs whenever a clock, the dial list or a connection has changed. Our clock counts as wrong only when more than half of
-    /// the whole list say so, and not just of those connected. Otherwise an attacker could cut us off from most of the list, and
-    /// a few liars among the rest could stop us from signing.
+    /// Runs whenever a clock, the dial list or a connection has changed. Our clock counts as wrong
+    /// only when more than half of the whole list say so, and not just of those connected.
+    /// Otherwise an attacker could cut us off from most of the list, and a few liars among the rest
+    /// could stop us from signing.
     fn update_majority_clocks(&mut self) {
         let connected = self.peers.values().filter(|peer| peer.on_dial_list);
         let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();

@@ -1,24 +1,28 @@
 //! Finds out at which addresses other members can reach this node (`docs/protocol.md` §18).
 //!
-//! A machine behind a router does not know its public IPv4 address, and no single source is enough. Its peers see where its connections
-//! come from, but they may lie, and a peer in the same flat sees a private address. The router knows its outer address, but there may be
-//! another router in front of it. So, for IPv4 and for IPv6, we take the address that the operator has configured. Without one, we take
-//! the first of these that is not a private address:
+//! A machine behind a router does not know its public IPv4 address, and no single source is enough.
+//! Its peers see where its connections come from, but they may lie, and a peer in the same flat
+//! sees a private address. The router knows its outer address, but there may be another router in
+//! front of it. So, for IPv4 and for IPv6, we take the address that the operator has configured.
+//! Without one, we take the first of these that is not a private address:
 //!
 //! 1. the machine's own address, which is the usual case with IPv6;
 //! 2. the address at which most of the connected members see us;
 //! 3. the outer address of the router;
-//! 4. the address that we have last told the members, so that an outage of the uplink does not replace it with a private one.
+//! 4. the address that we have last told the members, so that an outage of the uplink does not
+//!    replace it with a private one.
 //!
 //! If none is public, all members are in one private network, and a private address is right.
 //!
-//! Members that tell us our address, and the router, are *witnesses*. If two addresses have equally many, we cannot tell who lies. Having
-//! others connect to both would not help, because a liar can forward connections from the false address to us. So we take the address that
-//! the router or our host name confirms. If there is none, we keep our earlier address and tell the owner of the dispute. An address that
-//! we took from a single witness does not count as the earlier one, since a liar may have been our only peer for a moment.
+//! Members that tell us our address, and the router, are *witnesses*. If two addresses have equally
+//! many, we cannot tell who lies. Having others connect to both would not help, because a liar can
+//! forward connections from the false address to us. So we take the address that the router or our
+//! host name confirms. If there is none, we keep our earlier address and tell the owner of the
+//! dispute. An address that we took from a single witness does not count as the earlier one, since
+//! a liar may have been our only peer for a moment.
 //!
-//! `reachability/port_check.rs` finds out whether connections to the chosen address arrive here, and `reachability/name_check.rs` whether
-//! our host name leads to it.
+//! `reachability/port_check.rs` finds out whether connections to the chosen address arrive here,
+//! and `reachability/name_check.rs` whether our host name leads to it.
 
 mod name_check;
 mod port_check;
@@ -41,11 +45,12 @@ use name_check::NameCheck;
 use port_check::PortCheck;
 
 /// Our own addresses, and whether our port is open at them.
-pub struct Reachability {
+pub(crate) struct Reachability {
     listen: Endpoint,
     /// The `public` setting: the name or address that the operator has given for this node.
     public: Option<HostPort>,
-    /// The driver's last report on each family. `None` means that there is no route; before the first report there is no entry.
+    /// The driver's last report on each family. `None` means that there is no route; before the
+    /// first report there is no entry.
     uplinks: BTreeMap<Family, Option<Uplink>>,
     /// The port check for each address family in which we have an endpoint.
     checks: BTreeMap<Family, PortCheck>,
@@ -58,7 +63,7 @@ pub struct Reachability {
 
 impl Reachability {
     /// Starts from the `listen` and `public` settings alone.
-    pub fn new(listen: Endpoint, public: Option<HostPort>) -> Reachability {
+    pub(crate) fn new(listen: Endpoint, public: Option<HostPort>) -> Reachability {
         let name_check = public.as_ref().and_then(HostPort::name).cloned().map(NameCheck::new);
         let (uplinks, checks, preferred_ips) = Default::default();
         Reachability { listen, public, uplinks, checks, name_check, preferred_ips }
@@ -66,7 +71,7 @@ impl Reachability {
 
     /// Stores the driver's report on one address family. Returns whether it differs from the last
     /// one.
-    pub fn set_uplink(&mut self, family: Family, uplink: Option<Uplink>) -> bool {
+    pub(crate) fn set_uplink(&mut self, family: Family, uplink: Option<Uplink>) -> bool {
         let has_changed =
             self.uplinks.insert(family, uplink).is_some_and(|before| before != uplink);
         if has_changed {
@@ -76,14 +81,15 @@ impl Reachability {
     }
 
     /// The hosts at which we can be reached. `last` are those of our last record.
-    pub fn hosts(&self, peers: &Peers, last: &[HostPort]) -> Vec<HostPort> {
+    pub(crate) fn hosts(&self, peers: &Peers, last: &[HostPort]) -> Vec<HostPort> {
         let name = self.public.iter().filter(|host| host.name().is_some()).cloned();
         let endpoints = Family::BOTH.into_iter().filter_map(|it| self.endpoint(it, peers, last));
         name.chain(endpoints.map(HostPort::Ip)).collect()
     }
 
-    /// Asks other members to try the endpoints among `hosts`, and looks up our name, when that is due.
-    pub fn check(
+    /// Asks other members to try the endpoints among `hosts`, and looks up our name, when that is
+    /// due.
+    pub(crate) fn check(
         &mut self,
         ctx: &mut EventContext,
         hosts: &[HostPort],
@@ -124,41 +130,41 @@ impl Reachability {
     }
 
     /// Handles the result of a DNS lookup, if it is for our own host name.
-    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr], peers: &Peers) {
+    pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr], peers: &Peers) {
         // Without a member to tell us, the addresses that we know may be outdated.
         let is_connected = peers.ready().any(|peer| peer.masternode);
         let own: Vec<IpAddr> =
             self.checks.values().filter(|_| is_connected).map(|it| it.endpoint.ip).collect();
         if let Some(check) = self.name_check.as_mut().filter(|check| check.name == *name) {
-            check.resolved(ips, &own);
+            check.on_resolved(ips, &own);
         }
     }
 
     /// Our configured host name, if it does not resolve to this node.
-    pub fn wrong_name(&self) -> Option<WrongName> {
+    pub(crate) fn wrong_name(&self) -> Option<WrongName> {
         self.name_check.as_ref()?.wrong_name()
     }
 
     /// Whether our port is open for IPv4 or IPv6. `None` until a check has a result.
-    pub fn is_open(&self) -> Option<bool> {
+    pub(crate) fn is_open(&self) -> Option<bool> {
         let states = || self.checks.values().filter_map(|check| check.state);
         states().next().map(|_| states().any(|state| state == PortState::Open))
     }
 
     /// When a port was last found open that had been closed, or 0.
-    pub fn opened_at(&self) -> Timestamp {
+    pub(crate) fn opened_at(&self) -> Timestamp {
         self.checks.values().map(|check| check.opened_at).max().unwrap_or(Timestamp(0))
     }
 
     /// Records what a member found when it probed one of our endpoints.
-    pub fn probed(&mut self, by: PeerId, endpoint: Endpoint, found: PortState) {
+    pub(crate) fn on_probe_result(&mut self, by: PeerId, endpoint: Endpoint, found: PortState) {
         if let Some(check) = self.checks.values_mut().find(|check| check.endpoint == endpoint) {
             check.on_probe_result(by, found);
         }
     }
 
     /// Our endpoints, as `hypernode status` shows them.
-    pub fn status(&self) -> Vec<PortStatus> {
+    pub(crate) fn status(&self) -> Vec<PortStatus> {
         let status = |(family, check): (&Family, &PortCheck)| {
             let uplink = self.uplink(*family);
             PortStatus {
@@ -204,7 +210,8 @@ impl Reachability {
         let ip =
             sources.into_iter().flatten().find(|ip| is_public(*ip)).or(bound).or(seen).or(local)?;
         let mapped_port = mapped.filter(|_| is_public(ip)).map(|it| it.port);
-        // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing is translated.
+        // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing is
+        // translated.
         let public_name = self.public.as_ref().filter(|it| it.name().is_some());
         let configured_port = public_name.filter(|_| family == Family::V4).map(HostPort::port);
         let port = mapped_port.or(configured_port).unwrap_or(self.listen.port);
@@ -228,8 +235,9 @@ impl Reachability {
             || self.name_check.as_ref().is_some_and(|check| check.ips.contains(&ip))
     }
 
-    /// How many members see us at each address. The router counts as one. Members in private networks count only if there are no others.
-    /// If such a member names a public address, it is ignored, because it cannot have seen one.
+    /// How many members see us at each address. The router counts as one. Members in private
+    /// networks count only if there are no others. If such a member names a public address, it is
+    /// ignored, because it cannot have seen one.
     fn count_witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
         // At the other end of a relayed connection, a member sees only the relay.
         let is_direct = |it: &Peer| it.direct_endpoint().is_some_and(|it| it.family() == family);

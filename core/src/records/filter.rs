@@ -1,13 +1,14 @@
 //! Which records a reader wants, and the rows of the index that find them.
 //!
-//! A *term* is something by which records are looked for: a topic, the part of a topic up to a slash, or a sender. Each term has a
-//! list of the blocks that hold such a record. A row names the block before it, and a last row names the newest block. So one
-//! lookup finds the next block in either direction, however long the chain is.
+//! A *term* is something by which records are looked for: a topic, the part of a topic up to a
+//! slash, or a sender. Each term has a list of the blocks that hold such a record. A row names the
+//! block before it, and a last row names the newest block. So one lookup finds the next block in
+//! either direction, however long the chain is.
 
 use std::collections::BTreeSet;
 
 use crate::contract::snapshot;
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::types::address::Address;
 use crate::types::clock::Height;
 use crate::types::cold_key;
@@ -34,8 +35,9 @@ pub struct Filter {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Term(Vec<u8>);
 
-/// Whether programs write the records of a topic, in a form that is not for people: calls, snapshots and cold keys.
-pub fn is_of_programs(topic: &str) -> bool {
+/// Whether programs write the records of a topic, in a form that is not for people: calls,
+/// snapshots and cold keys.
+pub fn is_program_topic(topic: &str) -> bool {
     snapshot::is_topic_of_calls(topic) || [snapshot::TOPIC, cold_key::TOPIC].contains(&topic)
 }
 
@@ -90,7 +92,7 @@ impl Term {
     }
 
     fn new(kind: u8, text: &[u8]) -> Term {
-        Term(Extra::Term.key(&[&[kind], text, &[0]].concat()))
+        Term(RowKind::SearchTerm.key(&[&[kind], text, &[0]].concat()))
     }
 
     /// Appends a block to this term's list. Entries at or above its height are left from seals that

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::contract::pruned;
-use crate::contract::snapshot::{self, Agreed, Snapshot};
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::snapshot::{self, AgreedSnapshot, Snapshot};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::checkpoint::Registered;
 use crate::types::codec;
@@ -19,7 +19,7 @@ use crate::types::point::Point;
 use crate::types::tx::{Body, Tx};
 
 /// Counts the claims to hold a snapshot in a sealed block. Counting a block twice changes nothing.
-pub(crate) fn count(db: &mut Overlay, network: &Network, point: &Point, messages: &[Tx]) {
+pub(crate) fn count_holders(db: &mut Overlay, network: &Network, point: &Point, messages: &[Tx]) {
     // On a ledger network old registries are not kept.
     for message in messages.iter().filter(|_| network.source == Source::Members) {
         let Body::Record(record) = &message.body else { continue };
@@ -38,11 +38,12 @@ fn add_holder(
     snapshot: Snapshot,
 ) -> Option<()> {
     let key = snapshot::key(&snapshot.topic, snapshot.height);
-    db.get(Table::OwnRecords, &Extra::Snapshot.key(&key)).is_none().then_some(())?;
+    db.get(Table::OwnRecords, &RowKind::Snapshot.key(&key)).is_none().then_some(())?;
     let header = tables::header(db, point)?.header.header;
     let (_, registry) = pruned::registry_after(db, network, header.seal.index)?;
     let digest = hash("snapshot", &[&codec::encode(&snapshot)]).0;
-    let mut holders: Vec<PublicKey> = pruned::get(db, Extra::Holders, &digest).unwrap_or_default();
+    let mut holders: Vec<PublicKey> =
+        pruned::get(db, RowKind::Holders, &digest).unwrap_or_default();
     if !holders.contains(&holder) {
         holders.push(holder);
     }
@@ -50,10 +51,10 @@ fn add_holder(
     let weight = |it: &Registered| u64::from(it.weight);
     let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();
     if is_two_thirds(held, registry.iter().map(weight).sum()) {
-        db.delete(Table::OwnRecords, Extra::Holders.key(&digest));
-        pruned::put(db, Extra::Snapshot, &key, &Agreed { snapshot, since: header.round });
+        db.delete(Table::OwnRecords, RowKind::Holders.key(&digest));
+        pruned::put(db, RowKind::Snapshot, &key, &AgreedSnapshot { snapshot, since: header.round });
     } else {
-        pruned::put(db, Extra::Holders, &digest, &holders);
+        pruned::put(db, RowKind::Holders, &digest, &holders);
     }
     Some(())
 }

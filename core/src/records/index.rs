@@ -1,15 +1,16 @@
 //! Which sealed blocks hold records, so that a reader need not open the many that hold none.
 //!
-//! The index is a list on disk that can be walked in both directions. It follows the seals in small steps, and remembers how far it has
-//! come. So it also fills in what an older version has stored, and a reader takes every block above that height as one that may hold
-//! records. Further lists find the blocks of one topic or sender (`filter.rs`).
+//! The index is a list on disk that can be walked in both directions. It follows the seals in small
+//! steps, and remembers how far it has come. So it also fills in what an older version has stored,
+//! and a reader takes every block above that height as one that may hold records. Further lists
+//! find the blocks of one topic or sender (`filter.rs`).
 
 use std::collections::BTreeSet;
 
 use super::filter::{Filter, Term};
 use super::holders;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
 use crate::types::network::Network;
@@ -23,7 +24,8 @@ const PAUSE_MS: u64 = 50;
 /// Progress over blocks without records is stored only every this many blocks, to spare the disk of
 /// an idle node.
 const STORE_BLOCKS: u64 = 4_096;
-/// How often a search goes from the list of a topic to that of a sender and back, before it offers a block that is in only one.
+/// How often a search goes from the list of a topic to that of a sender and back, before it offers
+/// a block that is in only one.
 const HOPS_MAX: usize = 16;
 
 /// An index of the sealed blocks that contain records.
@@ -68,7 +70,7 @@ impl RecordIndex {
 
     /// Reads from the database how far the index has come.
     pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
-        let stored = pruned::get(db, Extra::Indexed, &[]).unwrap_or_default();
+        let stored = pruned::get(db, RowKind::Indexed, &[]).unwrap_or_default();
         let newest = db.last(Table::OwnRecords).and_then(|(key, _)| height_from_key(&key));
         let (newest, next_step) = (newest.unwrap_or_default(), Monotonic(0));
         RecordIndex { indexed: stored, stored, newest, records: None, next_step, is_paused: false }
@@ -86,7 +88,7 @@ impl RecordIndex {
 
     /// Pauses or resumes indexing. The index grows only at its end, so it must wait while older
     /// records are being fetched.
-    pub(crate) fn set_waiting(&mut self, is_paused: bool) {
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
@@ -115,7 +117,7 @@ impl RecordIndex {
         let is_far = self.indexed < self.stored || self.indexed.0 >= self.stored.0 + STORE_BLOCKS;
         if self.newest != newest || is_far {
             self.stored = self.indexed;
-            db.put(Table::OwnRecords, Extra::Indexed.key(&[]), &self.stored);
+            db.put(Table::OwnRecords, RowKind::Indexed.key(&[]), &self.stored);
         }
     }
 
@@ -130,7 +132,7 @@ impl RecordIndex {
             };
             let (height, messages) = (point.height, tables::body(db, &point).unwrap_or_default());
             let terms = terms_of(&messages);
-            holders::count(db, network, &point, &messages);
+            holders::count_holders(db, network, &point, &messages);
             if !terms.is_empty() {
                 terms.iter().for_each(|term| term.add(db, height));
                 db.put(Table::OwnRecords, key_of(height), &self.newest);
@@ -252,11 +254,11 @@ fn terms_of(messages: &[Tx]) -> BTreeSet<Term> {
 }
 
 fn key_of(height: Height) -> Vec<u8> {
-    Extra::RecordBlock.key(&height.0.to_be_bytes())
+    RowKind::RecordBlock.key(&height.0.to_be_bytes())
 }
 
 fn height_from_key(key: &[u8]) -> Option<Height> {
-    Some(Height(u64::from_be_bytes(Extra::RecordBlock.rest(key)?.try_into().ok()?)))
+    Some(Height(u64::from_be_bytes(RowKind::RecordBlock.strip_prefix(key)?.try_into().ok()?)))
 }
 
 /// The height of the indexed block before this one, or 0 if there is none.

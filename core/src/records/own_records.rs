@@ -1,13 +1,15 @@
 //! Keeps the records that our clients have submitted until a seal covers them (`docs/protocol.md`
 //! §7).
 //!
-//! A client is told the number of its record as soon as that is on disk. From then on the record must get into the chain once, and not
-//! twice, whatever happens: blocks are undone, messages get lost, the power goes. So we keep it until a seal covers it, and sign it
-//! again whenever neither the chain nor the mempool has a record of its number.
+//! A client is told the number of its record as soon as that is on disk. From then on the record
+//! must get into the chain once, and not twice, whatever happens: blocks are undone, messages get
+//! lost, the power goes. So we keep it until a seal covers it, and sign it again whenever neither
+//! the chain nor the mempool has a record of its number.
 //!
-//! Which numbers are taken, only the chain knows. A node that has lost its database has to fetch the chain first, and even then a block
-//! may bring a record that the node had signed before. Then our own record gets a new number, the next free one. And a number
-//! whose content is lost for good gets an empty record, because blocks take no record before that.
+//! Which numbers are taken, only the chain knows. A node that has lost its database has to fetch
+//! the chain first, and even then a block may bring a record that the node had signed before. Then
+//! our own record gets a new number, the next free one. And a number whose content is lost for good
+//! gets an empty record, because blocks take no record before that.
 //!
 //! A client that gets no answer, because it or the node has restarted, repeats its request. There
 //! are two ways to do that safely: with the same *idempotency key*, which we remember for a day, or
@@ -23,7 +25,6 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::network::RuleSet;
 use crate::contract::event::{WriteOrder, WriteRefusal};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
@@ -31,6 +32,7 @@ use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
+use crate::types::network::RuleSet;
 use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
 
@@ -42,7 +44,8 @@ const KEYS_MAX: usize = 65_536;
 /// idempotency key. Each test costs a signature.
 const SAME_TEXTS_MAX: usize = 256;
 const OTHER_TEXTS_MAX: usize = 16;
-/// What a record takes in a block beside topic and content, in bytes: the signature, the sender, and some numbers.
+/// What a record takes in a block beside topic and content, in bytes: the signature, the sender,
+/// and some numbers.
 const OVERHEAD_BYTES: u64 = 128;
 /// The most bytes of our records that may wait in memory for a seal, however large our share is.
 const WAITING_BYTES_MAX: u64 = 8 * 1024 * 1024;
@@ -57,7 +60,8 @@ pub struct OrderedRecord {
     /// The idempotency key that the client gave.
     key: Option<Hash>,
     at: Timestamp,
-    /// Whether the chain has another record of ours under this number. Until that is sealed a better chain may still have this one.
+    /// Whether the chain has another record of ours under this number. Until that is sealed a
+    /// better chain may still have this one.
     is_displaced: bool,
 }
 
@@ -123,19 +127,11 @@ impl OwnRecords {
         let keys = records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
         let (keys, waiting_bytes) =
             (keys.collect(), records.values().map(OrderedRecord::waiting_bytes).sum());
-        OwnRecords {
-            keys,
-            records,
-            recovered,
-            sent: None,
-            waiting_bytes,
-            waiting_from: 0,
-            
-        }
+        OwnRecords { keys, records, recovered, sent: None, waiting_bytes, waiting_from: 0 }
     }
 
     /// The answer to a repeated write. `None` if we do not know its idempotency key.
-    pub(crate) fn repeated(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
+    pub(crate) fn answer_for_retry(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
         let number = *self.keys.get(&order.key?)?;
         let digest = digest(&order.topic, &order.content);
         let is_same = self.records.get(&number).is_some_and(|record| record.digest == digest);
@@ -154,14 +150,14 @@ impl OwnRecords {
     }
 
     /// Restores the idempotency key of a recovered record whose signature is marked with it.
-    pub(crate) fn recognised(&mut self, ctx: &mut EventContext, record: Record, key: Hash) {
+    pub(crate) fn restore_key(&mut self, ctx: &mut EventContext, record: Record, key: Hash) {
         let Some((digest, at)) = self.recovered.get(&record.number).copied() else { return };
         let (text, key) = (Some((record.topic, record.content)), Some(key));
         self.put(ctx, record.number, OrderedRecord { text, digest, key, at, is_displaced: false });
     }
 
     /// The idempotency key with which a record was submitted.
-    pub(crate) fn order_key(&self, number: u64) -> Option<Hash> {
+    pub(crate) fn idempotency_key(&self, number: u64) -> Option<Hash> {
         self.records.get(&number)?.key
     }
 
@@ -173,21 +169,22 @@ impl OwnRecords {
         order: WriteOrder,
         (last, share): (u64, u64),
     ) -> Result<u64, WriteRefusal> {
-        Ok(self.order_all(ctx, vec![order], last, share, RuleSet::V1)?[0])
+        Ok(self.submit_all(ctx, vec![order], last, share, RuleSet::V1)?[0])
     }
 
     /// Accepts all of these writes or none, and returns their numbers. See [`OwnRecords::order`].
-    pub(crate) fn order_all(
+    pub(crate) fn submit_all(
         &mut self,
         ctx: &mut EventContext,
         orders: Vec<WriteOrder>,
         last: u64,
-        share: u64, rules: RuleSet,
+        share: u64,
+        rules: RuleSet,
     ) -> Result<Vec<u64>, WriteRefusal> {
         let (mut numbers, mut new) = (Vec::new(), Vec::new());
         let (mut next, mut waiting) = (self.next_number(last), self.waiting_bytes);
         for order in orders {
-            let known = self.repeated(&order).transpose()?;
+            let known = self.answer_for_retry(&order).transpose()?;
             if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
                 numbers.push(number);
                 continue;
@@ -196,7 +193,7 @@ impl OwnRecords {
                 return Err(WriteRefusal::Gap { next });
             }
             let record = Record { number: next, topic: order.topic, content: order.content };
-            if !record.is_valid_by(rules) || record.content.is_empty() {
+            if !record.is_valid_under(rules) || record.content.is_empty() {
                 return Err(WriteRefusal::Invalid);
             }
             let bytes = size(&record.topic, &record.content);
@@ -250,7 +247,7 @@ impl OwnRecords {
 
     /// Registers our own records in a block that has joined the best chain. `at` is the block's
     /// time.
-    pub(crate) fn look_into(
+    pub(crate) fn scan_block(
         &mut self,
         ctx: &mut EventContext,
         own: &PublicKey,
@@ -261,7 +258,7 @@ impl OwnRecords {
         for message in messages.iter().filter(|message| message.sender == *own) {
             if let Body::Record(record) = &message.body {
                 self.joined(ctx, record, height);
-                self.find(ctx, record, at);
+                self.recover(ctx, record, at);
             }
         }
     }
@@ -280,7 +277,7 @@ impl OwnRecords {
 
     /// Remembers one of our records that is in the chain but was not submitted to this database.
     /// `at` is the time of its block.
-    pub(crate) fn find(&mut self, ctx: &mut EventContext, record: &Record, at: Timestamp) {
+    pub(crate) fn recover(&mut self, ctx: &mut EventContext, record: &Record, at: Timestamp) {
         if self.records.contains_key(&record.number) || is_expired(at, ctx.now.wall) {
             return;
         }
@@ -360,7 +357,8 @@ impl OwnRecords {
     }
 }
 
-/// The height of the block that holds the record of ours with this number, unless it was undone since.
+/// The height of the block that holds the record of ours with this number, unless it was undone
+/// since.
 pub fn height_of(db: &dyn Reader, number: u64) -> Option<Height> {
     tables::parse(&db.get(Table::OwnRecords, &key_of(number))?)
 }
@@ -462,7 +460,8 @@ mod tests {
         let mut test = Fixture::new();
         test.order("a", None, None).expect("there is room");
         test.order("b", None, None).expect("there is room");
-        // The chain has two older records under the numbers 2 and 3, and the first of them is sealed before the second.
+        // The chain has two older records under the numbers 2 and 3, and the first of them is
+        // sealed before the second.
         test.event(|it, ctx| {
             it.joined(ctx, &in_chain(1, "a"), Height(7));
             it.joined(ctx, &in_chain(2, "old"), Height(7));

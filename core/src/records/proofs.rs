@@ -16,8 +16,9 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
-/// Proves that a message is in the block of this height. `sealed` is the newest seal that the node has adopted. `None` when the message
-/// is not there, when no seal covers the block yet, or when the seals in between are too many or lack their certificates.
+/// Proves that a message is in the block of this height. `sealed` is the newest seal that the node
+/// has adopted. `None` when the message is not there, when no seal covers the block yet, or when
+/// the seals in between are too many or lack their certificates.
 pub fn prove(
     db: &dyn Reader,
     network: &Network,
@@ -33,7 +34,7 @@ pub fn prove(
     let message: Tx = messages.swap_remove(at);
     let trusted = Trusted::start(network);
     let start = trusted.checkpoint;
-    let seals = links::lead(db, network, trusted, sealed.index)?;
+    let seals = links::find_links(db, network, trusted, sealed.index)?;
     let last = seals.last().map_or(start, |seal| seal.certificate.checkpoint);
     Some(Proof {
         root: Root::of(network),
@@ -47,7 +48,11 @@ pub fn prove(
 }
 
 /// The first stored seal that covers a height, among those up to the index `last`.
-pub(crate) fn first_seal_over(db: &dyn Reader, height: Height, last: u64) -> Option<Checkpoint> {
+pub(crate) fn first_seal_covering(
+    db: &dyn Reader,
+    height: Height,
+    last: u64,
+) -> Option<Checkpoint> {
     let (mut low, mut high) = (1, last);
     while low < high {
         let middle = low.midpoint(high);

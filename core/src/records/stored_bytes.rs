@@ -1,7 +1,7 @@
 //! Counts how many bytes of records each member has stored lately.
 //!
-//! Only a node that is short of disk space needs this, so nothing is kept on disk. The count goes back from the final block in
-//! small steps, and also counts each block that becomes final later.
+//! Only a node that is short of disk space needs this, so nothing is kept on disk. The count goes
+//! back from the final block in small steps, and also counts each block that becomes final later.
 
 use std::collections::BTreeMap;
 
@@ -33,23 +33,23 @@ pub(crate) struct StoredBytes {
 
 impl StoredBytes {
     /// A count that begins at the final block.
-    pub fn new(final_height: Height) -> StoredBytes {
+    pub(crate) fn new(final_height: Height) -> StoredBytes {
         let lowest = Some(final_height.next());
         StoredBytes { lowest, highest: final_height, ..StoredBytes::default() }
     }
 
     /// The member that has stored most, as far as the count has come.
-    pub fn largest_writer(&self) -> Option<PublicKey> {
+    pub(crate) fn largest_writer(&self) -> Option<PublicKey> {
         self.by_writer.iter().max_by_key(|(_, bytes)| **bytes).map(|(writer, _)| *writer)
     }
 
     /// Whether blocks are left to count.
-    pub fn has_work(&self, final_height: Height) -> bool {
+    pub(crate) fn has_work(&self, final_height: Height) -> bool {
         self.lowest.is_some() || self.highest < final_height
     }
 
     /// Counts a few more blocks, new ones first.
-    pub fn step(&mut self, db: &dyn Reader, index: &RecordIndex, final_height: Height) {
+    pub(crate) fn step(&mut self, db: &dyn Reader, index: &RecordIndex, final_height: Height) {
         for _ in 0..STEP_BLOCKS {
             if self.highest < final_height {
                 let next = index.at_or_above(db, self.highest.next());

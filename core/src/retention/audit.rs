@@ -1,7 +1,8 @@
 //! Checks that no record is missing, when pruned calls of programs leave holes in the numbers.
 //!
-//! A sealed state says how many records there are, and an agreed snapshot for how many it stands. The rest must be here. Each
-//! block is proven by its path, so no record counts twice. A first walk over the blocks finds the snapshots, and a second counts.
+//! A sealed state says how many records there are, and an agreed snapshot for how many it stands.
+//! The rest must be here. Each block is proven by its path, so no record counts twice. A first walk
+//! over the blocks finds the snapshots, and a second counts.
 
 use std::collections::BTreeMap;
 
@@ -35,13 +36,13 @@ pub(super) struct Audit {
 }
 
 impl Audit {
-    pub fn new(seal: &Checkpoint, state: &SealedState) -> Audit {
+    pub(crate) fn new(seal: &Checkpoint, state: &SealedState) -> Audit {
         let missing = state.writers.iter().map(|it| it.last).sum();
         Audit { seal: *seal, next: Height(1), missing, covered: None, gone: BTreeMap::new() }
     }
 
     /// Reads the next blocks. Returns `None` until done, and then whether no record is missing.
-    pub fn step(
+    pub(crate) fn step(
         &mut self,
         db: &mut Overlay,
         network: &Network,
@@ -53,7 +54,7 @@ impl Audit {
             let Some(point) = next else { return self.end_walk(db) };
             let messages = tables::body(db, &point).unwrap_or_default();
             match self.covered {
-                None => holders::count(db, network, &point, &messages),
+                None => holders::count_holders(db, network, &point, &messages),
                 Some(_) => self.tally(db, index, &point, &messages),
             }
             let reads = db.take_reads();
@@ -70,7 +71,7 @@ impl Audit {
             return Some(self.missing == 0);
         }
         let covered = self.covered.insert(SnapshotHeights::new());
-        for it in snapshot::newest_of_each(db) {
+        for it in snapshot::newest_per_topic(db) {
             self.missing = self.missing.saturating_sub(it.records);
             covered.insert(it.topic.clone(), it.height);
             self.gone.insert(it.topic, it.records);

@@ -1,10 +1,12 @@
-//! Fetches what lies below the floor: after a jump the blocks with records, and for an archive node all blocks.
+//! Fetches what lies below the floor: after a jump the blocks with records, and for an archive node
+//! all blocks.
 //!
-//! A path proves each block. That none is left out shows in the numbers: each writer's must run from 1 to the last one that
-//! the sealed state has. Where one is missing, we go back to the block of the number before it.
+//! A path proves each block. That none is left out shows in the numbers: each writer's must run
+//! from 1 to the last one that the sealed state has. Where one is missing, we go back to the block
+//! of the number before it.
 //!
-//! Where old calls may have gone, a hole proves nothing. Then the blocks are fetched to the end and counted (`audit.rs`), and all
-//! are asked for again if some are missing.
+//! Where old calls may have gone, a hole proves nothing. Then the blocks are fetched to the end and
+//! counted (`audit.rs`), and all are asked for again if some are missing.
 
 use super::audit::Audit;
 use super::old_blocks;
@@ -12,9 +14,9 @@ use crate::blocks::history;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::contract::pruned::{self, Filled, Floor, Gap};
+use crate::contract::pruned::{self, BackfillProgress, Floor, MissingRecords};
 use crate::contract::status::Fetching;
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::records::index::RecordIndex;
 use crate::rules::sealed::Anchor;
@@ -37,11 +39,11 @@ const RETRY_MS: u64 = 1_000;
 const FIRST_REQUEST: u32 = 3 << 30;
 
 /// Fetches the old blocks that this node skipped in a jump, or has pruned and now wants again.
-pub struct Backfill {
+pub(crate) struct Backfill {
     answer_ms: u64,
-    gap: Option<Gap>,
+    gap: Option<MissingRecords>,
     /// How far an archive node has refilled the history below its floor. `None` on other nodes.
-    fill: Option<(Filled, Floor)>,
+    fill: Option<(BackfillProgress, Floor)>,
     /// Whether pruned calls may leave holes in record numbers, so that an audit is needed.
     may_have_holes: bool,
     audit: Option<Audit>,
@@ -72,7 +74,7 @@ struct BlockRange {
 
 /// The result of handling a page of old blocks.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum PageOutcome {
     Unasked,
     /// This many blocks of the page were stored.
     Stored(usize),
@@ -82,9 +84,10 @@ pub enum Outcome {
 
 impl Backfill {
     /// Resumes from the progress that is stored in the database.
-    pub fn open(network: &Network, db: &dyn Reader) -> Backfill {
+    pub(crate) fn open(network: &Network, db: &dyn Reader) -> Backfill {
         let answer_ms = answer_ms(network.clock.slot_ms);
-        let (gap, lottery) = (pruned::get(db, Extra::Gap, &[]), Lottery::new(answer_ms));
+        let (gap, lottery) =
+            (pruned::get(db, RowKind::MissingRecords, &[]), Lottery::new(answer_ms));
         Backfill {
             answer_ms,
             gap,
@@ -100,29 +103,30 @@ impl Backfill {
     }
 
     /// Sets whether this is an archive node, which fetches all old blocks.
-    pub fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
+    pub(crate) fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
         if is_archive != self.fill.is_some() {
             let floor = Some(Floor::of(db)).filter(|floor| is_archive && floor.is_above(Height(0)));
-            self.fill =
-                floor.map(|floor| (pruned::get(db, Extra::Filled, &[]).unwrap_or_default(), floor));
+            self.fill = floor.map(|floor| {
+                (pruned::get(db, RowKind::BackfillProgress, &[]).unwrap_or_default(), floor)
+            });
             self.asked.take_if(|_| self.gap.is_none());
         }
     }
 
     /// Whether older records are missing.
-    pub fn lacks_records(&self) -> bool {
+    pub(crate) fn lacks_records(&self) -> bool {
         self.gap.is_some()
     }
 
     /// The last number of a writer up to which its records are here, if later ones are missing.
-    pub fn missing_after(&self, writer: &PublicKey) -> Option<u64> {
+    pub(crate) fn missing_after(&self, writer: &PublicKey) -> Option<u64> {
         let mut writers = self.gap.as_ref()?.writers.iter();
         writers.find(|it| it.writer == *writer && it.have < it.all).map(|it| it.have)
     }
 
     /// The progress of fetching old records, and that of an archive node's old blocks and seals.
-    pub fn status(&self) -> (Option<Fetching>, Option<Fetching>) {
-        let records = self.gap.as_ref().map(Gap::progress);
+    pub(crate) fn status(&self) -> (Option<Fetching>, Option<Fetching>) {
+        let records = self.gap.as_ref().map(MissingRecords::progress);
         let blocks = self.fill.map(|(filled, floor)| Fetching {
             have: filled.height.0 + filled.seal,
             all: floor.height.0 + floor.seal,
@@ -130,14 +134,15 @@ impl Backfill {
         (records, blocks)
     }
 
-    /// The seals that an archive node still lacks once it has all blocks: those after the first index, up to the second.
-    pub fn missing_seals(&self) -> Option<(u64, u64)> {
+    /// The seals that an archive node still lacks once it has all blocks: those after the first
+    /// index, up to the second.
+    pub(crate) fn missing_seals(&self) -> Option<(u64, u64)> {
         let (filled, floor) = self.fill.filter(|(filled, floor)| filled.height >= floor.height)?;
         Some((filled.seal, floor.seal))
     }
 
     /// Records that the old seals up to `index` are stored. True if that completes the history.
-    pub fn seals_came(&mut self, db: &mut Overlay, index: u64) -> bool {
+    pub(crate) fn on_seals_stored(&mut self, db: &mut Overlay, index: u64) -> bool {
         let Some((filled, floor)) =
             self.fill.as_mut().filter(|(it, floor)| it.seal != index || index >= floor.seal)
         else {
@@ -145,17 +150,17 @@ impl Backfill {
         };
         filled.seal = index;
         if index < floor.seal {
-            pruned::put(db, Extra::Filled, &[], filled);
+            pruned::put(db, RowKind::BackfillProgress, &[], filled);
             return false;
         }
-        pruned::put(db, Extra::Floor, &[], &Floor { height: Height(0), seal: 0, ..*floor });
-        db.delete(Table::OwnRecords, Extra::Filled.key(&[]));
+        pruned::put(db, RowKind::Floor, &[], &Floor { height: Height(0), seal: 0, ..*floor });
+        db.delete(Table::OwnRecords, RowKind::BackfillProgress.key(&[]));
         self.fill = None;
         true
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.next_range().map(|_| self.next_at)
     }
 
@@ -175,7 +180,7 @@ impl Backfill {
     }
 
     /// Requests the next page, or continues the audit. `sealed` is the newest adopted round seal.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         network: &Network,
@@ -183,7 +188,8 @@ impl Backfill {
         peers: &mut Peers,
         index: &mut RecordIndex,
     ) {
-        self.may_have_holes = sealed.state.rule_set().has_program_records() && network.source == Source::Members;
+        self.may_have_holes =
+            sealed.state.rule_set().has_program_records() && network.source == Source::Members;
         let Some(gap) = self.gap.as_mut().filter(|gap| gap.from > gap.until) else {
             return self.ask(ctx, &sealed.checkpoint, peers);
         };
@@ -197,7 +203,7 @@ impl Backfill {
             Some(true) => self.close_gap(ctx),
             Some(false) => {
                 gap.from = Height(1);
-                pruned::put(&mut ctx.db, Extra::Gap, &[], gap);
+                pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
                 self.source.take().inspect(|turn| peers.failed(turn.peer));
                 (self.audit, self.next_at) = (None, ctx.now.mono.plus(RETRY_MS));
             }
@@ -205,7 +211,7 @@ impl Backfill {
     }
 
     fn close_gap(&mut self, ctx: &mut EventContext) {
-        ctx.db.delete(Table::OwnRecords, Extra::Gap.key(&[]));
+        ctx.db.delete(Table::OwnRecords, RowKind::MissingRecords.key(&[]));
         let count = self.gap.take().map_or(0, |gap| gap.progress().all);
         ctx.out.note(Note::RecordsFetched { count });
         (self.audit, self.source) = (None, None);
@@ -243,7 +249,7 @@ impl Backfill {
     }
 
     /// Verifies and stores a peer's page of old blocks. `page` is `None` if the peer has none.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -251,18 +257,18 @@ impl Backfill {
         page: Option<(&[OldBlock], Height)>,
         network: &Network,
         peers: &mut Peers,
-    ) -> Outcome {
+    ) -> PageOutcome {
         let is_source = self.source.is_some_and(|source| source.peer == from);
         let Some((_, seal)) = self.asked.take_if(|(number, _)| is_source && *number == request)
         else {
-            return Outcome::Unasked;
+            return PageOutcome::Unasked;
         };
         let now = ctx.now.mono;
         let took_ms = self.answer_ms.saturating_sub(self.next_at.since(now));
         let Some(((blocks, next), range)) = page.zip(self.next_range()) else {
             peers.failed(from);
             (self.source, self.next_at) = (None, now.plus(RETRY_MS));
-            return Outcome::Stored(0);
+            return PageOutcome::Stored(0);
         };
         self.next_at = now.plus(PAUSE_MS);
         let mut stored = 0;
@@ -274,7 +280,7 @@ impl Backfill {
                 }) =>
             {
                 (self.source, self.next_at) = (None, Monotonic(u64::MAX));
-                return Outcome::Contradicts;
+                return PageOutcome::Contradicts;
             }
             Some(points) => {
                 let is_stored = |(point, block): &(&Point, &OldBlock)| {
@@ -290,7 +296,7 @@ impl Backfill {
             peers.ban(ctx, from, ByeReason::Invalid);
             self.source = None;
         }
-        Outcome::Stored(stored)
+        PageOutcome::Stored(stored)
     }
 
     /// Notes that a page is stored. False if its sender has left out a block.
@@ -298,9 +304,9 @@ impl Backfill {
         let Some(gap) = &mut self.gap else {
             if let Some((filled, _)) = &mut self.fill {
                 filled.height = Height(next.0 - 1);
-                pruned::put(&mut ctx.db, Extra::Filled, &[], filled);
+                pruned::put(&mut ctx.db, RowKind::BackfillProgress, &[], filled);
                 // If the node prunes again, it must start from the lowest block.
-                ctx.db.delete(Table::OwnRecords, Extra::Swept.key(&[]));
+                ctx.db.delete(Table::OwnRecords, RowKind::PruneProgress.key(&[]));
             }
             return true;
         };
@@ -329,7 +335,7 @@ impl Backfill {
         }
         holes.retain(|_| !self.may_have_holes);
         gap.from = holes.iter().copied().min().unwrap_or(next);
-        pruned::put(&mut ctx.db, Extra::Gap, &[], gap);
+        pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
         let Some(source) = self.source.as_mut().filter(|_| !holes.is_empty()) else { return true };
         let asked_from = std::mem::replace(&mut source.from, gap.from);
         holes.iter().all(|hole| *hole < asked_from)

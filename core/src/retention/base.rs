@@ -1,7 +1,8 @@
 //! Verifies and stores a *base*: what a node needs to start at a seal without the earlier blocks.
 //!
-//! One checkpoint in it is trusted. Its digest proves a state, whose voters prove the next certificate, and so on up to the
-//! newest. That proves the sealed block, its hash the headers below, and the lowest of these names the anchor.
+//! One checkpoint in it is trusted. Its digest proves a state, whose voters prove the next
+//! certificate, and so on up to the newest. That proves the sealed block, its hash the headers
+//! below, and the lowest of these names the anchor.
 
 use std::collections::BTreeSet;
 use std::iter::once;
@@ -23,7 +24,7 @@ use crate::types::point::SealRef;
 use crate::types::seal::{Quorum, Seal, Step};
 
 /// A base from which a node can start without earlier blocks, while it is received and verified.
-pub struct PendingBase {
+pub(crate) struct PendingBase {
     base: Base,
     /// The states received so far, one for each round seal of the base, in the same order.
     states: Vec<SealedState>,
@@ -33,7 +34,7 @@ pub struct PendingBase {
 }
 
 /// Reads the base of an adopted seal. `None` if it needs too many seals, or right after a jump.
-pub fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
+pub(crate) fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
     let sealed = tables::header(db, &seal.point())?;
     let (first, mut headers) = (sealed.anchor.index, vec![sealed.header]);
     for height in (1..seal.height.0).rev() {
@@ -132,7 +133,7 @@ fn named_by(header: &SignedHeader, network: &Network) -> SealRef {
 
 impl PendingBase {
     /// Returns `None` unless the base is consistent and contains the trusted checkpoint.
-    pub fn new(base: Base, trusted: &Checkpoint, network: &Network) -> Option<PendingBase> {
+    pub(crate) fn new(base: Base, trusted: &Checkpoint, network: &Network) -> Option<PendingBase> {
         let is_trusted = base.checkpoints().any(|it| it == trusted);
         let states = (base.anchor.index == 0).then(|| Anchor::genesis(network).state);
         (is_trusted && base.is_consistent(network)).then(|| PendingBase {
@@ -144,28 +145,28 @@ impl PendingBase {
     }
 
     /// The seal to start at.
-    pub fn seal(&self) -> &Checkpoint {
+    pub(crate) fn seal(&self) -> &Checkpoint {
         self.base.seal()
     }
 
     /// The state at the newest seal, once all states have arrived.
-    pub fn state(&self) -> Option<&SealedState> {
+    pub(crate) fn state(&self) -> Option<&SealedState> {
         self.states.last().filter(|_| self.missing_state().is_none())
     }
 
     /// Clamps the weight that the base claims to what is possible, given `weight` at `height`.
-    pub fn bound_weight(&mut self, height: Height, weight: u64) {
+    pub(crate) fn bound_weight(&mut self, height: Height, weight: u64) {
         let blocks = self.seal().height.0.saturating_sub(height.0);
         self.base.weight = self.base.weight.clamp(weight, weight.saturating_add(blocks));
     }
 
     /// The seal whose state has to come next.
-    pub fn missing_state(&self) -> Option<&Checkpoint> {
+    pub(crate) fn missing_state(&self) -> Option<&Checkpoint> {
         self.base.round_seals().nth(self.states.len())
     }
 
     /// Adds the next encoded state. False if it does not match its seal.
-    pub fn add_state(&mut self, bytes: &[u8]) -> bool {
+    pub(crate) fn add_state(&mut self, bytes: &[u8]) -> bool {
         let Some((seal, state)) = self.missing_state().zip(SealedState::from_bytes(bytes).ok())
         else {
             return false;
@@ -176,7 +177,7 @@ impl PendingBase {
     }
 
     /// Verifies up to `left` signatures. Returns whether all are done, or `None` if one is invalid.
-    pub fn verify(
+    pub(crate) fn verify(
         &mut self,
         left: &mut usize,
         network: &Network,
@@ -189,9 +190,9 @@ impl PendingBase {
                     self.states.get(self.base.state_position(self.verified_certificates))?;
                 let electorate = Electorate::new(&before.voters);
                 electorate.check_weight(certificate).ok()?;
-                let counts = (&mut self.verified_signatures, &mut *left);
+                let (done, left) = (&mut self.verified_signatures, &mut *left);
                 if !electorate
-                    .verify_some(certificate, Step::Commit, counts, network, verifier)
+                    .verify_within_budget(certificate, Step::Commit, done, left, network, verifier)
                     .ok()?
                 {
                     return Some(false);
@@ -204,13 +205,13 @@ impl PendingBase {
     }
 
     /// Whether the base's checkpoints equal our stored seals, up to the index `up_to`.
-    pub fn agrees_with(&self, db: &dyn Reader, up_to: u64) -> bool {
+    pub(crate) fn agrees_with(&self, db: &dyn Reader, up_to: u64) -> bool {
         let mut shared = self.base.checkpoints().filter(|it| it.index <= up_to);
         shared.all(|it| tables::seal(db, it.index).is_none_or(|held| held.checkpoint() == it))
     }
 
     /// Makes the verified seal the newest adopted one. The database holds no later seal or block.
-    pub fn store(&self, db: &mut Overlay) {
+    pub(crate) fn store(&self, db: &mut Overlay) {
         let Base { anchor, certificates, headers, messages, weight } = &self.base;
         let old: Vec<_> =
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
@@ -251,9 +252,9 @@ impl PendingBase {
     }
 }
 
-/// Stores a verified seal, unless it is there. It must bring the lists that differ from those of the seal before, or both if
-/// that is missing. `genesis` is needed for seal 1.
-pub fn store_seal(db: &mut Overlay, mut seal: Seal, genesis: Option<&Checkpoint>) {
+/// Stores a verified seal, unless it is there. It must bring the lists that differ from those of
+/// the seal before, or both if that is missing. `genesis` is needed for seal 1.
+pub(crate) fn store_seal(db: &mut Overlay, mut seal: Seal, genesis: Option<&Checkpoint>) {
     let checkpoint = seal.certificate.checkpoint;
     let index = checkpoint.index;
     if tables::seal(db, index).is_some() {

@@ -1,14 +1,15 @@
 //! Deletes old blocks whose records are all covered by snapshots (`docs/protocol/20-programs.md`).
 //!
-//! A snapshot may come long after pruning has passed a block. So this is a walk of its own, along the index of each topic.
+//! A snapshot may come long after pruning has passed a block. So this is a walk of its own, along
+//! the index of each topic.
 
 use std::collections::BTreeMap;
 
 use super::sweep::{ITEM_ROWS, Progress, PruneLimit, STEP_MESSAGES, STEP_ROWS};
 use crate::blocks::history;
-use crate::contract::pruned::{self, Swept};
+use crate::contract::pruned::{self, PruneProgress};
 use crate::contract::snapshot;
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::records::filter::Filter;
 use crate::records::index::RecordIndex;
 use crate::types::clock::Height;
@@ -28,9 +29,11 @@ pub(super) struct CallSweep {
 
 impl CallSweep {
     /// Starts a pass that uses only the snapshots agreed before the round of `limit`.
-    pub fn new(db: &dyn Reader, limit: PruneLimit) -> CallSweep {
-        let swept = pruned::get::<Swept>(db, Extra::Swept, &[]).unwrap_or_default().height;
-        let covered: SnapshotHeights = snapshot::newest_of_each(db)
+    pub(crate) fn new(db: &dyn Reader, limit: PruneLimit) -> CallSweep {
+        let swept = pruned::get::<PruneProgress>(db, RowKind::PruneProgress, &[])
+            .unwrap_or_default()
+            .height;
+        let covered: SnapshotHeights = snapshot::newest_per_topic(db)
             .filter_map(|newest| {
                 let old = snapshot::agreed(db, &newest.topic).find(|it| it.since < limit.round)?;
                 Some((old.snapshot.topic, old.snapshot.height.min(swept)))
@@ -40,7 +43,7 @@ impl CallSweep {
     }
 
     /// Deletes the next covered blocks, within the budget of one step.
-    pub fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> Progress {
+    pub(crate) fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> Progress {
         let (end, mut read) = (db.written() + STEP_ROWS - ITEM_ROWS, 0);
         while db.written() <= end && read < STEP_MESSAGES {
             let Some((topic, from)) = self.left.pop_first() else { return Progress::Done };
@@ -73,7 +76,7 @@ pub(super) fn is_covered(covered: &SnapshotHeights, height: Height, messages: &[
 /// Notes that records of a topic below a height may be gone.
 pub(super) fn note_gone(db: &mut Overlay, topic: &str, below: Height) {
     if below > snapshot::calls_gone_below(db, topic) {
-        pruned::put(db, Extra::CallsGone, topic.as_bytes(), &below);
+        pruned::put(db, RowKind::CallsPrunedBelow, topic.as_bytes(), &below);
     }
 }
 
@@ -88,7 +91,7 @@ pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, m
     ];
     let is_shared = |seal: &u64| beside.iter().flatten().any(|at| named(db, *at) == Some(*seal));
     if let Some(seal) = named(db, height).filter(|seal| !is_shared(seal)) {
-        db.delete(Table::OwnRecords, Extra::Named.key(&seal.to_be_bytes()));
+        db.delete(Table::OwnRecords, RowKind::NamedCheckpoint.key(&seal.to_be_bytes()));
     }
     for record in records(messages) {
         note_gone(db, &record.topic, height.next());

@@ -8,7 +8,7 @@ use super::{base, extent};
 use crate::blocks::history;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::snapshot::Snapshot;
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::finality::certificates::voters_after;
 use crate::finality::links;
 use crate::records::holders;
@@ -80,7 +80,7 @@ impl<'a> Export<'a> {
             pruned::block_from(&db, from).filter(|it| it.height <= self.sealed.height)
         {
             let messages = tables::body(&db, &point).unwrap_or_default();
-            holders::count(&mut db, self.network, &point, &messages);
+            holders::count_holders(&mut db, self.network, &point, &messages);
             from = point.height.next();
         }
         extent::newest_snapshots(&db)
@@ -116,7 +116,8 @@ impl<'a> Export<'a> {
         (at.checkpoint == self.sealed).then_some(at).ok_or(ExportError::Unconnected)
     }
 
-    /// The first seal from an index on as pieces, and its index. No pieces if it does not follow from the position.
+    /// The first seal from an index on as pieces, and its index. No pieces if it does not follow
+    /// from the position.
     fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<Piece>, u64)> {
         let (db, network) = (self.db, self.network);
         let is_next = at.voters.is_some() && at.checkpoint.index + 1 == from;
@@ -153,7 +154,8 @@ impl<'a> Export<'a> {
         Some(Seal { certificate, registry: Some(registry), voters: Some(voters) })
     }
 
-    /// The blocks above one height and up to another, and the nodes of the tree that stand for missing ones.
+    /// The blocks above one height and up to another, and the nodes of the tree that stand for
+    /// missing ones.
     fn send_blocks(
         &self,
         above: Height,
@@ -229,10 +231,12 @@ impl<'a> Export<'a> {
     }
 }
 
-/// What only this node knows: records and votes that wait, duties, evidence, a halt, addresses, and whom it watches.
+/// What only this node knows: records and votes that wait, duties, evidence, a halt, addresses, and
+/// whom it watches.
 pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
     (0..).zip(PRIVATE).flat_map(move |(position, table)| {
-        let from = if table == Table::OwnRecords { Extra::Invitation.key(&[]) } else { Vec::new() };
+        let from =
+            if table == Table::OwnRecords { RowKind::Invitation.key(&[]) } else { Vec::new() };
         let rows =
             tables::entries(db, table, from).take_while(move |(key, _)| is_private(table, key));
         rows.map(move |(key, value)| Item(Piece::Private(position, key, value)))

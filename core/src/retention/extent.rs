@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::item::{Item, Piece};
 use super::{calls, old_blocks};
-use crate::contract::pruned::{self, Filled, Floor, Swept};
+use crate::contract::pruned::{self, BackfillProgress, Floor, PruneProgress};
 use crate::contract::snapshot::{self, Snapshot};
-use crate::contract::tables::{Extra, Reader};
+use crate::contract::tables::{Reader, RowKind};
 use crate::types::clock::Height;
 use crate::types::key::PublicKey;
 
 /// The most topics that a [`GapFinder`] remembers. Any member can make up topics.
 const TOPICS_MAX: usize = 256;
 
-/// How far pruning and fetching have come. Two views of a database with the same extent have the same sealed history, up to the
-/// last seal of the older view.
+/// How far pruning and fetching have come. Two views of a database with the same extent have the
+/// same sealed history, up to the last seal of the older view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Extent {
     floor: Floor,
-    swept: Option<Swept>,
-    filled: Option<Filled>,
+    swept: Option<PruneProgress>,
+    filled: Option<BackfillProgress>,
     lacks_records: bool,
     calls_gone: Vec<(Vec<u8>, Height)>,
 }
@@ -29,17 +29,17 @@ impl Extent {
     pub fn of(db: &dyn Reader) -> Extent {
         Extent {
             floor: Floor::of(db),
-            swept: pruned::get(db, Extra::Swept, &[]),
-            filled: pruned::get(db, Extra::Filled, &[]),
+            swept: pruned::get(db, RowKind::PruneProgress, &[]),
+            filled: pruned::get(db, RowKind::BackfillProgress, &[]),
             lacks_records: pruned::missing_records(db).is_some(),
-            calls_gone: pruned::rows(db, Extra::CallsGone, &[]).collect(),
+            calls_gone: pruned::rows(db, RowKind::CallsPrunedBelow, &[]).collect(),
         }
     }
 }
 
 /// The newest agreed snapshot of each topic.
 pub fn newest_snapshots(db: &dyn Reader) -> Vec<Snapshot> {
-    snapshot::newest_of_each(db).collect()
+    snapshot::newest_per_topic(db).collect()
 }
 
 /// Finds out from the items of a history whether calls are missing in it. It verifies nothing.
@@ -48,7 +48,8 @@ pub struct GapFinder {
     /// The highest record number seen from each writer.
     numbers: BTreeMap<PublicKey, u64>,
     has_gaps: bool,
-    /// The topics of which a member has said that it holds a snapshot. Only their calls can be pruned.
+    /// The topics of which a member has said that it holds a snapshot. Only their calls can be
+    /// pruned.
     topics: BTreeSet<String>,
 }
 

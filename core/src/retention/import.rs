@@ -1,10 +1,12 @@
 //! Fills an empty database from an export, which it trusts no more than it would trust a peer.
 //!
-//! Seals are verified from genesis on, one after another or by links. Blocks must link to each other, and each run of them must end
-//! in one that a seal or a path proves. The numbers of the records show that none is left out, or `audit.rs` does. The head is checked as in a
-//! jump. Only old readings of the figures cannot be proven.
+//! Seals are verified from genesis on, one after another or by links. Blocks must link to each
+//! other, and each run of them must end in one that a seal or a path proves. The numbers of the
+//! records show that none is left out, or `audit.rs` does. The head is checked as in a jump. Only
+//! old readings of the figures cannot be proven.
 //!
-//! What it writes counts only when [`Import::finish`] has succeeded, so it goes into a database of its own.
+//! What it writes counts only when [`Import::finish`] has succeeded, so it goes into a database of
+//! its own.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,8 +22,8 @@ use crate::blocks::history;
 use crate::contract::event::Outbox;
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Batch, Extra, Overlay, Reader, Table};
-use crate::finality::certificates::{Certificates, SealVerdict};
+use crate::contract::tables::{self, Batch, Overlay, Reader, RowKind, Table};
+use crate::finality::certificates::{AddSealResult, Certificates};
 use crate::records::index::RecordIndex;
 use crate::records::own_records::OwnRecords;
 use crate::rules::figures::Figures;
@@ -152,8 +154,8 @@ impl Import {
         }
     }
 
-    /// Prunes some of what was taken, so that a long history fits on a small machine. It keeps `keep_ms` before the round
-    /// `newest`. `None` when there is no more to prune.
+    /// Prunes some of what was taken, so that a long history fits on a small machine. It keeps
+    /// `keep_ms` before the round `newest`. `None` when there is no more to prune.
     pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
         let limit = PruneLimit::new(db, &self.network, newest, self.anchor, keep_ms);
         let mut db = Some(Overlay::new(db)).filter(|_| matches!(self.head, Head::Awaited))?;
@@ -198,7 +200,7 @@ impl Import {
         old_blocks::store(&mut ctx.db, &point, block);
         self.anchor = block.anchor.index.min(block.header.header.seal.index);
         if let Some((key, own_records)) = &mut self.own {
-            own_records.look_into(
+            own_records.scan_block(
                 ctx,
                 key,
                 point.height,
@@ -215,7 +217,7 @@ impl Import {
         link.check(&trusted, &self.network, &self.verifier)
             .map_err(|_| ImportError::Seal(index))?;
         self.check_certified(&checkpoint)?;
-        pruned::put(db, Extra::Link, &index.to_be_bytes(), link);
+        pruned::put(db, RowKind::Link, &index.to_be_bytes(), link);
         self.at.advance_to_link(link);
         self.floor.height = self.floor.height.max(checkpoint.height);
         self.floor.seal = index + 1;
@@ -241,7 +243,7 @@ impl Import {
             }
             None => {
                 let link =
-                    pruned::get::<SignedSeal>(db, Extra::Link, &checkpoint.index.to_be_bytes());
+                    pruned::get::<SignedSeal>(db, RowKind::Link, &checkpoint.index.to_be_bytes());
                 self.at.voters.is_none()
                     && checkpoint == before
                     && link.is_some_and(|it| it.certificate == seal.certificate)
@@ -303,7 +305,7 @@ impl Import {
         }
         pruned::put(
             db,
-            Extra::Floor,
+            RowKind::Floor,
             &[],
             &Floor { height, seal: first.min(seal.index), is_weight_borrowed: true },
         );
@@ -388,7 +390,7 @@ impl Import {
         match piece {
             Piece::Certified(seal) => {
                 let checkpoint = seal.certificate.checkpoint;
-                (certificates.add(ctx, seal) == SealVerdict::Added).then_some(())?;
+                (certificates.add(ctx, seal) == AddSealResult::Added).then_some(())?;
                 chain.certified(&checkpoint, &ctx.db);
             }
             Piece::Unsealed(Block { header, messages }) => {
@@ -428,7 +430,7 @@ impl Import {
             for block in &change.applied {
                 let at = pruned::header_at(&ctx.db, block.point.height)
                     .map_or(ctx.now.wall, |it| it.header.header.timestamp);
-                own_records.look_into(ctx, key, block.point.height, at, &block.body.messages);
+                own_records.scan_block(ctx, key, block.point.height, at, &block.body.messages);
             }
         }
         chain.breach().is_none().then_some(())
@@ -445,8 +447,8 @@ fn store_figures(
     db.put(Table::Figures, key.to_vec(), figures);
     if let Some(registry) = registry {
         let digest = registry_digest(registry);
-        pruned::put(db, Extra::Day, &key, &digest);
-        pruned::keep_registry(db, &digest, registry);
+        pruned::put(db, RowKind::DailyRegistry, &key, &digest);
+        pruned::store_registry(db, &digest, registry);
     }
 }
 

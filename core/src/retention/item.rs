@@ -1,9 +1,9 @@
-//! What an export is made of (`docs/protocol/13-storage.md`). Items are values of the protocol, not rows, so they are the
-//! same on every machine, and those of different nodes fit together.
+//! What an export is made of (`docs/protocol/13-storage.md`). Items are values of the protocol, not
+//! rows, so they are the same on every machine, and those of different nodes fit together.
 
 use serde::{Deserialize, Serialize};
 
-use crate::contract::tables::{Extra, Table};
+use crate::contract::tables::{RowKind, Table};
 use crate::rules::figures::Figures;
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::rules::sealed::{Anchor, STATE_BYTES_MAX};
@@ -39,7 +39,8 @@ pub struct Item(pub(super) Piece);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "one at a time")]
 pub(super) enum Piece {
-    /// A node of the tree over all blocks, where blocks are missing: its last block, its level, and its root.
+    /// A node of the tree over all blocks, where blocks are missing: its last block, its level, and
+    /// its root.
     Node(Height, u8, Hash),
     Block(OldBlock),
     /// The next seal, or the seal of the preceding link with its registry and voters.
@@ -115,5 +116,5 @@ impl Position {
 
 /// Whether a row of one of the [`PRIVATE`] tables is private. The others follow from the blocks.
 pub(super) fn is_private(table: Table, key: &[u8]) -> bool {
-    table != Table::OwnRecords || Extra::Invitation.rest(key).is_some()
+    table != Table::OwnRecords || RowKind::Invitation.strip_prefix(key).is_some()
 }

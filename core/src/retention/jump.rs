@@ -1,10 +1,11 @@
 //! The jump: a node that is far behind starts at the newest seal (`docs/protocol/12-sync.md`).
 //!
 //! 1. Several peers are asked for the links from our root to their newest seals (`jump/search.rs`).
-//! 2. A third of the root's voters could invent all later voters. So every recent seal that a peer has proven must lead to
-//!    the newest one. If not, we do not jump, and try again.
+//! 2. A third of the root's voters could invent all later voters. So every recent seal that a peer
+//!    has proven must lead to the newest one. If not, we do not jump, and try again.
 //! 3. One peer sends what it takes to go on from there (`jump/download.rs`).
-//! 4. All that is stored in one batch, and the node goes on as after a restart. Older records follow (`backfill.rs`).
+//! 4. All that is stored in one batch, and the node goes on as after a restart. Older records
+//!    follow (`backfill.rs`).
 
 mod download;
 mod landing;
@@ -31,7 +32,7 @@ use crate::types::message::{ByeReason, Message};
 use crate::types::network::Network;
 
 use download::Download;
-pub use landing::Landing;
+pub(crate) use landing::VerifiedJump;
 use search::{Failure, Search, SearchStep};
 use trigger::{Cause, Trigger};
 
@@ -50,7 +51,7 @@ const BACKOFF_PEERS_MAX: usize = 256;
 const FIRST_REQUEST: u32 = 1 << 31;
 
 /// Decides when this node skips to the newest seal instead of replaying blocks, and does so.
-pub struct Jump {
+pub(crate) struct Jump {
     network: Rc<Network>,
     verifier: Verifier,
     answer_ms: u64,
@@ -78,7 +79,7 @@ struct Attempt {
 }
 
 impl Jump {
-    pub fn new(network: Rc<Network>, verifier: Verifier) -> Jump {
+    pub(crate) fn new(network: Rc<Network>, verifier: Verifier) -> Jump {
         let answer_ms = answer_ms(network.clock.slot_ms);
         Jump {
             network,
@@ -97,24 +98,24 @@ impl Jump {
     }
 
     /// The stage of the jump, for `status`.
-    pub fn state(&self) -> Option<JumpState> {
+    pub(crate) fn state(&self) -> Option<JumpState> {
         self.state
     }
 
     /// Whether seals have proven that we are behind.
-    pub fn is_proven_behind(&self) -> bool {
+    pub(crate) fn is_proven_behind(&self) -> bool {
         self.state == Some(JumpState::Disputed)
             || self.attempt.as_ref().is_some_and(|it| it.download.is_some())
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.due
     }
 
-    /// Until when seals need not be fetched one by one, since a jump would make that useless. Only a node whose own clock says
-    /// that it is far behind waits at all.
-    pub fn holds_walk_until(&self, now: Now, chain: &Chain) -> Option<Monotonic> {
+    /// Until when seals need not be fetched one by one, since a jump would make that useless. Only
+    /// a node whose own clock says that it is far behind waits at all.
+    pub(crate) fn delays_seal_fetch_until(&self, now: Now, chain: &Chain) -> Option<Monotonic> {
         let (round, _) = self.network.clock.at(now.wall)?;
         let is_far = round.0 >= Cause::FarBehind.least_index(chain.sealed().checkpoint.round.0);
         let until = self.wanted_since.map(|since| since.plus(GRACE_TIMEOUTS * self.answer_ms));
@@ -122,18 +123,18 @@ impl Jump {
     }
 
     /// Gives up the attempt that is under way.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         (self.attempt, self.state, self.due) = (None, None, None);
     }
 
     /// Starts or continues an attempt to jump. Returns the result once it is verified.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         chain: &Chain,
         peers: &mut Peers,
         is_archive: bool,
-    ) -> Option<Landing> {
+    ) -> Option<VerifiedJump> {
         let now = ctx.now.mono;
         let wanted = self.trigger.evaluate(now, chain, peers, is_archive, self.answer_ms);
         // A peer that keeps reconnecting must not delay the ordinary fetching of seals each time.
@@ -172,7 +173,7 @@ impl Jump {
     }
 
     /// A peer answers with `Past`, `State` or `Gone`. Returns whether we have asked for it.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         now: Monotonic,
         from: PeerId,
@@ -341,7 +342,7 @@ impl Jump {
         ctx: &mut EventContext,
         attempt: &mut Attempt,
         peers: &mut Peers,
-    ) -> Option<Landing> {
+    ) -> Option<VerifiedJump> {
         let (peer, mut download) = attempt.download.take_if(|_| attempt.asked.is_empty())?;
         if !self.ask(ctx, attempt, peer, |request| download.next_request(request)) {
             let most = ctx.budget.left_for(Consumer::Certificates);
@@ -351,7 +352,7 @@ impl Jump {
             ctx.budget.spend(most - left);
             match verified {
                 Some(true) => {
-                    return Some(Landing { links: download.links, start: download.start? });
+                    return Some(VerifiedJump { links: download.links, start: download.start? });
                 }
                 Some(false) => self.due = Some(ctx.now.mono),
                 None => {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::blocks::history;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Extra, MainRecord, Overlay, Reader, StoredHeader, Table};
+use crate::contract::tables::{self, MainRecord, Overlay, Reader, RowKind, StoredHeader, Table};
 use crate::rules::state::Undo;
 use crate::rules::validity::check_size;
-use crate::rules::written::number_of;
+use crate::rules::written::record_number;
 use crate::types::block::{BlockBody, messages_root};
 use crate::types::checkpoint::{Checkpoint, registry_digest};
 use crate::types::clock::Height;
@@ -20,20 +20,20 @@ use crate::types::tx::Tx;
 
 /// Reads blocks one after another, and sends no seal or registry twice in a row.
 #[derive(Default)]
-pub struct BlockReader {
+pub(crate) struct BlockReader {
     named: Option<Checkpoint>,
 }
 
 impl BlockReader {
     /// Reads a stored block, without its Merkle path or the registry of its writers.
-    pub fn read(&mut self, db: &dyn Reader, point: &Point) -> Option<OldBlock> {
+    pub(crate) fn read(&mut self, db: &dyn Reader, point: &Point) -> Option<OldBlock> {
         let StoredHeader { header, weight, anchor } = tables::header(db, point)?;
         let messages = tables::body(db, point)?;
         Some(OldBlock { header, messages, weight, anchor, path: None, named: None, registry: None })
     }
 
     /// Adds what a proof needs to show the names of the block's writers.
-    pub fn add_names(
+    pub(crate) fn add_names(
         &mut self,
         db: &dyn Reader,
         network: &Network,
@@ -51,14 +51,14 @@ impl BlockReader {
     }
 }
 
-pub fn has_records(messages: &[Tx]) -> bool {
-    messages.iter().any(|message| number_of(message).is_some())
+pub(crate) fn has_records(messages: &[Tx]) -> bool {
+    messages.iter().any(|message| record_number(message).is_some())
 }
 
 /// The lowest and the highest record number of each writer in a block.
-pub fn record_number_ranges(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
+pub(crate) fn record_number_ranges(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
     let mut found = BTreeMap::new();
-    for (sender, number) in messages.iter().filter_map(|it| Some((it.sender, number_of(it)?))) {
+    for (sender, number) in messages.iter().filter_map(|it| Some((it.sender, record_number(it)?))) {
         let (low, high) = found.entry(sender).or_insert((number, number));
         (*low, *high) = (number.min(*low), number.max(*high));
     }
@@ -66,32 +66,33 @@ pub fn record_number_ranges(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> 
 }
 
 /// Whether the messages are those that the header names.
-pub fn body_matches(header: &SignedHeader, messages: &[Tx]) -> bool {
+pub(crate) fn body_matches(header: &SignedHeader, messages: &[Tx]) -> bool {
     let ids: Vec<_> = messages.iter().map(Tx::id).collect();
     header.header.height > Height(0)
         && check_size(messages).is_ok()
         && messages_root(&ids) == header.header.messages_root
 }
 
-/// Stores the seal and the registry that come with a proven block. False if they are not the ones that it names, or are missing.
-pub fn store_names(db: &mut Overlay, network: &Network, block: &OldBlock) -> bool {
+/// Stores the seal and the registry that come with a proven block. False if they are not the ones
+/// that it names, or are missing.
+pub(crate) fn store_names(db: &mut Overlay, network: &Network, block: &OldBlock) -> bool {
     if !needs_names(network, block) {
         return true;
     }
     let seal = block.header.header.seal;
     if let Some(named) = block.named.filter(|named| named.seal() == seal) {
-        pruned::put(db, Extra::Named, &seal.index.to_be_bytes(), &named);
+        pruned::put(db, RowKind::NamedCheckpoint, &seal.index.to_be_bytes(), &named);
         if let Some(registry) =
             block.registry.as_ref().filter(|it| registry_digest(it) == named.registry)
         {
-            pruned::keep_registry(db, &named.registry, registry);
+            pruned::store_registry(db, &named.registry, registry);
         }
     }
     pruned::registry_after(db, network, seal.index).is_some_and(|(named, _)| named.seal() == seal)
 }
 
 /// Stores a proven block as one of the best chain, unless it is there.
-pub fn store(db: &mut Overlay, point: &Point, block: &OldBlock) {
+pub(crate) fn store(db: &mut Overlay, point: &Point, block: &OldBlock) {
     if tables::main_hash(db, point.height).is_none() {
         let fields = &block.header.header;
         // Pruning goes by the anchor, and must not delete the seal that a block names.
@@ -102,7 +103,7 @@ pub fn store(db: &mut Overlay, point: &Point, block: &OldBlock) {
             weight: block.weight.min(point.height.0),
             anchor,
         };
-        let record = MainRecord { hash: point.hash, undo: Undo::of_sealed(fields) };
+        let record = MainRecord { hash: point.hash, undo: Undo::for_sealed_block(fields) };
         db.put(Table::Main, tables::height_key(point.height), &record);
         db.put(Table::Headers, tables::point_key(point), &stored);
         db.put_body(point, BlockBody::from(block.messages.clone()));

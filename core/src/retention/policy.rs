@@ -1,4 +1,5 @@
-//! For how long a node keeps blocks without records. The owner and the free room decide, and no rule depends on it.
+//! For how long a node keeps blocks without records. The owner and the free room decide, and no
+//! rule depends on it.
 
 use serde::{Deserialize, Serialize};
 

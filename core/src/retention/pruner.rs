@@ -1,4 +1,5 @@
-//! When a node prunes: once a day, in small steps, and not what a member with an older program still needs.
+//! When a node prunes: once a day, in small steps, and not what a member with an older program
+//! still needs.
 
 use super::calls::CallSweep;
 use super::policy::{Retention, Room};
@@ -20,7 +21,7 @@ const PAUSE_MS: u64 = 50;
 
 /// Schedules the passes of pruning, and runs each in small steps.
 #[derive(Default)]
-pub struct Pruner {
+pub(crate) struct Pruner {
     retention: Retention,
     is_paused: bool,
     /// The pass that is under way, and the floor before it.
@@ -33,11 +34,12 @@ pub struct Pruner {
 
 impl Pruner {
     /// Takes the setting, and how much room is left. While `is_paused`, nothing is deleted.
-    pub fn set(&mut self, retention: Retention, is_paused: bool) {
+    pub(crate) fn set_retention(&mut self, retention: Retention, is_paused: bool) {
         if retention != self.retention {
             (self.next_step_at, self.waits_for) = (Monotonic(0), None);
         }
-        // A pass goes on when it has made room. Otherwise the database would stay at the threshold, and prune all day.
+        // A pass goes on when it has made room. Otherwise the database would stay at the threshold,
+        // and prune all day.
         if retention.keep != self.retention.keep || retention.room > self.retention.room {
             self.pass = None;
         }
@@ -45,31 +47,31 @@ impl Pruner {
     }
 
     /// Abandons the current pass and schedules a new one, because a jump has replaced the chain.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         (self.pass, self.next_step_at) = (None, Monotonic(0));
     }
 
-    pub fn retention(&self) -> Retention {
+    pub(crate) fn retention(&self) -> Retention {
         self.retention
     }
 
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.pass.is_some()
     }
 
     /// The member because of whom the last pass has ended early.
-    pub fn waits_for(&self) -> Option<PublicKey> {
+    pub(crate) fn waits_for(&self) -> Option<PublicKey> {
         self.waits_for
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         let has_work = self.pass.is_some() || self.retention.keep_ms().is_some();
         (has_work && !self.is_paused).then_some(self.next_step_at)
     }
 
     /// Prunes one step if it is time. Returns true when a pass ends that has raised the floor.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         chain: &Chain,
@@ -84,7 +86,7 @@ impl Pruner {
         let (sealed, keep_ms) = (chain.sealed(), self.retention.keep_ms().unwrap_or(u64::MAX));
         let (limit, before) = *self.pass.get_or_insert_with(|| {
             self.calls = None;
-            let (newest, anchor) = (sealed.checkpoint.round, chain.oldest_state(&ctx.db));
+            let (newest, anchor) = (sealed.checkpoint.round, chain.oldest_state_index(&ctx.db));
             (PruneLimit::new(&ctx.db, network, newest, anchor, keep_ms), Floor::of(&ctx.db))
         });
         let must_prune = self.retention.room >= Room::Short;
@@ -92,8 +94,9 @@ impl Pruner {
             .ready()
             .find(|peer| peer.masternode && peer.floor.is_none() && peer.tip.is_some());
         let needed_by = |messages: &[Tx]| {
-            let mut old =
-                versions::shown_in(messages).filter(|it| it.1 < FIRST_THAT_JUMPS).map(|it| it.0);
+            let mut old = versions::heartbeat_versions(messages)
+                .filter(|it| it.1 < FIRST_THAT_JUMPS)
+                .map(|it| it.0);
             let is_member =
                 |key: &PublicKey| sealed.state.member(&network.address_of(key)).is_some();
             let heard =

@@ -1,4 +1,5 @@
-//! Answers to peers that start at the newest seal, or fetch older blocks. Reads only, within limits.
+//! Answers to peers that start at the newest seal, or fetch older blocks. Reads only, within
+//! limits.
 
 use super::base;
 use super::old_blocks::{BlockReader, has_records};
@@ -20,7 +21,7 @@ const PAGE_BYTES: usize = 256 * 1024;
 const PATHS_MAX: usize = 32;
 
 /// The data from which requests for links, bases and old blocks are answered.
-pub struct Sources<'a> {
+pub(crate) struct HistoryServer<'a> {
     pub db: &'a dyn Reader,
     pub network: &'a Network,
     /// The newest adopted seal.
@@ -28,10 +29,10 @@ pub struct Sources<'a> {
     pub index: &'a RecordIndex,
 }
 
-impl Sources<'_> {
+impl HistoryServer<'_> {
     /// Answers a peer's request for history. `None` if we lack the data or it fits no frame.
-    pub fn answer(&self, question: &PastQuestion) -> Option<PastAnswer> {
-        let Sources { db, network, sealed, .. } = *self;
+    pub(crate) fn answer(&self, question: &PastQuestion) -> Option<PastAnswer> {
+        let HistoryServer { db, network, sealed, .. } = *self;
         let answer = match *question {
             PastQuestion::Link { from } => {
                 let link = links::first_from(db, network, from.min(sealed.index))?;

@@ -1,13 +1,14 @@
 //! One step of pruning: which rows are deleted, and which stay (`docs/protocol/13-storage.md`).
 //!
-//! Blocks are looked at from the lowest up. A seal is looked at when no block is left that has it as its anchor. Each step
-//! leaves a database that is whole, so a power cut may come between any two.
+//! Blocks are looked at from the lowest up. A seal is looked at when no block is left that has it
+//! as its anchor. Each step leaves a database that is whole, so a power cut may come between any
+//! two.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::blocks::history;
-use crate::contract::pruned::{self, Floor, Swept};
-use crate::contract::tables::{self, Extra, Overlay, Reader, StoredHeader, StoredSeal, Table};
+use crate::contract::pruned::{self, Floor, PruneProgress};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, StoredSeal, Table};
 use crate::finality::certificates::voters_after;
 use crate::finality::links;
 use crate::rules::proof::SignedSeal;
@@ -23,14 +24,15 @@ pub(super) const STEP_ROWS: usize = 256;
 pub(super) const STEP_MESSAGES: usize = 2_000;
 /// The most rows that pruning one block or seal changes: up to two on each level of the tree.
 pub(super) const ITEM_ROWS: usize = 72;
-/// The blocks of this many round seals stay, however old they are. A start reads the last rounds that have blocks.
+/// The blocks of this many round seals stay, however old they are. A start reads the last rounds
+/// that have blocks.
 const KEPT_SEALS: u64 = 8;
 /// A link is kept when 1/N of the voters' weight has changed, so that links share enough voters.
 const LINK_CHANGE_DIVISOR: u64 = 10;
 
 /// Where pruning stops: it deletes only blocks that are both before `round` and below `height`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PruneLimit {
+pub(crate) struct PruneLimit {
     pub(super) round: Round,
     height: Height,
 }
@@ -40,7 +42,7 @@ type NeededBy<'a> = &'a dyn Fn(&[Tx]) -> Option<PublicKey>;
 
 /// Why a step has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Progress {
+pub(crate) enum Progress {
     More,
     Done,
     /// The next block is still needed by this member.
@@ -48,10 +50,11 @@ pub enum Progress {
 }
 
 impl PruneLimit {
-    /// Keeps `keep_ms` before the round `newest`, and the last seals up to `anchor`, the oldest whose state is in use.
+    /// Keeps `keep_ms` before the round `newest`, and the last seals up to `anchor`, the oldest
+    /// whose state is in use.
     ///
     /// Age counts from a sealed round, so a wrong clock prunes nothing.
-    pub fn new(
+    pub(crate) fn new(
         db: &dyn Reader,
         network: &Network,
         newest: Round,
@@ -69,20 +72,20 @@ impl PruneLimit {
 }
 
 /// Prunes the next blocks and seals, within the budget of one step.
-pub fn step(
+pub(crate) fn step(
     db: &mut Overlay,
     network: &Network,
     limit: PruneLimit,
     needed_by: NeededBy,
 ) -> Progress {
-    let before = (pruned::get(db, Extra::Swept, &[]).unwrap_or_default(), Floor::of(db));
+    let before = (pruned::get(db, RowKind::PruneProgress, &[]).unwrap_or_default(), Floor::of(db));
     let mut sweep = Sweep { db, network, swept: before.0, floor: before.1 };
     let progress = sweep.run(limit, needed_by);
     let Sweep { swept, floor, .. } = sweep;
     if (swept, floor) != before {
-        pruned::put(db, Extra::Swept, &[], &swept);
-        pruned::put(db, Extra::Floor, &[], &floor);
-        db.delete(Table::OwnRecords, Extra::Filled.key(&[]));
+        pruned::put(db, RowKind::PruneProgress, &[], &swept);
+        pruned::put(db, RowKind::Floor, &[], &floor);
+        db.delete(Table::OwnRecords, RowKind::BackfillProgress.key(&[]));
     }
     progress
 }
@@ -90,7 +93,7 @@ pub fn step(
 struct Sweep<'a, 'b> {
     db: &'a mut Overlay<'b>,
     network: &'a Network,
-    swept: Swept,
+    swept: PruneProgress,
     floor: Floor,
 }
 
@@ -145,8 +148,8 @@ impl Sweep<'_, '_> {
             return;
         }
         if let Some((checkpoint, registry)) = pruned::registry_after(self.db, self.network, index) {
-            pruned::put(self.db, Extra::Named, &index.to_be_bytes(), &checkpoint);
-            pruned::keep_registry(self.db, &checkpoint.registry, &registry);
+            pruned::put(self.db, RowKind::NamedCheckpoint, &index.to_be_bytes(), &checkpoint);
+            pruned::store_registry(self.db, &checkpoint.registry, &registry);
         }
     }
 
@@ -158,7 +161,7 @@ impl Sweep<'_, '_> {
             self.thin_figures(checkpoint);
         }
         if let (Source::Members, Some(registry)) = (self.network.source, &stored.seal.registry) {
-            pruned::keep_registry(self.db, &checkpoint.registry, registry);
+            pruned::store_registry(self.db, &checkpoint.registry, registry);
         }
         if let Some(before) = tables::seal(self.db, self.swept.seal) {
             let over = BTreeSet::from([self.swept.seal, before.registry_at, before.voters_at]);
@@ -174,7 +177,7 @@ impl Sweep<'_, '_> {
 
     fn keep_link(&mut self, index: u64) {
         let kept =
-            |index: u64| pruned::get::<SignedSeal>(self.db, Extra::Link, &index.to_be_bytes());
+            |index: u64| pruned::get::<SignedSeal>(self.db, RowKind::Link, &index.to_be_bytes());
         if kept(index).is_some() {
             self.swept.link = index;
             return;
@@ -190,7 +193,7 @@ impl Sweep<'_, '_> {
         let is_last = self.db.get(Table::Seals, &tables::index_key(index + 1)).is_none();
         let has_changed = |voters: &[Voter]| voters_differ_much(&last, voters);
         if is_listed || is_last || has_changed(&link.voters) || has_changed(&after(index)) {
-            pruned::put(self.db, Extra::Link, &index.to_be_bytes(), &link);
+            pruned::put(self.db, RowKind::Link, &index.to_be_bytes(), &link);
             self.swept.link = index;
         }
     }
@@ -205,8 +208,8 @@ impl Sweep<'_, '_> {
             self.db.delete(Table::Figures, key.to_vec());
         } else if self.db.get(Table::Figures, &key).is_some() {
             if let Some((_, registry)) = pruned::registry_after(self.db, self.network, seal.index) {
-                pruned::put(self.db, Extra::Day, &key, &seal.registry);
-                pruned::keep_registry(self.db, &seal.registry, &registry);
+                pruned::put(self.db, RowKind::DailyRegistry, &key, &seal.registry);
+                pruned::store_registry(self.db, &seal.registry, &registry);
             }
         }
     }

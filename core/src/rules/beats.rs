@@ -1,7 +1,7 @@
 //! Beats: the rounds in which an idle network forges (`docs/protocol/19-rules-2.md`).
 //!
-//! Only beats add weight to a chain, move the beacon, make a seal full, and count in the figures. Otherwise whoever wakes the quiet
-//! rounds would gain by it. Under rules 1 every round is a beat.
+//! Only beats add weight to a chain, move the beacon, make a seal full, and count in the figures.
+//! Otherwise whoever wakes the quiet rounds would gain by it. Under rules 1 every round is a beat.
 
 use crate::rules::beacon::COMMITMENT_ROUNDS;
 use crate::rules::sealed::SealedState;
@@ -66,7 +66,8 @@ impl Beats {
         Round(round.0.checked_next_multiple_of(self.rounds).unwrap_or(u64::MAX))
     }
 
-    /// The round in which the secret is due that a heartbeat of this round commits to. Outside beats it commits to nothing.
+    /// The round in which the secret is due that a heartbeat of this round commits to. Outside
+    /// beats it commits to nothing.
     pub fn due_of(self, heartbeat: Round) -> Option<Round> {
         self.has(heartbeat).then(|| self.from(Round(heartbeat.0.saturating_add(COMMITMENT_ROUNDS))))
     }

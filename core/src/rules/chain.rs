@@ -1,9 +1,10 @@
 //! Fork choice: which of two chains through the last seal is better (`docs/protocol.md` §9).
 //!
-//! The better chain is the one on which more jurors took part: for each round its distinct forgers are counted, and the
-//! counts added up. An attacker with a few keys cannot fake that. Between equal chains the greater height decides; then, at
-//! the first block in which they differ, the earlier slot; and last the lower hash there. The hash comes last because a
-//! forger can try millions of blocks until one has a low hash.
+//! The better chain is the one on which more jurors took part: for each round its distinct forgers
+//! are counted, and the counts added up. An attacker with a few keys cannot fake that. Between
+//! equal chains the greater height decides; then, at the first block in which they differ, the
+//! earlier slot; and last the lower hash there. The hash comes last because a forger can try
+//! millions of blocks until one has a low hash.
 
 use std::cmp::Ordering;
 
@@ -35,7 +36,8 @@ impl ChainWeight {
     }
 }
 
-/// Compares two chains of the same weight and height by their first blocks that differ: `Greater` when `a` is better.
+/// Compares two chains of the same weight and height by their first blocks that differ: `Greater`
+/// when `a` is better.
 pub(crate) fn compare_forks(a: &Fork, b: &Fork) -> Ordering {
     (b.round, b.slot).cmp(&(a.round, a.slot)).then_with(|| b.hash.cmp(&a.hash))
 }

@@ -1,15 +1,21 @@
-//! How the members of a network decide who belongs to it, and which values its parameters have (`docs/protocol.md` §5).
+//! How the members of a network decide who belongs to it, and which values its parameters have
+//! (`docs/protocol.md` §5).
 //!
-//! On a network without a PoW ledger there is no outside list of members, so the members vote on who joins and who leaves. On every
-//! network they vote on parameters. Each member can send a *ballot*: the list of all decisions that it is for at the moment. Blocks
-//! collect the ballots, and a seal carries out a decision when voters with more than two thirds of the weight are for it.
+//! On a network without a PoW ledger there is no outside list of members, so the members vote on
+//! who joins and who leaves. On every network they vote on parameters. Each member can send a
+//! *ballot*: the list of all decisions that it is for at the moment. Blocks collect the ballots,
+//! and a seal carries out a decision when voters with more than two thirds of the weight are for
+//! it.
 //!
-//! - A ballot replaces the member's previous one. So a ballot that comes twice changes nothing, and a vote is taken back by a ballot
-//!   without it. Ballots that come too late are sorted out before (`SealedStateBuilder::record_ballot`).
-//! - A seal carries out at most one decision. Two at once could together do what each alone may not, such as drop the last
-//!   two voters. Under rules 2 it carries out all decisions on parameters beside that one.
+//! - A ballot replaces the member's previous one. So a ballot that comes twice changes nothing, and
+//!   a vote is taken back by a ballot without it. Ballots that come too late are sorted out before
+//!   (`SealedStateBuilder::record_ballot`).
+//! - A seal carries out at most one decision. Two at once could together do what each alone may
+//!   not, such as drop the last two voters. Under rules 2 it carries out all decisions on
+//!   parameters beside that one.
 //! - No decision is carried out that could keep the members from making the next one.
-//! - When a decision is made, all votes that contradict it are deleted. Otherwise old votes would undo it some day.
+//! - When a decision is made, all votes that contradict it are deleted. Otherwise old votes would
+//!   undo it some day.
 //! - A vote counts for a week, so that nobody is admitted by votes that everybody has forgotten.
 
 use std::collections::BTreeMap;
@@ -24,7 +30,7 @@ use crate::types::clock::{DAY_MS, Round};
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
-    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source, RuleSet,
+    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, RuleSet, Setting, Source,
 };
 
 /// How long a vote counts.
@@ -74,7 +80,8 @@ pub struct Tally {
     pub since: Round,
 }
 
-/// Takes in a new ballot. It replaces the member's last one, but a vote that was on that one keeps its age.
+/// Takes in a new ballot. It replaces the member's last one, but a vote that was on that one keeps
+/// its age.
 pub fn cast(ballots: &mut Ballots, member: PublicKey, round: Round, decisions: &[Decision]) {
     let last = ballots.remove(&member).unwrap_or_default();
     let choice = |decision: &Decision| {
@@ -88,8 +95,8 @@ pub fn cast(ballots: &mut Ballots, member: PublicKey, round: Round, decisions: &
 
 /// All decisions that some voter is for, the one that has been open for the longest time first.
 ///
-/// Not all voters on seals can decide (`Decided::may_decide`). The weight of the others is not in the total either: otherwise a few
-/// like them would make every decision impossible.
+/// Not all voters on seals can decide (`Decided::may_decide`). The weight of the others is not in
+/// the total either: otherwise a few like them would make every decision impossible.
 pub fn tally(
     ballots: &Ballots,
     voters: &[Voter],
@@ -116,8 +123,9 @@ pub fn tally(
     open
 }
 
-/// Carries out the decision that a seal of this round makes, if any. `before` is what was decided up to now. Returns the same after
-/// the decision, and the ballots that still count. `voters` are all who vote on this seal, whether they have signed it or not.
+/// Carries out the decision that a seal of this round makes, if any. `before` is what was decided
+/// up to now. Returns the same after the decision, and the ballots that still count. `voters` are
+/// all who vote on this seal, whether they have signed it or not.
 pub fn decide(
     mut ballots: Ballots,
     voters: &[Voter],
@@ -130,7 +138,7 @@ pub fn decide(
     let tallies = tally(&ballots, voters, &before, network).into_iter();
     let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
     let rules = RuleSet::from_settings(&before.later_parameters);
-let is_setting =
+    let is_setting =
         |it: &Decision| rules.decides_settings_together() && matches!(it, Decision::Set(_));
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
     settings.sort_unstable();
@@ -158,11 +166,11 @@ let is_setting =
 
 /// Whether a vote that somebody has cast in the round `since` still counts.
 pub fn is_fresh(since: Round, round: Round, network: &Network) -> bool {
-    round < end_of_vote(since, network)
+    round < vote_expiry(since, network)
 }
 
 /// The round in which a vote that was cast in the round `since` expires.
-pub(crate) fn end_of_vote(since: Round, network: &Network) -> Round {
+pub(crate) fn vote_expiry(since: Round, network: &Network) -> Round {
     Round(since.0.saturating_add(VOTE_LIFETIME_MS.div_ceil(network.clock.round_ms())))
 }
 
@@ -173,9 +181,10 @@ impl Decided {
         is_in && self.voids.binary_search(address).is_err()
     }
 
-    /// Whether a voter on seals can vote on decisions, too. One that the members have dropped or voided cannot, although it may vote on
-    /// seals until others have taken over. One that has left the registry of a PoW ledger can: nobody has decided against it.
-    /// Otherwise the first founder of a ledger network who registers there could decide everything alone.
+    /// Whether a voter on seals can vote on decisions, too. One that the members have dropped or
+    /// voided cannot, although it may vote on seals until others have taken over. One that has left
+    /// the registry of a PoW ledger can: nobody has decided against it. Otherwise the first founder
+    /// of a ledger network who registers there could decide everything alone.
     fn may_decide(&self, key: &PublicKey, network: &Network) -> bool {
         let address = network.address_of(key);
         match network.source {
@@ -203,8 +212,8 @@ impl Decided {
         }
     }
 
-    /// What is decided after this decision. `None` if the decision cannot be carried out, because the members might be unable to
-    /// make another one after it.
+    /// What is decided after this decision. `None` if the decision cannot be carried out, because
+    /// the members might be unable to make another one after it.
     pub(super) fn with_decision(
         &self,
         decision: &Decision,
@@ -242,7 +251,7 @@ impl Decided {
     /// The values that a parameter of rules 1 can be given at present.
     pub fn range(&self, parameter: Parameter, network: &Network) -> RangeInclusive<u64> {
         let rules = RuleSet::from_settings(&self.later_parameters);
-match parameter == Parameter::RecordBytes && rules.has_program_records() {
+        match parameter == Parameter::RecordBytes && rules.has_program_records() {
             true => 0..=RULES_2_RECORD_BYTES_MAX,
             false => parameter.range(&self.parameters, &network.constants, self.registry.len()),
         }
@@ -250,8 +259,9 @@ match parameter == Parameter::RecordBytes && rules.has_program_records() {
 
     /// Gives a parameter another value, or `None` if that is out of its bounds.
     ///
-    /// The bounds of later parameters are not known here. All versions must come to the same state, so the value is taken as it is,
-    /// and a version that knows the parameter has to read a value out of bounds as the nearest one within.
+    /// The bounds of later parameters are not known here. All versions must come to the same state,
+    /// so the value is taken as it is, and a version that knows the parameter has to read a value
+    /// out of bounds as the nearest one within.
     fn set(&mut self, setting: Setting, network: &Network) -> Option<()> {
         let Some(known) = Parameter::of(setting.parameter) else {
             let later = &mut self.later_parameters;

@@ -1,4 +1,5 @@
-//! Counts the figures of the members (`figures.rs`) from the blocks since the last seal (`docs/protocol.md` §16, §17).
+//! Counts the figures of the members (`figures.rs`) from the blocks since the last seal
+//! (`docs/protocol.md` §16, §17).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -15,7 +16,7 @@ use crate::types::tx::{Body, Tx};
 
 /// Updates the members' performance figures with each block since the last seal.
 #[derive(Debug, Clone)]
-pub struct FigureCounter {
+pub(crate) struct FigureCounter {
     rounds: u64,
     members: BTreeMap<Address, MemberFigures>,
     /// The present round, and who was heard in it.
@@ -27,14 +28,14 @@ pub struct FigureCounter {
 
 impl FigureCounter {
     /// Starts from the figures of the last seal, whose block is of `round`.
-    pub fn new(last: &Figures, round: Round) -> FigureCounter {
+    pub(crate) fn new(last: &Figures, round: Round) -> FigureCounter {
         let members = last.members.iter().map(|it| (it.address, *it)).collect();
         FigureCounter { rounds: last.rounds, members, round, heard: BTreeSet::new(), reports: None }
     }
 
-    /// Called before the first block of a round, with the plans of this round and of the round before. `weight_of` gives the weights of members,
-    /// which are needed to finish the last round.
-    pub fn begin_round(
+    /// Called before the first block of a round, with the plans of this round and of the round
+    /// before. `weight_of` gives the weights of members, which are needed to finish the last round.
+    pub(crate) fn begin_round(
         &mut self,
         plan: &Plan,
         plan_before: Rc<Plan>,
@@ -51,7 +52,7 @@ impl FigureCounter {
     }
 
     /// Finishes the last round and begins one that is not a beat, whose blocks are not counted.
-    pub fn skip_round(
+    pub(crate) fn skip_round(
         &mut self,
         round: Round,
         network: &Network,
@@ -62,7 +63,13 @@ impl FigureCounter {
     }
 
     /// Counts a block of the current round. Only the first block of a forging slot earns credit.
-    pub fn add(&mut self, header: &Header, is_further: bool, messages: &[Tx], network: &Network) {
+    pub(crate) fn add(
+        &mut self,
+        header: &Header,
+        is_further: bool,
+        messages: &[Tx],
+        network: &Network,
+    ) {
         self.member(network.address_of(&header.forger)).blocks +=
             u64::from(!is_further && network.clock.is_forging(header.slot));
         self.heard.insert(header.forger);
@@ -75,7 +82,7 @@ impl FigureCounter {
     }
 
     /// The figures that these members would have if the current round ended now.
-    pub fn read(
+    pub(crate) fn read(
         &self,
         network: &Network,
         weight_of: impl Fn(&Address) -> u64,

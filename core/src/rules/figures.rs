@@ -1,17 +1,21 @@
-//! How well members do their work, in figures that all nodes compute alike (`docs/protocol.md` §16).
+//! How well members do their work, in figures that all nodes compute alike
+//! (`docs/protocol.md` §16).
 //!
-//! The owner of a member wants to see how reliable it is, and whoever pays rewards needs sums that nobody can dispute. So the figures are
-//! counted from the blocks, and are part of the sealed state. They work like an electricity meter: the counters only grow, and what a member
-//! has done in a month is the difference of two readings. So a node needs no old blocks for them.
+//! The owner of a member wants to see how reliable it is, and whoever pays rewards needs sums that
+//! nobody can dispute. So the figures are counted from the blocks, and are part of the sealed
+//! state. They work like an electricity meter: the counters only grow, and what a member has done
+//! in a month is the difference of two readings. So a node needs no old blocks for them.
 //!
-//! When a member leaves the network, its counters are deleted, and they start at zero if it comes back. The counting is in `figure_counter.rs`.
+//! When a member leaves the network, its counters are deleted, and they start at zero if it comes
+//! back. The counting is in `figure_counter.rs`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::address::Address;
 use crate::types::clock::Round;
 
-/// Pings are counted in a histogram, because a median cannot be kept as a running total. These are the upper bounds of its buckets.
+/// Pings are counted in a histogram, because a median cannot be kept as a running total. These are
+/// the upper bounds of its buckets.
 pub const LATENCY_BOUNDS_MS: [u16; 8] = [5, 10, 20, 50, 100, 200, 500, u16::MAX];
 
 /// The performance counters of all members at one seal.
@@ -31,7 +35,8 @@ pub struct MemberFigures {
     pub since: Round,
     /// Rounds in which it was heard: it forged a block, or a block had a message of it.
     pub rounds: u64,
-    /// Slots in which it was the juror, which means that only it could produce a block. Rounds without any block do not count.
+    /// Slots in which it was the juror, which means that only it could produce a block. Rounds
+    /// without any block do not count.
     pub slots: u64,
     /// The number of blocks that the member has produced.
     pub blocks: u64,
@@ -96,7 +101,8 @@ impl TestFigures {
         self.pings[LATENCY_BOUNDS_MS.partition_point(|bound| *bound < took_ms)] += 1;
     }
 
-    /// The lowest of [`LATENCY_BOUNDS_MS`] within which at least half of the pings were answered. `None` without a ping.
+    /// The lowest of [`LATENCY_BOUNDS_MS`] within which at least half of the pings were answered.
+    /// `None` without a ping.
     pub fn median_latency_ms(&self) -> Option<u16> {
         let all: u64 = self.pings.iter().sum();
         let mut within = 0;

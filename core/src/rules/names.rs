@@ -1,7 +1,8 @@
 //! Looks up the address and the member's name for a public key, to show them to people.
 //!
-//! People know the members of a network by their names, programs by their addresses. So everything that is shown of a member has
-//! both, and takes them from here. What is then printed, the name or the address, is decided by [`title`](crate::types::name::title).
+//! People know the members of a network by their names, programs by their addresses. So everything
+//! that is shown of a member has both, and takes them from here. What is then printed, the name or
+//! the address, is decided by [`title`](crate::types::name::title).
 
 use super::sealed::SealedState;
 use crate::types::address::Address;

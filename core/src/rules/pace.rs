@@ -6,15 +6,18 @@ use crate::types::network::{BEAT_ROUNDS, PACE_MS, RuleSet};
 /// The first *late* view under rules 2, in which a seal may add at most one block.
 pub(crate) const LATE_VIEW: u32 = 3;
 /// Under rules 2, a chain may grow by this many rounds' worth of blocks above the newest seal.
-pub(crate) const BOUND_ROUNDS: u64 = 3;
+pub(crate) const UNSEALED_ROUNDS_MAX: u64 = 3;
 
 impl SealedState {
     /// Whether the members have decided on rules 2.
     pub fn has_rules_2(&self) -> bool {
-        self.rule_set() >= RuleSet::V2 }
+        self.rule_set() >= RuleSet::V2
+    }
 
-/// The rules that hold after this seal.
-pub(crate) fn rule_set(&self) -> RuleSet { RuleSet::from_settings(&self.later_parameters) }
+    /// The rules that hold after this seal.
+    pub(crate) fn rule_set(&self) -> RuleSet {
+        RuleSet::from_settings(&self.later_parameters)
+    }
 
     /// The shortest time between two blocks of one slot, if records are sealed at once.
     pub(crate) fn pace_ms(&self) -> Option<u64> {

@@ -1,12 +1,15 @@
-//! The plan of a round: who may forge in which slot, who tests whom, and whom each masternode dials (`docs/protocol.md` §6).
+//! The plan of a round: who may forge in which slot, who tests whom, and whom each masternode dials
+//! (`docs/protocol.md` §6).
 //!
-//! All nodes must draw the same lots without talking to each other. The obvious seed, the hash of the last block, has two faults:
-//! two forks would have different jurors, and a forger could try many versions of its block until the next round suits it.
-//! So the plan follows from two things only: the number of the round and the sealed state of the round's *anchor*. The anchor is
-//! the seal that the last block before the round names; forks nearly always name the same one.
+//! All nodes must draw the same lots without talking to each other. The obvious seed, the hash of
+//! the last block, has two faults: two forks would have different jurors, and a forger could try
+//! many versions of its block until the next round suits it. So the plan follows from two things
+//! only: the number of the round and the sealed state of the round's *anchor*. The anchor is the
+//! seal that the last block before the round names; forks nearly always name the same one.
 //!
-//! Jurors and dial lists are drawn in the same way: hash the random seed of that state (the *beacon*) with each candidate,
-//! and take the lowest hashes. Why nobody can choose the beacon is explained in `beacon.rs`.
+//! Jurors and dial lists are drawn in the same way: hash the random seed of that state (the
+//! *beacon*) with each candidate, and take the lowest hashes. Why nobody can choose the beacon is
+//! explained in `beacon.rs`.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +32,8 @@ const PLANS_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub round: Round,
-    /// The juror of each forging slot, and with a pace (§19) of each seal slot; empty when nobody is active, as on a network without founders.
+    /// The juror of each forging slot, and with a pace (§19) of each seal slot; empty when nobody
+    /// is active, as on a network without founders.
     pub jurors: Vec<Address>,
     /// The tests of each forging slot, in the order drawn.
     pub tests: Vec<Vec<Test>>,
@@ -89,14 +93,16 @@ impl Plan {
     }
 }
 
-/// Draws a juror for each slot: the owners of the tickets with the lowest hashes, in the order of these hashes.
+/// Draws a juror for each slot: the owners of the tickets with the lowest hashes, in the order of
+/// these hashes.
 fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> {
     let ticket_holders = ticket_holders(state, round);
     let total: u64 = ticket_holders.iter().map(|(_, weight)| weight).sum();
     if total == 0 {
         return Vec::new();
     }
-    // With fewer tickets than slots everybody gets two tickets for one, or three, and so on: the chances stay the same.
+    // With fewer tickets than slots everybody gets two tickets for one, or three, and so on: the
+    // chances stay the same.
     let times = (slots as u64).div_ceil(total).max(1);
     let mut prefix = Hasher::new("ticket");
     prefix.update(&state.beacon.0);
@@ -118,8 +124,8 @@ fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> 
     tickets.into_iter().map(|(_, address, _)| address).collect()
 }
 
-/// Who takes part in the draw, and with how many tickets: the active members that have no penalty and are not voided. If there are
-/// none, all active ones take part, because somebody must forge.
+/// Who takes part in the draw, and with how many tickets: the active members that have no penalty
+/// and are not voided. If there are none, all active ones take part, because somebody must forge.
 fn ticket_holders(state: &SealedState, round: Round) -> Vec<(Address, u64)> {
     let weight_of =
         |address: &Address| state.member(address).map_or(0, |entry| u64::from(entry.weight));
@@ -132,7 +138,8 @@ fn ticket_holders(state: &SealedState, round: Round) -> Vec<(Address, u64)> {
     if eligible.is_empty() { all } else { eligible }
 }
 
-/// Draws the tests of a slot among the registered masternodes. The juror of the slot is left out: it is busy with its block.
+/// Draws the tests of a slot among the registered masternodes. The juror of the slot is left out:
+/// it is busy with its block.
 fn draw_tests(
     network: &Network,
     state: &SealedState,
@@ -177,8 +184,9 @@ fn draw_tests(
     tests
 }
 
-/// The members that the node with the address `own` dials in a round, sorted: the `dial_count` active ones with the lowest
-/// hashes, and for a juror the other jurors too. Observers have such a list as well, by the address of their key.
+/// The members that the node with the address `own` dials in a round, sorted: the `dial_count`
+/// active ones with the lowest hashes, and for a juror the other jurors too. Observers have such a
+/// list as well, by the address of their key.
 pub fn dial_list(state: &SealedState, plan: &Plan, own: &Address) -> Vec<Address> {
     let rank = dial_ranking(state, plan, own);
     let others = state.active().filter(|entry| entry.address != *own);
@@ -193,9 +201,9 @@ pub fn dial_list(state: &SealedState, plan: &Plan, own: &Address) -> Vec<Address
     list.into_iter().collect()
 }
 
-/// Whether `listed` is on the dial list of `dialler`. A node asks this about each masternode that connects to it, so the
-/// whole list is not drawn: as soon as `dial_count` others are found that come first, the answer is no. That mostly takes a
-/// few dozen hashes.
+/// Whether `listed` is on the dial list of `dialler`. A node asks this about each masternode that
+/// connects to it, so the whole list is not drawn: as soon as `dial_count` others are found that
+/// come first, the answer is no. That mostly takes a few dozen hashes.
 pub fn is_on_dial_list(
     state: &SealedState,
     plan: &Plan,
@@ -216,7 +224,8 @@ pub fn is_on_dial_list(
     state.active_at(listed).is_some() && before.take(count).count() < count
 }
 
-/// The function that ranks members for the dial list of `dialler`: those with the lowest values are on it.
+/// The function that ranks members for the dial list of `dialler`: those with the lowest values are
+/// on it.
 fn dial_ranking(
     state: &SealedState,
     plan: &Plan,
@@ -235,22 +244,25 @@ fn dial_ranking(
 
 /// The seals whose states are known here, and the plans drawn from them.
 ///
-/// In a seal the voters agree on a *checkpoint*: a block, its round, and the state after it. An [`Anchor`] is a seal together
-/// with this state.
+/// In a seal the voters agree on a *checkpoint*: a block, its round, and the state after it. An
+/// [`Anchor`] is a seal together with this state.
 ///
-/// A round can have different anchors on different forks, when the last block before the round names a newer seal on one fork
-/// than on the other. So the caller says which seal is the anchor, and gets the plan drawn from it.
+/// A round can have different anchors on different forks, when the last block before the round
+/// names a newer seal on one fork than on the other. So the caller says which seal is the anchor,
+/// and gets the plan drawn from it.
 #[derive(Debug)]
 pub struct Plans {
     network: Rc<Network>,
-    /// By the index of the seal: 1 for the first seal after genesis, and so on. All forks share the seal of an index. Only if
-    /// the network has split can there be a second one (§10), and then we adopt only one of the two: the other never gets here.
+    /// By the index of the seal: 1 for the first seal after genesis, and so on. All forks share the
+    /// seal of an index. Only if the network has split can there be a second one (§10), and then we
+    /// adopt only one of the two: the other never gets here.
     anchors: RefCell<BTreeMap<u64, Rc<Anchor>>>,
     cache: RefCell<PlanCache>,
 }
 
-/// The plans used last, by anchor and round. When there are too many, the one that was not used for the longest time is dropped.
-/// To find it, the calls of [`Plans::of`] are counted, and each plan is stored with the number of the last call that returned it.
+/// The plans used last, by anchor and round. When there are too many, the one that was not used for
+/// the longest time is dropped. To find it, the calls of [`Plans::of`] are counted, and each plan
+/// is stored with the number of the last call that returned it.
 #[derive(Debug, Default)]
 struct PlanCache {
     plans: BTreeMap<(SealRef, Round), (u64, Rc<Plan>)>,
@@ -293,8 +305,9 @@ impl Plans {
         anchors.values().rev().find(|anchor| anchor.checkpoint.height <= height).cloned()
     }
 
-    /// Whether the voters have sealed this block as the last one of this round. A juror of the same round may have built another
-    /// block on it that the voters did not know. That block comes too late and is refused (§9). Genesis closes no round.
+    /// Whether the voters have sealed this block as the last one of this round. A juror of the same
+    /// round may have built another block on it that the voters did not know. That block comes too
+    /// late and is refused (§9). Genesis closes no round.
     pub fn closes(&self, block: &BlockHash, round: Round) -> bool {
         let anchors = self.anchors.borrow();
         let checkpoints = anchors.values().map(|anchor| &anchor.checkpoint);
@@ -318,7 +331,8 @@ impl Plans {
         }
         let plan = Rc::new(Plan::new(&self.network, &anchor.state, round));
         if cache.plans.len() >= PLANS_MAX {
-            // The plan of the present round is used at every event, so it stays while old rounds are being fetched.
+            // The plan of the present round is used at every event, so it stays while old rounds
+            // are being fetched.
             let oldest = cache.plans.iter().min_by_key(|(_, (last, _))| *last).map(|(it, _)| *it);
             oldest.map(|key| cache.plans.remove(&key));
         }

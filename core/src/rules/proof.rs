@@ -1,8 +1,8 @@
-//! Proofs: anybody can check, without a node, that a member has written something and that the others have sealed it
-//! (`docs/protocol.md` §14).
+//! Proofs: anybody can check, without a node, that a member has written something and that the
+//! others have sealed it (`docs/protocol.md` §14).
 //!
-//! Whoever checks a proof has the network file, or at least the id of the network, which says who has founded it. From there a chain of hashes and signatures leads to
-//! the record:
+//! Whoever checks a proof has the network file, or at least the id of the network, which says who
+//! has founded it. From there a chain of hashes and signatures leads to the record:
 //!
 //! ```text
 //! network file: founders ─signed→ seal 12 ─signed→ … ─signed→ seal 4711
@@ -10,16 +10,20 @@
 //!                                                             block ─ root of the tree over its messages ─ record
 //! ```
 //!
-//! **Why not every seal.** Voters change, and each seal says who signs the next. A proof with all seals since the founding would grow for ever.
-//! So seals are left out as long as voters with more than a third of the weight of the last one have signed the next one, too: at least one
-//! of them is honest, if at most a third is not, and an honest voter signs only what its network has agreed on. Tendermint's light clients
-//! do the same ("skipping verification"); but here trust does not expire.
+//! **Why not every seal.** Voters change, and each seal says who signs the next. A proof with all
+//! seals since the founding would grow for ever. So seals are left out as long as voters with more
+//! than a third of the weight of the last one have signed the next one, too: at least one of them
+//! is honest, if at most a third is not, and an honest voter signs only what its network has agreed
+//! on. Tendermint's light clients do the same ("skipping verification"); but here trust does not
+//! expire.
 //!
-//! **What the time is worth.** It is that of the block, and so it is as its forger says. A forger can date a block back into a slot that was empty, if
-//! no other block has come since, for example while all members were switched off.
+//! **What the time is worth.** It is that of the block, and so it is as its forger says. A forger
+//! can date a block back into a slot that was empty, if no other block has come since, for example
+//! while all members were switched off.
 //!
-//! **What a proof is worth.** It is as good as the keys from which it starts. When voters were gone for good, their network has gone on from a
-//! checkpoint that brought new ones (§2). Then a proof starts from there, and not from the founders.
+//! **What a proof is worth.** It is as good as the keys from which it starts. When voters were gone
+//! for good, their network has gone on from a checkpoint that brought new ones (§2). Then a proof
+//! starts from there, and not from the founders.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -47,7 +51,8 @@ mod mailed;
 
 /// The first line of a proof.
 const TITLE: &str = "hypernode-proof/1";
-/// The longest proof that is read, in bytes. One of a network with 4,096 members takes 800 KiB for each seal in it.
+/// The longest proof that is read, in bytes. One of a network with 4,096 members takes 800 KiB for
+/// each seal in it.
 pub const PROOF_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A proof that a record is in a sealed block, which can be checked without a node.
@@ -62,7 +67,8 @@ pub struct Proof {
     pub writer: Option<Membership>,
     /// The Merkle path from the block to the history root of the proof's last seal.
     pub in_history: Inclusion,
-    /// Seals that lead from there to one that covers the block, ascending. Empty if the listed checkpoint is the last seal itself.
+    /// Seals that lead from there to one that covers the block, ascending. Empty if the listed
+    /// checkpoint is the last seal itself.
     pub seals: Vec<SignedSeal>,
 }
 
@@ -80,7 +86,8 @@ pub struct Membership {
 pub struct Root {
     /// The definition of the network (§2), with its founders.
     pub network: Vec<u8>,
-    /// If voters were gone for good: the newest listed checkpoint that brings others, and these. They count instead of the founders.
+    /// If voters were gone for good: the newest listed checkpoint that brings others, and these.
+    /// They count instead of the founders.
     pub listed: Option<(Checkpoint, Vec<Voter>)>,
 }
 
@@ -102,7 +109,8 @@ pub struct Proven {
     pub name: Option<Name>,
     /// The last seal of the proof, which covers the block.
     pub seal: Checkpoint,
-    /// How many voters have signed it, and how many there were. `None` if the network file itself lists the seal.
+    /// How many voters have signed it, and how many there were. `None` if the network file itself
+    /// lists the seal.
     pub signed: Option<(usize, usize)>,
 }
 
@@ -175,7 +183,8 @@ impl Trusted {
         let keys = signers.filter_map(|at| Some(seal.voters.get(usize::from(at))?.public_key));
         let known = keys.filter_map(|key| self.voters.position(&key));
         let weight = known.map(|at| self.voters.weight(at)).sum();
-        is_later && (next.signers == self.checkpoint.voters || self.voters.is_third(weight))
+        is_later
+            && (next.signers == self.checkpoint.voters || self.voters.exceeds_one_third(weight))
     }
 
     /// Makes `seal` the trusted one. The caller must have checked it.
@@ -257,7 +266,8 @@ impl Proof {
         text
     }
 
-    /// A proof from its text. Only the text that [`Proof::to_text`] makes is one. Mails and editors may change the ends of its lines.
+    /// A proof from its text. Only the text that [`Proof::to_text`] makes is one. Mails and editors
+    /// may change the ends of its lines.
     pub fn parse(text: &str) -> Result<Proof, ProofError> {
         let text: String = text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect();
         let mut lines = Lines { rest: text.lines().peekable(), number: 0 };

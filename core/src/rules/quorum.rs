@@ -1,4 +1,5 @@
-//! The voters who decide on one seal: their weights, who proposes, and whether they have a quorum (`docs/protocol.md` §10).
+//! The voters who decide on one seal: their weights, who proposes, and whether they have a quorum
+//! (`docs/protocol.md` §10).
 //!
 //! One third and two thirds are always counted by weight, not by heads.
 
@@ -71,17 +72,18 @@ impl Electorate {
         is_two_thirds(weight, self.total)
     }
 
-    /// Whether this weight is more than one third. Then at least one honest voter is among those who have it.
-    pub(crate) fn is_third(&self, weight: u64) -> bool {
+    /// Whether this weight is more than one third. Then at least one honest voter is among those
+    /// who have it.
+    pub(crate) fn exceeds_one_third(&self, weight: u64) -> bool {
         3 * weight > self.total
     }
 
-    /// The voter that may propose in a view of the seal `index`, by its position in `voters()`. `beacon` is that of the seal
-    /// before. None when there are no voters.
+    /// The voter that may propose in a view of the seal `index`, by its position in `voters()`.
+    /// `beacon` is that of the seal before. None when there are no voters.
     ///
-    /// Voters take turns, so that one who is away cannot hold up view after view. When all had their turn, the next *cycle*
-    /// begins. In each cycle they come in the order of H("proposer", beacon ‖ index ‖ cycle ‖ address), lowest first
-    /// (`docs/protocol/10-seals.md`).
+    /// Voters take turns, so that one who is away cannot hold up view after view. When all had
+    /// their turn, the next *cycle* begins. In each cycle they come in the order of H("proposer",
+    /// beacon ‖ index ‖ cycle ‖ address), lowest first (`docs/protocol/10-seals.md`).
     pub fn proposer(&self, network: &Network, beacon: &Hash, index: u64, view: u32) -> Option<u16> {
         let (view, count) = (view as usize, self.voters.len());
         let cycle = (view.checked_div(count)? as u64).to_be_bytes();
@@ -95,7 +97,8 @@ impl Electorate {
         Some(*position)
     }
 
-    /// Whether a quorum is valid for these voters and this step. The cheap checks come first, then each signature.
+    /// Whether a quorum is valid for these voters and this step. The cheap checks come first, then
+    /// each signature.
     pub fn check(
         &self,
         quorum: &Quorum,
@@ -108,13 +111,14 @@ impl Electorate {
         if all { Ok(()) } else { Err(QuorumError::Signature) }
     }
 
-    /// Goes on verifying the signatures of a quorum, of which `done` are known to be valid, as long as `left` allows it. False
-    /// when some are still to be verified.
-    pub(crate) fn verify_some(
+    /// Goes on verifying the signatures of a quorum, of which `done` are known to be valid, as long
+    /// as `left` allows it. False when some are still to be verified.
+    pub(crate) fn verify_within_budget(
         &self,
         quorum: &Quorum,
         step: Step,
-        (done, left): (&mut usize, &mut usize),
+        done: &mut usize,
+        left: &mut usize,
         network: &Network,
         verifier: &Verifier,
     ) -> Result<bool, QuorumError> {

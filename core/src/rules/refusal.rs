@@ -1,8 +1,10 @@
-//! The reasons for which a block or a message is refused, and whether the peer that sent it is to blame (`docs/protocol.md` §8).
+//! The reasons for which a block or a message is refused, and whether the peer that sent it is to
+//! blame (`docs/protocol.md` §8).
 //!
-//! Honest nodes on two forks refuse each other's blocks, because what is valid depends on the chain below. If they blamed
-//! each other for that, they would disconnect, and the network would never find together again. So a peer is only blamed for
-//! what is wrong on every chain, such as a bad signature: see [`Refusal::is_provable`].
+//! Honest nodes on two forks refuse each other's blocks, because what is valid depends on the chain
+//! below. If they blamed each other for that, they would disconnect, and the network would never
+//! find together again. So a peer is only blamed for what is wrong on every chain, such as a bad
+//! signature: see [`Refusal::is_provable`].
 
 use std::fmt;
 
@@ -20,7 +22,8 @@ pub enum Refusal {
     Timestamp,
     /// Header: names a seal that its chain does not have, or an older seal than its parent names.
     Seal,
-    /// Header or message: rests on a seal that is not known here yet, or that brings a parameter which only newer versions know.
+    /// Header or message: rests on a seal that is not known here yet, or that brings a parameter
+    /// which only newer versions know.
     UnknownSeal,
     /// Header: its parent is a sealed block of the same round, and a seal closes its round.
     RoundSealed,
@@ -28,7 +31,8 @@ pub enum Refusal {
     ConflictsWithSeal,
     /// Header: the forger is not the juror of the slot.
     WrongJuror,
-    /// Block: it reveals a secret that is not due, reveals none although one is due, or reveals another one.
+    /// Block: it reveals a secret that is not due, reveals none although one is due, or reveals
+    /// another one.
     Reveal,
     /// Header or message: the signature is not that of the forger or sender it names.
     Signature,
@@ -52,12 +56,14 @@ pub enum Refusal {
     NotInPlan,
     /// A list of test reports is empty, too long or out of order.
     Reports,
-    /// Message: its evidence proves nothing. The two signed blocks or votes do not exclude each other, stand in the wrong order,
-    /// or have a bad signature.
+    /// Message: its evidence proves nothing. The two signed blocks or votes do not exclude each
+    /// other, stand in the wrong order, or have a bad signature.
     Evidence,
-    /// Message: the ballot is too long, or has decisions that exclude each other or that nobody can make on this network.
+    /// Message: the ballot is too long, or has decisions that exclude each other or that nobody can
+    /// make on this network.
     Ballot,
-    /// Message: the topic or the content of the record is too long, or the topic has other characters than it may.
+    /// Message: the topic or the content of the record is too long, or the topic has other
+    /// characters than it may.
     Record,
     /// Message: it is not the next record of its sender, because others before it are missing.
     RecordGap,
@@ -106,7 +112,8 @@ impl Refusal {
         }
     }
 
-    /// Whether the fault exists on every chain and at any time, so that the peer that sent the block or message is to blame.
+    /// Whether the fault exists on every chain and at any time, so that the peer that sent the
+    /// block or message is to blame.
     pub fn is_provable(self) -> bool {
         match self {
             Refusal::Signature

@@ -1,9 +1,12 @@
-//! Reads the data field of the ledger rows that register or unregister a masternode (`docs/protocol.md` §5).
+//! Reads the data field of the ledger rows that register or unregister a masternode
+//! (`docs/protocol.md` §5).
 //!
-//! Anybody can write anything into this field, and all nodes must read the same from it. So it is read strictly: there is
-//! one way to write an IP, a port or an address, and anything else is refused with a code.
+//! Anybody can write anything into this field, and all nodes must read the same from it. So it is
+//! read strictly: there is one way to write an IP, a port or an address, and anything else is
+//! refused with a code.
 //!
-//! Whether the registry accepts the registration is another question, answered in `core/src/rules/registry.rs`.
+//! Whether the registry accepts the registration is another question, answered in
+//! `core/src/rules/registry.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,7 +38,8 @@ pub enum Verdict {
     Mismatch,
 }
 
-/// A registration whose data is in order. It is not yet checked against the registry and the balances.
+/// A registration whose data is in order. It is not yet checked against the registry and the
+/// balances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Registration {
     pub owner: PowAddress,
@@ -147,8 +151,8 @@ impl Registration {
     }
 }
 
-/// Which masternode a row wants to unregister, in the words of the row. They are compared as text with the one way to write
-/// an IP, a port and an address, so they fit one masternode or none.
+/// Which masternode a row wants to unregister, in the words of the row. They are compared as text
+/// with the one way to write an IP, a port and an address, so they fit one masternode or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removal<'a> {
     pub ip: &'a str,
@@ -210,7 +214,8 @@ fn parse_ip(text: &str, terms: &Terms) -> Option<Ipv4Addr> {
     (ip.to_string() == text && !(terms.public_only && is_reserved(ip))).then_some(ip)
 }
 
-/// Whether an IP is in a range that is private or reserved, so that nobody on the internet can reach it (§5).
+/// Whether an IP is in a range that is private or reserved, so that nobody on the internet can
+/// reach it (§5).
 fn is_reserved(ip: Ipv4Addr) -> bool {
     let [a, b, _, _] = ip.octets();
     match a {

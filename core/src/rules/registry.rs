@@ -1,16 +1,19 @@
 //! Who is registered according to the PoW ledger (`docs/protocol.md` §5).
 //!
-//! An owner registers a masternode with a transaction on the ledger, and must hold 10,000 coins for each unit of weight as long
-//! as it is registered. So the registry has to follow every balance, not only the registrations.
+//! An owner registers a masternode with a transaction on the ledger, and must hold 10,000 coins for
+//! each unit of weight as long as it is registered. So the registry has to follow every balance,
+//! not only the registrations.
 //!
-//! `apply` takes in the next block of the ledger, in three steps: it moves the coins of all rows, then drops the masternodes
-//! whose owners have too little left, then carries out registrations and removals in the order of the rows. All nodes must
-//! do it in this order, or they would come to different registries.
+//! `apply` takes in the next block of the ledger, in three steps: it moves the coins of all rows,
+//! then drops the masternodes whose owners have too little left, then carries out registrations and
+//! removals in the order of the rows. All nodes must do it in this order, or they would come to
+//! different registries.
 //!
-//! The ledger can roll back its newest blocks. So `apply` returns what `undo` needs to take the block back exactly.
+//! The ledger can roll back its newest blocks. So `apply` returns what `undo` needs to take the
+//! block back exactly.
 //!
-//! How a row's data is read is in `core/src/rules/registration.rs`, which block counts for which round in
-//! `core/src/rules/registry_cutoff.rs`.
+//! How a row's data is read is in `core/src/rules/registration.rs`, which block counts for which
+//! round in `core/src/rules/registry_cutoff.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -71,7 +74,8 @@ pub struct Undo {
 /// What became of the requests in a block, for output and tests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// For each row that registers or unregisters, in ledger order: whether it succeeded, or why not.
+    /// For each row that registers or unregisters, in ledger order: whether it succeeded, or why
+    /// not.
     pub verdicts: Vec<Verdict>,
     /// Masternodes dropped because their owner holds too little, sorted by owner.
     pub dropped: Vec<Registered>,
@@ -88,8 +92,8 @@ impl Scope {
         }
     }
 
-    /// Whether a row may register or remove anybody. Rows below the first height may not, nor may mirror rows, whose heights are
-    /// negative.
+    /// Whether a row may register or remove anybody. Rows below the first height may not, nor may
+    /// mirror rows, whose heights are negative.
     fn includes(&self, order: &Order) -> bool {
         u64::try_from(order.height).is_ok_and(|height| height >= self.first_height)
     }
@@ -101,7 +105,8 @@ impl Registry {
         Registry { forms: network.address_forms(), ..Registry::new(Scope::new(network)) }
     }
 
-    /// An empty registry that takes hex addresses only. [`Registry::of`] takes what the network says.
+    /// An empty registry that takes hex addresses only. [`Registry::of`] takes what the network
+    /// says.
     pub fn new(scope: Scope) -> Registry {
         Registry {
             scope,
@@ -114,8 +119,8 @@ impl Registry {
         }
     }
 
-    /// The registry with these balances and masternodes, as read from a summary on disk. None when two masternodes share an
-    /// owner, an address or an IP.
+    /// The registry with these balances and masternodes, as read from a summary on disk. None when
+    /// two masternodes share an owner, an address or an IP.
     pub fn restore(
         scope: Scope,
         balances: impl IntoIterator<Item = (PowAddress, i128)>,
@@ -147,7 +152,8 @@ impl Registry {
         self.texts.values()
     }
 
-    /// An address as the ledger writes it. A `Bis1` address that was never registered here is shown as its digest.
+    /// An address as the ledger writes it. A `Bis1` address that was never registered here is shown
+    /// as its digest.
     pub fn text_of(&self, address: &PowAddress) -> String {
         self.texts.get(address).cloned().unwrap_or_else(|| address.to_string())
     }
@@ -169,10 +175,11 @@ impl Registry {
 
     /// The balance of a PoW address, in units.
     pub fn balance(&self, address: &PowAddress) -> i128 {
-        self.balances.of(address)
+        self.balances.get(address)
     }
 
-    /// Checks a registration against the registry and the balances as they are now. Returns its weight, or why it fails.
+    /// Checks a registration against the registry and the balances as they are now. Returns its
+    /// weight, or why it fails.
     pub fn judge(&self, registration: &Registration) -> Result<u8, Verdict> {
         self.judge_after_fee(registration, 0)
     }
@@ -192,15 +199,16 @@ impl Registry {
         weight_of(self.balance(owner) - fee).ok_or(Verdict::NoCollateral)
     }
 
-    /// Takes in the next block: first all amounts, then drops, then registrations and removals. Returns how to take it back,
-    /// and what it did.
+    /// Takes in the next block: first all amounts, then drops, then registrations and removals.
+    /// Returns how to take it back, and what it did.
     pub fn apply(&mut self, block: &PowBlock) -> (Undo, Applied) {
         let (mut undo, mut applied) = (Undo::default(), Applied::default());
         let touched = balance_changes(block);
         for (address, grown) in &touched {
-            self.balances.grow(address, *grown);
+            self.balances.add(address, *grown);
         }
-        // Every registered owner had enough before this block, so only balances that shrank need a look.
+        // Every registered owner had enough before this block, so only balances that shrank need a
+        // look.
         for (owner, _) in touched.iter().filter(|(_, grown)| *grown < 0) {
             let Some(entry) = self.by_owner.get(owner).copied() else { continue };
             if self.balance(owner) < i128::from(entry.weight) * COLLATERAL * COIN {
@@ -238,7 +246,7 @@ impl Registry {
             }
         }
         for (address, grown) in &undo.balances {
-            self.balances.grow(address, -grown);
+            self.balances.add(address, -grown);
         }
     }
 
@@ -292,7 +300,8 @@ impl Registry {
     }
 }
 
-/// By how many units a block changes each balance, sorted by address. Balances that stay the same are left out.
+/// By how many units a block changes each balance, sorted by address. Balances that stay the same
+/// are left out.
 fn balance_changes(block: &PowBlock) -> Vec<(PowAddress, i128)> {
     let sent = |row: &PowRow| row.sender.map(|sender| (sender, -row.sent));
     let received = |row: &PowRow| row.recipient.map(|recipient| (recipient, row.received));
@@ -311,14 +320,15 @@ fn balance_changes(block: &PowBlock) -> Vec<(PowAddress, i128)> {
     parts.as_slice().to_vec()
 }
 
-/// The weight that a balance, given in units, is enough for. None when it is not enough for a weight of 1.
+/// The weight that a balance, given in units, is enough for. None when it is not enough for a
+/// weight of 1.
 pub(crate) fn weight_of(balance: i128) -> Option<u8> {
     let weights = (balance / (COLLATERAL * COIN)).clamp(0, i128::from(WEIGHT_MAX));
     u8::try_from(weights).ok().filter(|weight| *weight > 0)
 }
 
-/// The entries of a registry that a seal takes in, sorted by address. If there are more than fit, those registered first
-/// count (§5).
+/// The entries of a registry that a seal takes in, sorted by address. If there are more than fit,
+/// those registered first count (§5).
 pub fn sealable<'a>(registered: impl Iterator<Item = &'a Registered>) -> Vec<Registered> {
     let mut all: Vec<Registered> = registered.copied().collect();
     all.sort_unstable_by_key(|entry| (entry.since, entry.address));

@@ -1,26 +1,28 @@
-//! The cut-off height: up to which block the PoW ledger decides who is registered in a round (`docs/protocol.md` §5).
+//! The cut-off height: up to which block the PoW ledger decides who is registered in a round
+//! (`docs/protocol.md` §5).
 //!
-//! All nodes should take the registry of a round from the same block of the ledger. "The newest block" would not do: each
-//! node has another one at any moment, and the newest blocks can be rolled back. So the cut-off for round r, a period of about
-//! an hour, is found in this way:
+//! All nodes should take the registry of a round from the same block of the ledger. "The newest
+//! block" would not do: each node has another one at any moment, and the newest blocks can be
+//! rolled back. So the cut-off for round r, a period of about an hour, is found in this way:
 //!
-//! 1. Find the last block that was mined before round r − 1 began. It is an hour old or more when round r begins on the main network.
+//! 1. Find the last block that was mined before round r − 1 began. It is an hour old or more when
+//!    round r begins on the main network.
 //! 2. Go back by `depth` blocks, because the ledger can still roll back its newest ones.
-//! 3. Round down to a multiple of `step` (60 on the main network). So a registration may have to wait for up
-//!    to `step` − 1 more blocks until it counts. If `step` is 1, nothing is rounded.
+//! 3. Round down to a multiple of `step` (60 on the main network). So a registration may have to
+//!    wait for up to `step` − 1 more blocks until it counts. If `step` is 1, nothing is rounded.
 //!
-//! A node can be sure that it has found the last block of point 1 only when its ledger already holds one that was mined later:
-//! see [`RegistryCutoff::is_settled`].
+//! A node can be sure that it has found the last block of point 1 only when its ledger already
+//! holds one that was mined later: see [`RegistryCutoff::is_settled`].
 
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::network::{LedgerRules, Network};
 
-/// Finds the cut-off height of one round, called h(r) in §5. `observe` shows it the blocks of the ledger one by one, in ledger
-/// order.
+/// Finds the cut-off height of one round, called h(r) in §5. `observe` shows it the blocks of the
+/// ledger one by one, in ledger order.
 #[derive(Debug, Clone)]
 pub struct RegistryCutoff {
-    /// The start of the round before: blocks mined later do not count. None for round 0, for which no block counts, and which
-    /// never settles: its registry are the founders.
+    /// The start of the round before: blocks mined later do not count. None for round 0, for which
+    /// no block counts, and which never settles: its registry are the founders.
     start: Option<Timestamp>,
     /// The height of the last ledger block that was mined no later than `start`.
     last: u64,
@@ -35,9 +37,10 @@ impl RegistryCutoff {
         RegistryCutoff { start, last: 0, is_settled: false }
     }
 
-    /// Takes the next block into account. In the ledger only transactions have times, and that of the transaction with the mining
-    /// reward counts as the time of the block. The ledger file is written by other software, so a block may lack such a
-    /// transaction: it has no time then, and is skipped.
+    /// Takes the next block into account. In the ledger only transactions have times, and that of
+    /// the transaction with the mining reward counts as the time of the block. The ledger file is
+    /// written by other software, so a block may lack such a transaction: it has no time then, and
+    /// is skipped.
     pub fn observe(&mut self, height: u64, mined_at: Option<Timestamp>) {
         let (Some(start), Some(mined_at)) = (self.start, mined_at) else { return };
         match mined_at <= start {
@@ -46,19 +49,20 @@ impl RegistryCutoff {
         }
     }
 
-    /// Whether a block was seen that was mined too late to count. Before that the height must not be used, because the ledger of
-    /// this node may still lack blocks that count.
+    /// Whether a block was seen that was mined too late to count. Before that the height must not
+    /// be used, because the ledger of this node may still lack blocks that count.
     ///
-    /// Afterwards new blocks do not change the height, as long as the times in the ledger ascend. If a block with an earlier time
-    /// follows all the same, the height can still rise, and for a while nodes may find different registries. This does not
-    /// split the network: all nodes take the registry that is in the seal, and a new one is sealed only when voters with more
-    /// than two thirds of the weight have found the same.
+    /// Afterwards new blocks do not change the height, as long as the times in the ledger ascend.
+    /// If a block with an earlier time follows all the same, the height can still rise, and for a
+    /// while nodes may find different registries. This does not split the network: all nodes take
+    /// the registry that is in the seal, and a new one is sealed only when voters with more than
+    /// two thirds of the weight have found the same.
     pub fn is_settled(&self) -> bool {
         self.is_settled
     }
 
-    /// The cut-off height: `depth` blocks below the last one mined in time, rounded down to a multiple of `step`. 0 means that
-    /// no block counts.
+    /// The cut-off height: `depth` blocks below the last one mined in time, rounded down to a
+    /// multiple of `step`. 0 means that no block counts.
     pub fn height(&self, values: &LedgerRules) -> u64 {
         let step = values.step.max(1);
         self.last.saturating_sub(values.depth) / step * step
@@ -71,7 +75,8 @@ mod tests {
 
     const HOUR: u64 = 3_600_000;
 
-    /// The search for round 2, after these blocks. Their times are in milliseconds after the start of round 1.
+    /// The search for round 2, after these blocks. Their times are in milliseconds after the start
+    /// of round 1.
     fn cutoff(blocks: &[(u64, Option<i64>)]) -> RegistryCutoff {
         let network = Network::main();
         let start = network.clock.start_of(Round(1), Slot(0)).0;

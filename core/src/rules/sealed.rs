@@ -1,16 +1,19 @@
 //! Sealed state: everything that only a seal can change (`docs/protocol.md` §5, §6, §10).
 //!
-//! It says who is registered, who draws tickets, who votes next, and what the random seed of the plans is. Forgers could bend all
-//! of that to their advantage if each block changed it. So blocks only collect changes, and they take effect when the
-//! voters seal a block. Genesis is the first seal. How the next state is computed is in `core/src/rules/sealed_state_builder.rs`.
+//! It says who is registered, who draws tickets, who votes next, and what the random seed of the
+//! plans is. Forgers could bend all of that to their advantage if each block changed it. So blocks
+//! only collect changes, and they take effect when the voters seal a block. Genesis is the first
+//! seal. How the next state is computed is in `core/src/rules/sealed_state_builder.rs`.
 //!
-//! The state also holds what is needed to check the blocks right after the seal, such as the keys of the last messages. So a
-//! node could start from the canonical bytes of this state without the blocks before it. These bytes are the *snapshot* of a
-//! seal. There must be only one form for one state: all lists are in ascending order and hold nothing twice.
+//! The state also holds what is needed to check the blocks right after the seal, such as the keys
+//! of the last messages. So a node could start from the canonical bytes of this state without the
+//! blocks before it. These bytes are the *snapshot* of a seal. There must be only one form for one
+//! state: all lists are in ascending order and hold nothing twice.
 //!
-//! A *member* is a masternode that is registered, or that still votes although the registry has dropped it. A voter keeps every
-//! right of a registered masternode (to send messages, to draw tickets, to be dialled) until others have taken over its vote.
-//! That is why other code asks [`SealedState::member`] and not [`SealedState::registered`].
+//! A *member* is a masternode that is registered, or that still votes although the registry has
+//! dropped it. A voter keeps every right of a registered masternode (to send messages, to draw
+//! tickets, to be dialled) until others have taken over its vote. That is why other code asks
+//! [`SealedState::member`] and not [`SealedState::registered`].
 
 use std::fmt;
 
@@ -37,17 +40,18 @@ use crate::types::network::{LATER_PARAMETERS_MAX, Network, PRIVATE, Parameters, 
 use crate::types::point::SealRef;
 use crate::types::tx::Statement;
 
-/// The longest state, in bytes. 4,096 masternodes with all that is known of them take 2 MiB; the keys of the messages of one
-/// round take up to 11 MiB more, if it has 256 slots with full blocks.
+/// The longest state, in bytes. 4,096 masternodes with all that is known of them take 2 MiB; the
+/// keys of the messages of one round take up to 11 MiB more, if it has 256 slots with full blocks.
 pub const STATE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A member that was heard lately. The registry knows only addresses, which are hashes: the public key comes from the member's
-/// blocks and messages.
+/// A member that was heard lately. The registry knows only addresses, which are hashes: the public
+/// key comes from the member's blocks and messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heard {
     pub address: Address,
     pub public_key: PublicKey,
-    /// Round of the last block that it forged or that holds a message of it. Founders begin with the round before the first.
+    /// Round of the last block that it forged or that holds a message of it. Founders begin with
+    /// the round before the first.
     pub last_round: Round,
 }
 
@@ -60,7 +64,8 @@ pub struct Commitment {
     pub commitment: Hash,
 }
 
-/// A masternode that was proven to have signed twice: it draws no tickets up to and including `last_round`.
+/// A masternode that was proven to have signed twice: it draws no tickets up to and including
+/// `last_round`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Penalty {
     pub address: Address,
@@ -88,28 +93,32 @@ pub struct SealedState {
     pub registry: Vec<Registered>,
     /// Voters that the registry has dropped, with their last entries there. Sorted by address.
     pub leaving: Vec<Registered>,
-    /// Masternodes that the members of a ledger network have voided: they count as not registered. Sorted by address. One stays here when it
-    /// leaves the registry, or its owner could register it again at once.
+    /// Masternodes that the members of a ledger network have voided: they count as not registered.
+    /// Sorted by address. One stays here when it leaves the registry, or its owner could register
+    /// it again at once.
     pub voids: Vec<Address>,
     /// The parameters in force. A round has those of its anchor's state.
     pub parameters: Parameters,
-    /// Parameters that came with later versions of the program, sorted by number, as far as members have decided on them. They are apart
-    /// from the others because all versions must compute the same bytes, whether they know a parameter or not.
+    /// Parameters that came with later versions of the program, sorted by number, as far as members
+    /// have decided on them. They are apart from the others because all versions must compute the
+    /// same bytes, whether they know a parameter or not.
     pub later_parameters: Vec<Setting>,
-    /// Members heard since the oldest of the `full_seals`; while these are fewer than `voting_rounds`, all that were ever heard.
-    /// Sorted by address.
+    /// Members heard since the oldest of the `full_seals`; while these are fewer than
+    /// `voting_rounds`, all that were ever heard. Sorted by address.
     pub heard: Vec<Heard>,
-    /// Members that were heard in this round or later are active, which means that they draw tickets.
+    /// Members that were heard in this round or later are active, which means that they draw
+    /// tickets.
     pub active_since: Round,
-    /// The clock by which absent members lose tickets and votes (`core/src/rules/sealed_state_builder.rs`): for each of the
-    /// last full seals, at most `voting_rounds` of them, the round of the first block since the seal before it.
+    /// The clock by which absent members lose tickets and votes
+    /// (`core/src/rules/sealed_state_builder.rs`): for each of the last full seals, at most
+    /// `voting_rounds` of them, the round of the first block since the seal before it.
     pub full_seals: Vec<Round>,
     /// The random seed from which plans are drawn.
     pub beacon: Hash,
     /// Commitments to secrets that are due in the next two rounds.
     pub commitments: Vec<Commitment>,
-    /// Keys of the messages that blocks hold for the sealed round. Messages for it are still valid in the next round, but not
-    /// these once more.
+    /// Keys of the messages that blocks hold for the sealed round. Messages for it are still valid
+    /// in the next round, but not these once more.
     pub statements: Vec<Statement>,
     /// Equivocations that are proven already, as long as blocks could prove them again.
     pub offences: Vec<Offence>,
@@ -118,13 +127,15 @@ pub struct SealedState {
     pub voters: Vec<Voter>,
     /// The votes of members for open decisions, sorted by public key.
     pub ballots: Vec<Ballot>,
-    /// Who has written records, sorted by public key. Former members stay, since they may come back, and no number may be used twice.
+    /// Who has written records, sorted by public key. Former members stay, since they may come
+    /// back, and no number may be used twice.
     pub writers: Vec<Writer>,
     /// The members' performance counters, from which rewards are computed.
     pub figures: Figures,
 }
 
-/// A seal together with its state. It is called an anchor because the plans of rounds are drawn from it (§6).
+/// A seal together with its state. It is called an anchor because the plans of rounds are drawn
+/// from it (§6).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Anchor {
     pub seal: SealRef,
@@ -141,7 +152,8 @@ pub enum StateError {
 }
 
 impl SealedState {
-    /// A state from its canonical bytes. Whether it belongs to a seal is not checked: compare its digest with the checkpoint.
+    /// A state from its canonical bytes. Whether it belongs to a seal is not checked: compare its
+    /// digest with the checkpoint.
     pub fn from_bytes(bytes: &[u8]) -> Result<SealedState, StateError> {
         let state: SealedState =
             codec::decode(bytes, STATE_BYTES_MAX).map_err(StateError::Codec)?;
@@ -187,8 +199,9 @@ impl SealedState {
         if let Some(entry) = self.registered(address) {
             return entry.name;
         }
-        // A voter that has left the registry is still known by its old name, unless another member has that name now. This is so
-        // when a member has lost its key, and was admitted with a new one.
+        // A voter that has left the registry is still known by its old name, unless another member
+        // has that name now. This is so when a member has lost its key, and was admitted with a new
+        // one.
         let name = self.member(address)?.name?;
         let is_taken = self.registry.iter().any(|entry| entry.name == Some(name));
         (!is_taken).then_some(name)
@@ -210,20 +223,23 @@ impl SealedState {
         Decided::from(self).is_in_effect(decision)
     }
 
-    /// Whether the members can carry out a decision at all, or it would keep them from making another one.
+    /// Whether the members can carry out a decision at all, or it would keep them from making
+    /// another one.
     pub fn can_decide(&self, decision: &Decision, network: &Network) -> bool {
         Decided::from(self).with_decision(decision, &self.voters, network).is_some()
     }
 
-    /// The number of a parameter in force that this version does not know. Then it cannot tell what is valid in rounds that have this
-    /// state as their anchor, nor what the next seal brings: it has to be updated.
+    /// The number of a parameter in force that this version does not know. Then it cannot tell what
+    /// is valid in rounds that have this state as their anchor, nor what the next seal brings: it
+    /// has to be updated.
     pub fn unknown_parameter(&self, network: &Network) -> Option<u16> {
         let mut numbers = self.later_parameters.iter().map(|setting| setting.parameter);
         numbers.find(|number| *number >= network.parameters_known)
     }
 
-    /// The number of a parameter that this version does not know, if more than a third of the voters' weight votes for such ones. Fewer
-    /// may all be hostile, and must not be able to tell every owner to update.
+    /// The number of a parameter that this version does not know, if more than a third of the
+    /// voters' weight votes for such ones. Fewer may all be hostile, and must not be able to tell
+    /// every owner to update.
     pub fn unknown_parameter_wanted(&self, network: &Network) -> Option<u16> {
         let unknown = |ballot: &Ballot| {
             let numbers = ballot.choices.iter().filter_map(|choice| {
@@ -237,12 +253,13 @@ impl SealedState {
         let voters = Electorate::new(&self.voters);
         let weights =
             wanted().filter_map(|(member, _)| Some(voters.weight(voters.position(&member)?)));
-        voters.is_third(weights.sum()).then_some(parameter)
+        voters.exceeds_one_third(weights.sum()).then_some(parameter)
     }
 
-    /// Whether a masternode may have messages in blocks. All members may, but for those whom the other members have dropped or voided and
-    /// who only vote until others have taken over. A voter that has left the registry of a PoW ledger may go on: nobody has decided
-    /// against it, and its messages show that it is there.
+    /// Whether a masternode may have messages in blocks. All members may, but for those whom the
+    /// other members have dropped or voided and who only vote until others have taken over. A voter
+    /// that has left the registry of a PoW ledger may go on: nobody has decided against it, and its
+    /// messages show that it is there.
     pub fn may_send(&self, address: &Address, network: &Network) -> bool {
         match network.source {
             Source::Members => self.registered(address).is_some(),
@@ -268,9 +285,10 @@ impl SealedState {
         at.is_ok_and(|at| round <= self.penalties[at].last_round)
     }
 
-    /// Replaces the voters by those that a checkpoint of the network file brings (§2). Nobody else counts as heard any more, and
-    /// the count of full seals starts again, as at genesis. Registry and voids are those of the seal `before`, and so are the
-    /// parameters if the checkpoint brings none: whoever lists it decides about nothing else.
+    /// Replaces the voters by those that a checkpoint of the network file brings (§2). Nobody else
+    /// counts as heard any more, and the count of full seals starts again, as at genesis. Registry
+    /// and voids are those of the seal `before`, and so are the parameters if the checkpoint brings
+    /// none: whoever lists it decides about nothing else.
     pub fn bring(
         &mut self,
         (voters, parameters): (&[Voter], Option<Parameters>),
@@ -293,7 +311,8 @@ impl SealedState {
         self.voters = voters.to_vec();
         self.full_seals.clear();
         self.active_since = Round(0);
-        // The file may name voters that were never registered. Their IP is unknown, so nobody can dial them; they dial others.
+        // The file may name voters that were never registered. Their IP is unknown, so nobody can
+        // dial them; they dial others.
         let brought = self.heard.iter().zip(voters);
         let leaving = brought.filter(|(entry, _)| self.registered(&entry.address).is_none());
         let to_leaving = |(entry, voter): (&Heard, &Voter)| {
@@ -347,7 +366,8 @@ impl SealedState {
 
     /// Whether the members have decided that records are served only to members.
     pub(crate) fn is_private(&self) -> bool {
-        self.rule_set().can_be_private() && self.later_parameter(PRIVATE).is_some_and(|value| value > 0)
+        self.rule_set().can_be_private()
+            && self.later_parameter(PRIVATE).is_some_and(|value| value > 0)
     }
 
     /// Whether a key may read on a private network: it is registered, or still a voter.
@@ -382,7 +402,8 @@ impl Anchor {
         Anchor { seal: checkpoint.seal(), checkpoint, state }
     }
 
-    /// Seal 0: the founders are registered, active and voters; the beacon is H("beacon", network_id).
+    /// Seal 0: the founders are registered, active and voters; the beacon is H("beacon",
+    /// network_id).
     pub fn genesis(network: &Network) -> Anchor {
         let state = genesis_state(network);
         let point = genesis(network);
@@ -390,7 +411,8 @@ impl Anchor {
     }
 }
 
-/// The round of genesis is the one before the first round, or round 0 if the network begins with round 0.
+/// The round of genesis is the one before the first round, or round 0 if the network begins with
+/// round 0.
 fn genesis_round(network: &Network) -> Round {
     Round(network.first_round.0.saturating_sub(1))
 }

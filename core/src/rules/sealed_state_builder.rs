@@ -1,32 +1,40 @@
-//! Computes the state after the next seal: who is registered, who draws tickets and who votes (`docs/protocol.md` §6, §10). A
-//! ticket is a chance to forge, that is, to produce a block. A member is *heard* when it forges a block or has a message in one.
+//! Computes the state after the next seal: who is registered, who draws tickets and who votes
+//! (`docs/protocol.md` §6, §10). A ticket is a chance to forge, that is, to produce a block. A
+//! member is *heard* when it forges a block or has a message in one.
 //!
-//! Voters sign the digest of the new state, so each of them must come to exactly the same one. It follows from three
-//! things only: the state at the last seal, the blocks since then in their order, and on a ledger network the registry that the
-//! new seal takes in. On any other network the members decide who is registered, and on all of them which values the parameters have
-//! (`decisions.rs`). Which of the parameters count here is simple: those of the last seal. What this seal decides counts for the next.
+//! Voters sign the digest of the new state, so each of them must come to exactly the same one. It
+//! follows from three things only: the state at the last seal, the blocks since then in their
+//! order, and on a ledger network the registry that the new seal takes in. On any other network the
+//! members decide who is registered, and on all of them which values the parameters have
+//! (`decisions.rs`). Which of the parameters count here is simple: those of the last seal. What
+//! this seal decides counts for the next.
 //!
 //! 1. [`SealedStateBuilder::new`] begins at the last seal.
-//! 2. [`SealedStateBuilder::apply`] adds the next block of a chain and remembers what counts: who was heard, which secrets were
-//!    revealed, which messages and offences the block holds. [`SealedStateBuilder::begin_round`] comes before the first block of each round.
-//! 3. [`SealedStateBuilder::build`] returns the state that results if the last block added is sealed. It changes nothing, so a
-//!    voter can call it twice for one block, with the present registry and with the next one, and add more blocks afterwards.
+//! 2. [`SealedStateBuilder::apply`] adds the next block of a chain and remembers what counts: who
+//!    was heard, which secrets were revealed, which messages and offences the block holds.
+//!    [`SealedStateBuilder::begin_round`] comes before the first block of each round.
+//! 3. [`SealedStateBuilder::build`] returns the state that results if the last block added is
+//!    sealed. It changes nothing, so a voter can call it twice for one block, with the present
+//!    registry and with the next one, and add more blocks afterwards.
 //!
-//! The hard question is who may vote next. The simple rule, everybody who was heard in the last hours, fails twice. An
-//! attacker who keeps the others out of the blocks for some hours would be the only voter left. And after an outage the few
-//! who went on would decide alone. Two rules prevent that (`docs/protocol/06-plan.md`):
+//! The hard question is who may vote next. The simple rule, everybody who was heard in the last
+//! hours, fails twice. An attacker who keeps the others out of the blocks for some hours would be
+//! the only voter left. And after an outage the few who went on would decide alone. Two rules
+//! prevent that (`docs/protocol/06-plan.md`):
 //!
-//! - Absence is counted in *full seals*, not in hours. A seal is full when voters with more than two thirds of the
-//!   weight were heard since the seal before. While a third or more is silent, no seal is full, and nobody loses anything.
-//!   While seals are full, a silent member first loses its tickets after `activity_rounds` of them (3 on the main network: some
-//!   hours). It loses its vote only after `voting_rounds` full seals (168: a week). Both are numbers
-//!   of seals in spite of their names; as a rule there is one seal in a round.
-//! - The voters change only when the new ones could still seal if any single one of them failed. Otherwise the old ones go on
-//!   (`next_voters`), but for those whom the members have dropped (`without_dropped`).
+//! - Absence is counted in *full seals*, not in hours. A seal is full when voters with more than
+//!   two thirds of the weight were heard since the seal before. While a third or more is silent, no
+//!   seal is full, and nobody loses anything. While seals are full, a silent member first loses its
+//!   tickets after `activity_rounds` of them (3 on the main network: some hours). It loses its vote
+//!   only after `voting_rounds` full seals (168: a week). Both are numbers of seals in spite of
+//!   their names; as a rule there is one seal in a round.
+//! - The voters change only when the new ones could still seal if any single one of them failed.
+//!   Otherwise the old ones go on (`next_voters`), but for those whom the members have dropped
+//!   (`without_dropped`).
 //!
 //! No block can be taken back here. After a reorganisation the caller begins at the last seal again
-//! (`core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid, and that moves back and forth with
-//! the chain, is in `core/src/rules/state.rs`.
+//! (`core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid,
+//! and that moves back and forth with the chain, is in `core/src/rules/state.rs`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,20 +76,21 @@ pub struct SealedStateBuilder {
     has_beat: bool,
     /// The tree over the hashes of all blocks so far.
     history: GrowingTree,
-    /// The seal that the last block names. It tells how old an equivocation is: two votes of one key for seal i can be proven
-    /// only in blocks that name a seal before i + `OFFENCE_SPAN`.
+    /// The seal that the last block names. It tells how old an equivocation is: two votes of one
+    /// key for seal i can be proven only in blocks that name a seal before i + `OFFENCE_SPAN`.
     named_seal: SealRef,
     /// Round of the first block since the last seal.
     first_round: Option<Round>,
-    /// The members heard since the last seal: those that forged a block or have a message in one. With the round of the last
-    /// such block.
+    /// The members heard since the last seal: those that forged a block or have a message in one.
+    /// With the round of the last such block.
     seen: BTreeMap<PublicKey, Round>,
     beacon: Beacon,
     commitments: BTreeMap<(Round, PublicKey), Hash>,
     statements: BTreeSet<Statement>,
     /// Proven equivocations. They are kept so that no later block can report one of them again.
     offences: BTreeSet<Offence>,
-    /// Keys whose equivocations were proven since the last seal. The next seal takes their tickets away for a while.
+    /// Keys whose equivocations were proven since the last seal. The next seal takes their tickets
+    /// away for a while.
     offenders: BTreeSet<PublicKey>,
     /// The votes of members for open decisions.
     ballots: Ballots,
@@ -101,7 +110,8 @@ impl SealedStateBuilder {
             has_beat: false,
             slot: None,
             history: state.history.clone(),
-            // The round seal before the last can be hundreds of indices older, and blocks may still name it.
+            // The round seal before the last can be hundreds of indices older, and blocks may still
+            // name it.
             named_seal: SealRef {
                 index: if state.rule_set().has_quick_seals() { 0 } else { before.seal.index },
                 ..before.seal
@@ -125,22 +135,25 @@ impl SealedStateBuilder {
         &self.before
     }
 
-    /// Whether the last block added is of this round. If not, `begin_round` is due before a block of this round.
+    /// Whether the last block added is of this round. If not, `begin_round` is due before a block
+    /// of this round.
     pub fn is_in_round(&self, round: Round) -> bool {
         self.first_round.is_some() && self.round == round
     }
 
-    /// Prepares for the first block of the round that has this plan. The plan of the round before says which tests its blocks report on.
+    /// Prepares for the first block of the round that has this plan. The plan of the round before
+    /// says which tests its blocks report on.
     pub fn begin_round(&mut self, network: &Network, plan: &Plan, plan_before: Rc<Plan>) {
-        self.begin_round_in(BlockBeats::always(plan.round), network, (plan, plan_before));
+        self.begin_round_with_beats(BlockBeats::always(plan.round), network, plan, plan_before);
     }
 
     /// Like `begin_round`, but with a schedule of beats, so that it also works under rules 2.
-    pub(crate) fn begin_round_in(
+    pub(crate) fn begin_round_with_beats(
         &mut self,
         beats: BlockBeats,
         network: &Network,
-        (plan, plan_before): (&Plan, Rc<Plan>),
+        plan: &Plan,
+        plan_before: Rc<Plan>,
     ) {
         (self.round, self.beats) = (plan.round, beats);
         self.forget_before(plan.round);
@@ -188,8 +201,9 @@ impl SealedStateBuilder {
         }
     }
 
-    /// Takes in a ballot, unless it comes too late: when the chain holds the sender's ballot of the next round already, or when the
-    /// ballot's own round is sealed. That seal may have decided what it is about.
+    /// Takes in a ballot, unless it comes too late: when the chain holds the sender's ballot of the
+    /// next round already, or when the ballot's own round is sealed. That seal may have decided
+    /// what it is about.
     fn record_ballot(&mut self, message: &Tx, decisions: &[Decision]) {
         let (round, sender) = (message.round, message.sender);
         if self.before.checkpoint.closes(round) {
@@ -201,8 +215,9 @@ impl SealedStateBuilder {
         }
     }
 
-    /// The state that a seal of the last block would have. `renewed` is the registry of the PoW ledger that the seal takes in, sorted
-    /// by address; if there is none, the present one stays, but for what the members have decided.
+    /// The state that a seal of the last block would have. `renewed` is the registry of the PoW
+    /// ledger that the seal takes in, sorted by address; if there is none, the present one stays,
+    /// but for what the members have decided.
     pub fn build(&self, network: &Network, renewed: Option<&[Registered]>) -> SealedState {
         let before = &self.before.state;
         let later_parameters = before.inherited_parameters();
@@ -217,7 +232,8 @@ impl SealedStateBuilder {
             decided.registry.iter().filter(registered).copied().collect();
         let values = &before.parameters;
         let full_seals = self.full_seals(values.voting_rounds as usize);
-        // The first round that counts as "within the last `count` full seals": every round, if there are fewer than `count` full seals.
+        // The first round that counts as "within the last `count` full seals": every round, if
+        // there are fewer than `count` full seals.
         let since = |count: u32| {
             let at = full_seals.len().checked_sub(count as usize);
             at.map_or(Round(0), |at| full_seals[at])
@@ -271,7 +287,8 @@ impl SealedStateBuilder {
         self.first_round.is_some() && !self.has_beat
     }
 
-    /// All members that have written records, and of the former ones as many as a registry may have: those who have written most.
+    /// All members that have written records, and of the former ones as many as a registry may
+    /// have: those who have written most.
     fn writers(&self, network: &Network, state: &SealedState) -> Vec<Writer> {
         let writers =
             self.written.iter().map(|(key, last)| Writer { public_key: *key, last: *last });
@@ -284,16 +301,16 @@ impl SealedStateBuilder {
         writers
     }
 
-    /// Forgets messages, commitments and offences that concern no block from this round on. Otherwise a long time without
-    /// seals would fill the memory.
+    /// Forgets messages, commitments and offences that concern no block from this round on.
+    /// Otherwise a long time without seals would fill the memory.
     fn forget_before(&mut self, round: Round) {
         self.statements.retain(|it| it.round.next() >= round);
         self.commitments.retain(|(due, _), _| *due >= round);
         self.offences.retain(|it| may_be_proven(&it.kind, round, &self.named_seal));
     }
 
-    /// The last `window` full seals, each as the round of its first block. By these the absence of members is measured. The seal of
-    /// the last block is added if it is full.
+    /// The last `window` full seals, each as the round of its first block. By these the absence of
+    /// members is measured. The seal of the last block is added if it is full.
     fn full_seals(&self, window: usize) -> Vec<Round> {
         let is_full = !self.is_quiet() && self.are_two_thirds_heard(&self.before.state.voters);
         let mut rounds = self.before.state.full_seals.clone();
@@ -301,7 +318,8 @@ impl SealedStateBuilder {
         rounds.split_off(rounds.len().saturating_sub(window))
     }
 
-    /// Whether voters with more than two thirds of the weight of these were heard since the last seal.
+    /// Whether voters with more than two thirds of the weight of these were heard since the last
+    /// seal.
     fn are_two_thirds_heard(&self, voters: &[Voter]) -> bool {
         let (mut heard, mut total) = (0, 0);
         for voter in voters {
@@ -323,11 +341,13 @@ impl SealedStateBuilder {
         heard
     }
 
-    /// The present voters without those whom the members have dropped, if there are such and the others are there to go on alone. With
-    /// one to spare, `next_voters` has replaced them already. But three who drop the fourth have none to spare, and whoever was
-    /// dropped may be switched off: if it kept its vote, it would soon be missing.
+    /// The present voters without those whom the members have dropped, if there are such and the
+    /// others are there to go on alone. With one to spare, `next_voters` has replaced them already.
+    /// But three who drop the fourth have none to spare, and whoever was dropped may be switched
+    /// off: if it kept its vote, it would soon be missing.
     ///
-    /// A voter that has left the registry of a PoW ledger keeps its vote. Nobody has decided against it, and its machine runs on.
+    /// A voter that has left the registry of a PoW ledger keeps its vote. Nobody has decided
+    /// against it, and its machine runs on.
     fn without_dropped(&self, network: &Network, registry: &[Registered]) -> Option<Vec<Voter>> {
         let before = &self.before.state.voters;
         let stays = |voter: &&Voter| {
@@ -339,9 +359,10 @@ impl SealedStateBuilder {
         (is_due && self.are_two_thirds_heard(&staying)).then_some(staying)
     }
 
-    /// The voters that the new registry no longer lists, with their last entries. With these they stay members as long as they
-    /// vote. Only members may send messages, draw tickets and so forge. Without the entries, a registry that lists only
-    /// newcomers would stop the chain: no newcomer has been heard yet, so nobody at all would have tickets for the next blocks.
+    /// The voters that the new registry no longer lists, with their last entries. With these they
+    /// stay members as long as they vote. Only members may send messages, draw tickets and so
+    /// forge. Without the entries, a registry that lists only newcomers would stop the chain: no
+    /// newcomer has been heard yet, so nobody at all would have tickets for the next blocks.
     fn leaving(
         &self,
         network: &Network,
@@ -355,8 +376,9 @@ impl SealedStateBuilder {
         gone.filter_map(|address| self.before.state.member(&address).copied()).collect()
     }
 
-    /// The penalties that are still in force in the next round, those for new offences included. Who has a penalty draws no
-    /// tickets, but keeps its vote. A new one ends `OFFENCE_SPAN` beats after the round of the sealed block.
+    /// The penalties that are still in force in the next round, those for new offences included.
+    /// Who has a penalty draws no tickets, but keeps its vote. A new one ends `OFFENCE_SPAN` beats
+    /// after the round of the sealed block.
     fn penalties(&self, network: &Network) -> Vec<Penalty> {
         let old = self.before.state.penalties.iter().filter(|it| it.last_round > self.round);
         let mut last: BTreeMap<Address, Round> =
@@ -375,13 +397,14 @@ fn weights(anchor: &Anchor) -> impl Fn(&Address) -> u64 {
 
 /// The voters after this seal: all registered members that were heard lately, with their weights.
 ///
-/// Returns none, and the present voters go on, if the new ones could not seal without the heaviest of them. Only members heard
-/// since the last seal (`seen`) are counted as able to seal.
+/// Returns none, and the present voters go on, if the new ones could not seal without the heaviest
+/// of them. Only members heard since the last seal (`seen`) are counted as able to seal.
 ///
-/// Example: A, B, C and D vote with equal weights, and D has been away for a week. While it is away, A, B and C must all take
-/// part in every seal, whether D keeps its vote or not. The difference shows when D comes back and C fails before the next
-/// seal. D has kept its vote, so A, B and D can seal. Without this rule only A, B and C would be voters. A and B are too few,
-/// and D could not help them, because only a seal could make it a voter again.
+/// Example: A, B, C and D vote with equal weights, and D has been away for a week. While it is
+/// away, A, B and C must all take part in every seal, whether D keeps its vote or not. The
+/// difference shows when D comes back and C fails before the next seal. D has kept its vote, so A,
+/// B and D can seal. Without this rule only A, B and C would be voters. A and B are too few, and D
+/// could not help them, because only a seal could make it a voter again.
 fn next_voters(
     registry: &[Registered],
     heard: &BTreeMap<Address, Heard>,

@@ -1,7 +1,7 @@
 //! The state against which the next block of a chain is checked (`docs/protocol.md` §6 to §8).
 //!
-//! Most of what the rules read is *sealed state* (`core/src/rules/sealed.rs`), which no block changes. But some questions depend
-//! on the blocks since the last seal, too:
+//! Most of what the rules read is *sealed state* (`core/src/rules/sealed.rs`), which no block
+//! changes. But some questions depend on the blocks since the last seal, too:
 //!
 //! - Does the chain hold a message of this key already? There may be only one.
 //! - Is this equivocation proven already?
@@ -9,11 +9,12 @@
 //! - Which secret must a forger reveal in its block, because it has committed to it before?
 //! - Which seal is the *anchor* of a round, from whose state its jurors are drawn?
 //!
-//! [`ChainState`] answers them for the end of one chain. It is kept small: what no later block can need is dropped as rounds
-//! pass.
+//! [`ChainState`] answers them for the end of one chain. It is kept small: what no later block can
+//! need is dropped as rounds pass.
 //!
-//! A node changes from one fork to another by taking blocks back. So `apply` returns what it has dropped, and `undo` puts it
-//! back: the two are exact inverses. After a reorganisation the state is the same as if the other fork had come first.
+//! A node changes from one fork to another by taking blocks back. So `apply` returns what it has
+//! dropped, and `undo` puts it back: the two are exact inverses. After a reorganisation the state
+//! is the same as if the other fork had come first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +32,9 @@ use crate::types::key::PublicKey;
 use crate::types::point::SealRef;
 use crate::types::tx::{Body, Statement, Tx, TxKey};
 
-/// How long an equivocation can be proven in a block (§7): for this many rounds after two blocks for one slot, and for this many
-/// seals after two votes for one step. The penalty lasts as many rounds.
+/// How long an equivocation can be proven in a block (§7): for this many rounds after two blocks
+/// for one slot, and for this many seals after two votes for one step. The penalty lasts as many
+/// rounds.
 pub(crate) const OFFENCE_SPAN: u64 = 24;
 
 /// The state at the end of a chain, against which its next block is validated.
@@ -41,7 +43,8 @@ pub struct ChainState {
     /// Round of the last block, called the present round here.
     round: Round,
     anchors: Anchors,
-    /// Keys of the messages that the chain holds for the last two rounds: a block may not repeat them.
+    /// Keys of the messages that the chain holds for the last two rounds: a block may not repeat
+    /// them.
     statements: BTreeSet<Statement>,
     /// Proven equivocations that a later block could otherwise prove again.
     offences: BTreeSet<Offence>,
@@ -55,7 +58,8 @@ pub struct ChainState {
 /// The anchors of the last rounds of a chain, and of the rounds to come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Anchors {
-    /// The seal that the last block names. It will be the anchor of the next round, unless a later block names a newer one.
+    /// The seal that the last block names. It will be the anchor of the next round, unless a later
+    /// block names a newer one.
     named: SealRef,
     /// The anchor of the present round.
     present: SealRef,
@@ -63,7 +67,8 @@ struct Anchors {
     before: SealRef,
 }
 
-/// What `undo` needs to take a block back, beside the block itself: the values that it replaced and the entries dropped.
+/// What `undo` needs to take a block back, beside the block itself: the values that it replaced and
+/// the entries dropped.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Undo {
     round: Round,
@@ -75,19 +80,21 @@ pub struct Undo {
     forgers: Option<Vec<PublicKey>>,
     /// Whether this was the forger's first block in its round.
     first: bool,
-    /// The bytes of records that members had written in the round before, if the block was the first of its round.
+    /// The bytes of records that members had written in the round before, if the block was the
+    /// first of its round.
     written: Option<Vec<(PublicKey, u64)>>,
 }
 
 impl Undo {
     /// Empty undo data for a block that was already sealed on arrival, and so is never undone.
-    pub(crate) fn of_sealed(header: &Header) -> Undo {
+    pub(crate) fn for_sealed_block(header: &Header) -> Undo {
         ChainState::new(header.round, header.seal).empty_undo()
     }
 }
 
 impl ChainState {
-    /// The state of a chain that ends in this round, whose last block names this seal, and that holds no messages.
+    /// The state of a chain that ends in this round, whose last block names this seal, and that
+    /// holds no messages.
     pub fn new(round: Round, named: SealRef) -> ChainState {
         ChainState {
             round,
@@ -105,8 +112,9 @@ impl ChainState {
         ChainState::from_sealed(&anchor.state, anchor.seal, anchor.seal)
     }
 
-    /// The state after a sealed block. The block names the seal `named`, and the anchor of its round is `present`. The forgers of
-    /// the round are not needed: no block of this round can follow the sealed one.
+    /// The state after a sealed block. The block names the seal `named`, and the anchor of its
+    /// round is `present`. The forgers of the round are not needed: no block of this round can
+    /// follow the sealed one.
     pub fn from_sealed(state: &SealedState, named: SealRef, present: SealRef) -> ChainState {
         let commitments = state.commitments.iter();
         ChainState {
@@ -129,8 +137,9 @@ impl ChainState {
         self.anchors.named
     }
 
-    /// The anchor of a round on this chain: the seal named by the last block before it. Only the anchors of the last two rounds
-    /// are remembered. An older round gets that of the earlier one, which can be wrong; no valid message needs it.
+    /// The anchor of a round on this chain: the seal named by the last block before it. Only the
+    /// anchors of the last two rounds are remembered. An older round gets that of the earlier one,
+    /// which can be wrong; no valid message needs it.
     pub fn anchor_of(&self, round: Round) -> SealRef {
         if round > self.round {
             self.anchors.named
@@ -164,14 +173,15 @@ impl ChainState {
         written
     }
 
-    /// The commitment whose secret a block of this forger in this round must reveal. Nothing is due from a forger that has
-    /// committed to nothing, nor in any but its first block of the round.
+    /// The commitment whose secret a block of this forger in this round must reveal. Nothing is due
+    /// from a forger that has committed to nothing, nor in any but its first block of the round.
     pub fn due_reveal(&self, round: Round, forger: &PublicKey) -> Option<&Hash> {
         let again = round == self.round && self.forgers.contains(forger);
         self.commitments.get(&(round, *forger)).filter(|_| !again)
     }
 
-    /// Adds a valid block to the chain, and drops what no later block can need. The result takes the block back.
+    /// Adds a valid block to the chain, and drops what no later block can need. The result takes
+    /// the block back.
     pub fn apply(&mut self, header: &Header, messages: &[Tx]) -> Undo {
         self.apply_in(BlockBeats::always(header.round), header, messages)
     }
@@ -195,7 +205,8 @@ impl ChainState {
                 TxKey::Record { .. } => self.written.add(message),
             }
         }
-        // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round. The later one counts.
+        // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round.
+        // The later one counts.
         let made: BTreeMap<_, _> =
             messages.iter().filter_map(|it| commitment_of(it, &beats)).collect();
         for (key, commitment) in made {
@@ -212,14 +223,15 @@ impl ChainState {
 
     /// Takes the last block back.
     pub fn undo(&mut self, header: &Header, messages: &[Tx], undo: Undo) {
-        self.undo_in(BlockBeats::always(header.round), (header, messages), undo);
+        self.undo_with_beats(BlockBeats::always(header.round), header, messages, undo);
     }
 
     /// Like [`ChainState::undo`], but with a schedule of beats, as rules 2 need.
-    pub(crate) fn undo_in(
+    pub(crate) fn undo_with_beats(
         &mut self,
         beats: BlockBeats,
-        (header, messages): (&Header, &[Tx]),
+        header: &Header,
+        messages: &[Tx],
         undo: Undo,
     ) {
         self.offences.extend(undo.offences);
@@ -270,7 +282,8 @@ impl ChainState {
     fn begin_round(&mut self, round: Round, undo: &mut Undo) {
         let before = self.anchor_of(Round(round.0 - 1));
         self.anchors = Anchors { named: self.anchors.named, present: self.anchors.named, before };
-        // Messages are valid in blocks of their round and the next. So no block can repeat those of rounds before `round` − 1.
+        // Messages are valid in blocks of their round and the next. So no block can repeat those of
+        // rounds before `round` − 1.
         let kept = self.statements.iter().find(|it| it.round.next() >= round).copied();
         let keep = kept.map_or_else(BTreeSet::new, |first| self.statements.split_off(&first));
         undo.statements = std::mem::replace(&mut self.statements, keep).into_iter().collect();
@@ -289,7 +302,8 @@ impl From<((Round, PublicKey), Hash)> for Commitment {
     }
 }
 
-/// The commitment in a heartbeat, with the round in which its secret is due and the key of the sender.
+/// The commitment in a heartbeat, with the round in which its secret is due and the key of the
+/// sender.
 pub(super) fn commitment_of(
     message: &Tx,
     beats: &BlockBeats,

@@ -1,8 +1,10 @@
-//! The switch: the one decision with which a network takes on all that release 0.3.0 changes (`docs/protocol/22-switch.md`).
+//! The switch: the one decision with which a network takes on all that release 0.3.0 changes
+//! (`docs/protocol/22-switch.md`).
 //!
-//! Calls in blocks above the switch run by new rules, and older calls keep their results. So every node must know the height of the
-//! switch, also one that has jumped over it. The seal that decides it cannot store that height, since release 0.2.0 computes the state
-//! of this seal, too. The next round seal does.
+//! Calls in blocks above the switch run by new rules, and older calls keep their results. So every
+//! node must know the height of the switch, also one that has jumped over it. The seal that decides
+//! it cannot store that height, since release 0.2.0 computes the state of this seal, too. The next
+//! round seal does.
 
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Height;
@@ -15,7 +17,8 @@ impl SealedState {
         Some(Height(self.later_parameter(SWITCH_HEIGHT).unwrap_or(self.history.size())))
     }
 
-    /// The later parameters with which the next seal begins: those of this one, and the height of the switch.
+    /// The later parameters with which the next seal begins: those of this one, and the height of
+    /// the switch.
     pub(super) fn inherited_parameters(&self) -> Vec<Setting> {
         let mut settings = self.later_parameters.clone();
         let place = settings.binary_search_by_key(&SWITCH_HEIGHT, |it| it.parameter);

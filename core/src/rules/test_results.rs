@@ -1,9 +1,11 @@
 //! Turns the reports of both sides of a test into one result (`docs/protocol.md` §17).
 //!
-//! Only two members see a test, and either may lie. If the tester were always believed, one hostile member could make all others look
-//! broken. If the tested member were believed, nobody would ever fail. So a test counts as failed only when the tested member does not
-//! contradict the tester: it admits the failure, or says nothing, as a member does that is off. If it contradicts, the test is *disputed*, and
-//! both get it in their figures. The rules cannot tell who is right. A single liar stands out, because it is a side in every dispute.
+//! Only two members see a test, and either may lie. If the tester were always believed, one hostile
+//! member could make all others look broken. If the tested member were believed, nobody would ever
+//! fail. So a test counts as failed only when the tested member does not contradict the tester: it
+//! admits the failure, or says nothing, as a member does that is off. If it contradicts, the test
+//! is *disputed*, and both get it in their figures. The rules cannot tell who is right. A single
+//! liar stands out, because it is a side in every dispute.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,7 +16,7 @@ use crate::types::member_test::{Outcome, TestId, TestReport, TestRole};
 
 /// The result of a test, which follows from the reports of its two sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TestResult {
+pub(crate) enum TestResult {
     Passed { took_ms: u16 },
     Failed,
     Disputed,
@@ -22,18 +24,18 @@ pub enum TestResult {
 
 /// The reports on the tests of one round. All of them are in the blocks of the round after it.
 #[derive(Debug, Clone)]
-pub struct RoundReports {
+pub(crate) struct RoundReports {
     plan: Rc<Plan>,
     reports: BTreeMap<(TestId, TestRole), TestReport>,
 }
 
 impl RoundReports {
-    pub fn new(plan: Rc<Plan>) -> RoundReports {
+    pub(crate) fn new(plan: Rc<Plan>) -> RoundReports {
         RoundReports { plan, reports: BTreeMap::new() }
     }
 
     /// Adds the reports of one member.
-    pub fn add(&mut self, sender: &Address, reports: &[TestReport]) {
+    pub(crate) fn add(&mut self, sender: &Address, reports: &[TestReport]) {
         for report in reports {
             if let Some(role) = self.plan.role_in(report.test, sender) {
                 self.reports.insert((report.test, role), *report);
@@ -42,7 +44,7 @@ impl RoundReports {
     }
 
     /// The result of each test on which its tester has reported. The others count for nobody.
-    pub fn results(&self) -> impl Iterator<Item = (&Test, TestResult)> {
+    pub(crate) fn results(&self) -> impl Iterator<Item = (&Test, TestResult)> {
         let of_testers = self.reports.iter().filter(|((_, role), _)| *role == TestRole::Tester);
         of_testers.filter_map(|((id, _), tester)| {
             let tested = self.reports.get(&(*id, TestRole::Tested)).map(|report| report.outcome);

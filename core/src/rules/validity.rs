@@ -1,18 +1,22 @@
-//! What makes a block and its messages valid, and how a forger builds a block (`docs/protocol.md` §7, §8).
+//! What makes a block and its messages valid, and how a forger builds a block
+//! (`docs/protocol.md` §7, §8).
 //!
 //! A block is checked in two parts, because its header arrives first:
 //!
-//! 1. [`Rules::check_header`], as soon as the header and its parent are there. It needs the parent and the plan of the round, but
-//!    no messages.
-//! 2. [`Rules::check_body`], when the block joins the best chain. Only then is the state there that decides about its messages:
-//!    [`ChainState`], which holds the keys of earlier messages and the secrets that are due.
+//! 1. [`Rules::check_header`], as soon as the header and its parent are there. It needs the parent
+//!    and the plan of the round, but no messages.
+//! 2. [`Rules::check_body`], when the block joins the best chain. Only then is the state there that
+//!    decides about its messages: [`ChainState`], which holds the keys of earlier messages and the
+//!    secrets that are due.
 //!
-//! Signatures cost the most to check, so they come last. Those of a body come after all other checks of all its messages. Otherwise
-//! a juror could keep us busy with a thousand well-signed messages that no block may hold.
+//! Signatures cost the most to check, so they come last. Those of a body come after all other
+//! checks of all its messages. Otherwise a juror could keep us busy with a thousand well-signed
+//! messages that no block may hold.
 //!
-//! [`Rules::build_block`] checks the messages and the revealed secret with the same functions, so a forger puts nothing into its
-//! block that others would refuse, and a new rule has one place. It does not check the header. Whether the slot is ours is asked
-//! before (`validator/duty.rs`), and our own chain checks the finished block like that of anybody else.
+//! [`Rules::build_block`] checks the messages and the revealed secret with the same functions, so a
+//! forger puts nothing into its block that others would refuse, and a new rule has one place. It
+//! does not check the header. Whether the slot is ours is asked before (`validator/duty.rs`), and
+//! our own chain checks the finished block like that of anybody else.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -22,7 +26,7 @@ use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::rules::state::{ChainState, may_be_proven};
-use crate::rules::written::number_of;
+use crate::rules::written::record_number;
 use crate::types::block::{BODY_BYTES_MAX, Block, BlockBody, messages_root};
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::codec;
@@ -36,11 +40,13 @@ use crate::types::network::{Network, Parameters};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::{Body, Tx};
 
-/// How far ahead of our clock the slot of a block or the round of a message may begin, because clocks differ a little.
-/// Blocks from further ahead wait or are ignored, and such messages are refused.
-pub(crate) const FUTURE_MS: u64 = 2_000;
+/// How far ahead of our clock the slot of a block or the round of a message may begin, because
+/// clocks differ a little. Blocks from further ahead wait or are ignored, and such messages are
+/// refused.
+pub(crate) const CLOCK_SKEW_MS_MAX: u64 = 2_000;
 
-/// What the checks need: the parameters of the network, its plans, and the signatures verified before.
+/// What the checks need: the parameters of the network, its plans, and the signatures verified
+/// before.
 #[derive(Clone, Copy)]
 pub struct Rules<'a> {
     pub network: &'a Network,
@@ -56,12 +62,14 @@ pub struct Parent {
     pub at: Option<(Round, Slot)>,
     /// The seal that the parent names.
     pub seal: SealRef,
-    /// The anchor of the parent's round: the seal from whose state the jurors of that round are drawn. This is only its name. The
-    /// state is in an [`Anchor`]; [`Plans`] has one for every seal that it knows, since each may become the anchor of a round.
+    /// The anchor of the parent's round: the seal from whose state the jurors of that round are
+    /// drawn. This is only its name. The state is in an [`Anchor`]; [`Plans`] has one for every
+    /// seal that it knows, since each may become the anchor of a round.
     pub anchor: SealRef,
 }
 
-/// The context in which a message is checked: what matters of the block that holds it or is to hold it.
+/// The context in which a message is checked: what matters of the block that holds it or is to hold
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockContext {
     /// Round of the block.
@@ -78,9 +86,10 @@ pub struct IdentifiedTx {
 }
 
 impl Parent {
-    /// The anchor of a round on the chain that ends with this block: the seal named by the last block before the round (§6).
-    /// When a block within the round names a newer seal, that counts from the next round on. Otherwise the jurors would change
-    /// in the middle of a round, and a forger could choose those after it by naming the newer seal or not.
+    /// The anchor of a round on the chain that ends with this block: the seal named by the last
+    /// block before the round (§6). When a block within the round names a newer seal, that counts
+    /// from the next round on. Otherwise the jurors would change in the middle of a round, and a
+    /// forger could choose those after it by naming the newer seal or not.
     pub fn anchor_of(&self, round: Round) -> SealRef {
         let earlier = self.at.is_none_or(|(of, _)| of < round);
         if earlier { self.seal } else { self.anchor }
@@ -88,8 +97,8 @@ impl Parent {
 }
 
 impl Rules<'_> {
-    /// Whether a header is valid on its parent. The revealed secret is not checked yet: that takes the messages of earlier
-    /// blocks.
+    /// Whether a header is valid on its parent. The revealed secret is not checked yet: that takes
+    /// the messages of earlier blocks.
     pub fn check_header(&self, signed: &SignedHeader, parent: &Parent) -> Result<(), Refusal> {
         let header = &signed.header;
         let clock = &self.network.clock;
@@ -129,20 +138,21 @@ impl Rules<'_> {
         Ok(())
     }
 
-    /// The anchor of a round, with the state by which all of the round is judged. Refused when it is not here yet. The same goes for an
-    /// anchor with a parameter that this version does not know: it cannot tell what is valid then, and blames nobody.
+    /// The anchor of a round, with the state by which all of the round is judged. Refused when it
+    /// is not here yet. The same goes for an anchor with a parameter that this version does not
+    /// know: it cannot tell what is valid then, and blames nobody.
     fn anchor(&self, seal: &SealRef) -> Result<Rc<Anchor>, Refusal> {
         let anchor = self.plans.anchor(seal);
         let readable = |it: &Rc<Anchor>| it.state.unknown_parameter(self.network).is_none();
         anchor.filter(readable).ok_or(Refusal::UnknownSeal)
     }
 
-    /// Whether the seal that the header names is known, is on the header's chain, and is not older than the one that the parent
-    /// names.
+    /// Whether the seal that the header names is known, is on the header's chain, and is not older
+    /// than the one that the parent names.
     ///
-    /// To see that the sealed block is on the chain, it is enough to compare heights. Blocks that conflict with a seal are
-    /// refused or removed (`blocks/chain/finality.rs`). So a parent at the height of the sealed block is that block, and a
-    /// higher one descends from it.
+    /// To see that the sealed block is on the chain, it is enough to compare heights. Blocks that
+    /// conflict with a seal are refused or removed (`blocks/chain/finality.rs`). So a parent at the
+    /// height of the sealed block is that block, and a higher one descends from it.
     fn check_seal(&self, header: &Header, parent: &Parent) -> Result<(), Refusal> {
         if header.seal == parent.seal {
             return Ok(());
@@ -155,8 +165,9 @@ impl Rules<'_> {
         if known.seal == header.seal && is_below { Ok(()) } else { Err(Refusal::Seal) }
     }
 
-    /// Whether a block reveals what it must: in its first block of a round a forger has to reveal the secret that it has
-    /// committed to, and in any other block nothing. `state` is that of the parent.
+    /// Whether a block reveals what it must: in its first block of a round a forger has to reveal
+    /// the secret that it has committed to, and in any other block nothing. `state` is that of the
+    /// parent.
     pub(crate) fn check_reveal(&self, header: &Header, state: &ChainState) -> Result<(), Refusal> {
         let revealed = header.reveal.as_ref().map(commitment_to);
         if revealed.as_ref() == state.due_reveal(header.round, &header.forger) {
@@ -166,14 +177,15 @@ impl Rules<'_> {
         }
     }
 
-    /// Whether these are the messages that the header names. This can be checked before the block joins a chain, and a peer that
-    /// delivers others is to blame.
+    /// Whether these are the messages that the header names. This can be checked before the block
+    /// joins a chain, and a peer that delivers others is to blame.
     pub fn check_root(&self, header: &Header, body: &BlockBody) -> Result<(), Refusal> {
         let is_right = messages_root(body.ids()) == header.messages_root;
         if is_right { Ok(()) } else { Err(Refusal::MessagesRoot) }
     }
 
-    /// Whether the revealed secret and the messages of a block are valid. `state` is that of the parent.
+    /// Whether the revealed secret and the messages of a block are valid. `state` is that of the
+    /// parent.
     pub fn check_body(
         &self,
         header: &Header,
@@ -184,7 +196,8 @@ impl Rules<'_> {
         body.messages.iter().try_for_each(|message| self.check_signatures(message))
     }
 
-    /// The first half of `check_body`: everything but the signatures. The chain spreads these over several events.
+    /// The first half of `check_body`: everything but the signatures. The chain spreads these over
+    /// several events.
     pub(crate) fn check_body_content(
         &self,
         header: &Header,
@@ -196,7 +209,9 @@ impl Rules<'_> {
             return Err(Refusal::Order);
         }
         let anchor = self.anchor(&state.anchor_of(header.round));
-        if !(header.is_further() && anchor.as_ref().is_ok_and(|it| it.state.rule_set().has_further_blocks())) {
+        if !(header.is_further()
+            && anchor.as_ref().is_ok_and(|it| it.state.rule_set().has_further_blocks()))
+        {
             self.check_reveal(header, state)?;
         }
         let anchor = anchor?;
@@ -212,7 +227,7 @@ impl Rules<'_> {
         }
         let mut written = state.written_in(header.round);
         let mut records: Vec<&Tx> =
-            body.messages.iter().filter(|it| number_of(it).is_some()).collect();
+            body.messages.iter().filter(|it| record_number(it).is_some()).collect();
         records.sort_by_key(|record| record.key());
         for record in records {
             written.check(record, self.record_share(record, state)?)?;
@@ -227,8 +242,8 @@ impl Rules<'_> {
         Ok(anchor.state.record_share(&message.sender_address(self.network)))
     }
 
-    /// Whether this block may hold this message. Whether the chain holds one with the same key already is not checked
-    /// here.
+    /// Whether this block may hold this message. Whether the chain holds one with the same key
+    /// already is not checked here.
     pub fn check_message(
         &self,
         message: &Tx,
@@ -241,7 +256,8 @@ impl Rules<'_> {
 
     /// Checks the signature of a message, and the two in its evidence if it holds some.
     pub(crate) fn check_signatures(&self, message: &Tx) -> Result<(), Refusal> {
-        // The evidence comes first. So when the verifier remembers a message, it remembers its evidence, too.
+        // The evidence comes first. So when the verifier remembers a message, it remembers its
+        // evidence, too.
         if let Body::Equivocation(evidence) = &message.body {
             if !evidence.is_signed(self.network, self.verifier) {
                 return Err(Refusal::Evidence);
@@ -272,8 +288,9 @@ impl Rules<'_> {
             return Err(Refusal::Unregistered);
         }
         match &message.body {
-            // Any commitment is valid. A sender that does not know the secret behind it harms only itself: in the round in which
-            // the secret is due it cannot forge, and its slots stay empty.
+            // Any commitment is valid. A sender that does not know the secret behind it harms only
+            // itself: in the round in which the secret is due it cannot forge, and its slots stay
+            // empty.
             Body::Heartbeat { .. } => {}
             Body::TestReports(reports) => {
                 if !is_report_list(reports) {
@@ -288,7 +305,7 @@ impl Rules<'_> {
                 self.check_evidence(evidence, block, &anchor)?;
                 // Use the rules of the block's round: the headers may be later than the message.
                 let rules = || Ok(self.anchor(&state.anchor_of(block.round))?.state.rule_set());
-                if evidence.is_of_two_places() && rules()?.has_further_blocks() {
+                if evidence.has_distinct_positions() && rules()?.has_further_blocks() {
                     // `Evidence` would blame the peer, which may honestly still be under rules 1.
                     return Err(Refusal::Expired);
                 }
@@ -299,7 +316,7 @@ impl Rules<'_> {
                 }
             }
             Body::Record(record) => {
-                if !record.is_valid_by(anchor.state.rule_set()) {
+                if !record.is_valid_under(anchor.state.rule_set()) {
                     return Err(Refusal::Record);
                 }
             }
@@ -307,7 +324,8 @@ impl Rules<'_> {
         Ok(())
     }
 
-    /// Whether evidence says that a member signed twice, and not too long before the block that holds the evidence.
+    /// Whether evidence says that a member signed twice, and not too long before the block that
+    /// holds the evidence.
     fn check_evidence(
         &self,
         evidence: &Evidence,
@@ -315,9 +333,9 @@ impl Rules<'_> {
         anchor: &Anchor,
     ) -> Result<(), Refusal> {
         let Offence { kind, offender } = evidence.offence();
-        // Evidence about rounds or seals to come is refused: an offender could sign any number of such blocks or votes today, and
-        // fill the chain with them. The seal right after the one that the block names is allowed, because the voters may be
-        // voting on it already.
+        // Evidence about rounds or seals to come is refused: an offender could sign any number of
+        // such blocks or votes today, and fill the chain with them. The seal right after the one
+        // that the block names is allowed, because the voters may be voting on it already.
         let to_come = match kind {
             OffenceKind::Blocks { round } => round > block.round,
             OffenceKind::Votes { index } => index > block.seal.index.saturating_add(1),
@@ -337,7 +355,8 @@ impl Rules<'_> {
         Ok(())
     }
 
-    /// Whether a block has enough messages from enough senders, and not too many. `parameters` are those of its round.
+    /// Whether a block has enough messages from enough senders, and not too many. `parameters` are
+    /// those of its round.
     fn check_counts(&self, messages: &[Tx], parameters: &Parameters) -> Result<(), Refusal> {
         let constants = &self.network.constants;
         if messages.len() > parameters.messages_max as usize {
@@ -352,11 +371,13 @@ impl Rules<'_> {
         Ok(())
     }
 
-    /// Builds and signs the block of the present slot on `parent`, with as many of the candidate messages as are valid and fit.
+    /// Builds and signs the block of the present slot on `parent`, with as many of the candidate
+    /// messages as are valid and fit.
     ///
-    /// Invalid candidates are returned with the reason. The caller drops them from the mempool, except those that are only too
-    /// early: they are for the next round. A valid candidate for which there is no room is not returned, so it stays in the
-    /// mempool and can get into a later block.
+    /// Invalid candidates are returned with the reason. The caller drops them from the mempool,
+    /// except those that are only too early: they are for the next round. A valid candidate for
+    /// which there is no room is not returned, so it stays in the mempool and can get into a later
+    /// block.
     pub fn build_block(
         &self,
         parent: &Parent,
@@ -372,7 +393,8 @@ impl Rules<'_> {
         let seal = newest.filter(|seal| seal.index > parent.seal.index).unwrap_or(parent.seal);
         let block = BlockContext { round, seal };
         let is_further = parent.at == Some((round, slot));
-        let reveal = if is_further { Header::FURTHER } else { self.reveal(round, state, key)? };
+        let reveal =
+            if is_further { Header::FURTHER_BLOCK_MARK } else { self.reveal(round, state, key)? };
         // An encoded list begins with its length, which takes up to 5 bytes.
         let mut bytes_left = BODY_BYTES_MAX - 5;
         let mut left_out = Vec::new();
@@ -425,8 +447,8 @@ impl Rules<'_> {
         Ok((Block { header, messages }, left_out))
     }
 
-    /// The secret that a block of this key must reveal, if one is due. Refused when the commitment on the chain is not to the
-    /// secret of this key: then this node cannot forge in the round.
+    /// The secret that a block of this key must reveal, if one is due. Refused when the commitment
+    /// on the chain is not to the secret of this key: then this node cannot forge in the round.
     fn reveal(
         &self,
         round: Round,

@@ -1,7 +1,9 @@
-//! How much members have written: the numbers of their records, and their shares of the space (`docs/protocol.md` §7).
+//! How much members have written: the numbers of their records, and their shares of the space
+//! (`docs/protocol.md` §7).
 //!
-//! Blocks are free, so something else must keep a member from filling them. Each may have a quota of bytes of records in the blocks of
-//! a round: `record_bytes` for each unit of its weight. Whoever has used that up waits for the next round, and delays nobody else.
+//! Blocks are free, so something else must keep a member from filling them. Each may have a quota
+//! of bytes of records in the blocks of a round: `record_bytes` for each unit of its weight.
+//! Whoever has used that up waits for the next round, and delays nobody else.
 
 use std::collections::BTreeMap;
 
@@ -30,9 +32,10 @@ impl Written {
         self.last.get(member).copied().unwrap_or(0)
     }
 
-    /// Whether a record can come next. `share` is how many bytes its sender may have written in the present round.
+    /// Whether a record can come next. `share` is how many bytes its sender may have written in the
+    /// present round.
     pub fn check(&self, record: &Tx, share: u64) -> Result<(), Refusal> {
-        let Some(number) = number_of(record) else { return Ok(()) };
+        let Some(number) = record_number(record) else { return Ok(()) };
         if number != self.last(&record.sender) + 1 {
             return Err(Refusal::RecordGap);
         }
@@ -42,7 +45,7 @@ impl Written {
 
     /// Adds a message of a block, if it is a record. Within a block the order does not matter.
     pub fn add(&mut self, message: &Tx) {
-        if number_of(message).is_some() {
+        if record_number(message).is_some() {
             *self.last.entry(message.sender).or_default() += 1;
             *self.bytes.entry(message.sender).or_default() += encoded_len(message);
         }
@@ -50,7 +53,7 @@ impl Written {
 
     /// Takes back what `add` has added.
     pub fn take_back(&mut self, message: &Tx) {
-        if number_of(message).is_some() {
+        if record_number(message).is_some() {
             subtract(&mut self.last, &message.sender, 1);
             subtract(&mut self.bytes, &message.sender, encoded_len(message));
         }
@@ -68,7 +71,7 @@ impl Written {
 }
 
 /// The number of a record, or `None` for other messages.
-pub(crate) fn number_of(message: &Tx) -> Option<u64> {
+pub(crate) fn record_number(message: &Tx) -> Option<u64> {
     match &message.body {
         Body::Record(record) => Some(record.number),
         Body::Heartbeat { .. } | Body::TestReports(_) | Body::Equivocation(_) | Body::Ballot(_) => {

@@ -1,5 +1,5 @@
-//! The addresses of masternodes (`docs/protocol.md` §4). An address has a prefix for the network, a hash of the public key,
-//! and a checksum that finds typing errors.
+//! The addresses of masternodes (`docs/protocol.md` §4). An address has a prefix for the network, a
+//! hash of the public key, and a checksum that finds typing errors.
 
 use std::fmt;
 
@@ -9,7 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::key::PublicKey;
 
-/// The longest address in characters: 25 bytes take at most 35 in base58. Longer texts are not decoded.
+/// The longest address in characters: 25 bytes take at most 35 in base58. Longer texts are not
+/// decoded.
 const TEXT_MAX: usize = 35;
 
 /// A member's address, shown in base58: `prefix ‖ BLAKE2b-160(key) ‖ BLAKE2b-32(prefix ‖ hash)`.

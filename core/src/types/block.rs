@@ -12,7 +12,8 @@ use super::network::Network;
 use super::point::Point;
 use super::tx::Tx;
 
-/// How many bytes the messages of one block may take when encoded. 1,000 heartbeats or test reports take 180 KiB.
+/// How many bytes the messages of one block may take when encoded. 1,000 heartbeats or test reports
+/// take 180 KiB.
 pub const BODY_BYTES_MAX: usize = 512 * 1024;
 
 /// A block: its messages stand in the order of their ids.
@@ -22,7 +23,8 @@ pub struct Block {
     pub messages: Vec<Tx>,
 }
 
-/// The messages of a block, with their ids. These are hashed when they are first asked for, and then kept.
+/// The messages of a block, with their ids. These are hashed when they are first asked for, and
+/// then kept.
 #[derive(Debug, Clone)]
 pub struct BlockBody {
     pub messages: Vec<Tx>,
@@ -47,13 +49,15 @@ pub fn messages_root(ids: &[TxId]) -> Hash {
     merkle::root(ids.iter().map(message_leaf))
 }
 
-/// H("leaf", id): the leaf of a message in that tree. If it were the id itself, a shorter list with an inner node in it would have the same
-/// root, and anybody could announce a block with ids of messages that do not exist.
+/// H("leaf", id): the leaf of a message in that tree. If it were the id itself, a shorter list with
+/// an inner node in it would have the same root, and anybody could announce a block with ids of
+/// messages that do not exist.
 pub fn message_leaf(id: &TxId) -> Hash {
     hash("leaf", &[&id.0.0])
 }
 
-/// The point before the first block. It has height 0 and no header; its hash is H("genesis", network_id).
+/// The point before the first block. It has height 0 and no header; its hash is H("genesis",
+/// network_id).
 pub fn genesis(network: &Network) -> Point {
     genesis_of(&network.id())
 }

@@ -1,5 +1,6 @@
-//! What voters agree on to seal a round: the checkpoint, and the lists of which it has the digests (`docs/protocol.md` §10). A
-//! checkpoint for which voters with more than two thirds of the weight have signed is a seal (`seal.rs`).
+//! What voters agree on to seal a round: the checkpoint, and the lists of which it has the digests
+//! (`docs/protocol.md` §10). A checkpoint for which voters with more than two thirds of the weight
+//! have signed is a seal (`seal.rs`).
 
 use std::net::Ipv4Addr;
 
@@ -46,7 +47,8 @@ pub struct Voter {
     pub weight: u8,
 }
 
-/// What voters agree on: that this block ends its round, and that the state after it has these digests.
+/// What voters agree on: that this block ends its round, and that the state after it has these
+/// digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// Number of the seal; genesis is 0.
@@ -55,7 +57,8 @@ pub struct Checkpoint {
     pub round: Round,
     pub height: Height,
     pub block: BlockHash,
-    /// Root of the tree over the hashes of all blocks up to this one. With it anybody can be shown that a block is below the seal.
+    /// Root of the tree over the hashes of all blocks up to this one. With it anybody can be shown
+    /// that a block is below the seal.
     pub history: Hash,
     /// Digest of the whole state after the block.
     pub state: Hash,
@@ -72,7 +75,8 @@ pub fn voters_digest(voters: &[Voter]) -> Hash {
     hash("voters", &[&codec::encode(&voters)])
 }
 
-/// The root of the tree over all entries, so that one of them can be shown without the others. Pass them sorted by address.
+/// The root of the tree over all entries, so that one of them can be shown without the others. Pass
+/// them sorted by address.
 pub fn registry_digest(registry: &[Registered]) -> Hash {
     merkle::root(registry.iter().map(Registered::leaf))
 }
@@ -107,9 +111,9 @@ impl Checkpoint {
         SealRef { index: self.index, checkpoint: self.id() }
     }
 
-    /// Whether a round is over because of this seal: it is the round of the sealed block, or an earlier one. No block of it may
-    /// follow, and no later seal may be about it. Genesis ends no round, because its own round has blocks still to come.
-    /// Nor does a quick seal end its own.
+    /// Whether a round is over because of this seal: it is the round of the sealed block, or an
+    /// earlier one. No block of it may follow, and no later seal may be about it. Genesis ends no
+    /// round, because its own round has blocks still to come. Nor does a quick seal end its own.
     pub fn closes(&self, round: Round) -> bool {
         self.index > 0 && (round < self.round || round == self.round && !self.is_quick())
     }
@@ -126,9 +130,10 @@ impl Checkpoint {
     }
 
     /// The quick seal of a block, as the next seal after this one.
-    pub(crate) fn quick_after(
+    pub(crate) fn next_quick_seal(
         &self,
-        (round, block): (Round, Point),
+        round: Round,
+        block: Point,
         history: Hash,
         time: Option<Timestamp>,
     ) -> Checkpoint {

@@ -1,4 +1,5 @@
-//! Time as a value: wall-clock and monotonic milliseconds, rounds, slots and heights (`docs/protocol.md` §3).
+//! Time as a value: wall-clock and monotonic milliseconds, rounds, slots and heights
+//! (`docs/protocol.md` §3).
 //!
 //! Nothing in the core reads a clock. Each event brings the time with it, as [`Now`].
 
@@ -46,7 +47,7 @@ pub struct Now {
 
 impl Now {
     /// Wall time minus monotonic time. When this changes, somebody has set the wall clock.
-    pub(crate) fn wall_less_mono(&self) -> i128 {
+    pub(crate) fn wall_offset_ms(&self) -> i128 {
         i128::from(self.wall.0) - i128::from(self.mono.0)
     }
 }

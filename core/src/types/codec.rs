@@ -1,8 +1,9 @@
-//! Turns values into bytes and back, so that each value has exactly one form (`docs/protocol.md` §1).
+//! Turns values into bytes and back, so that each value has exactly one form
+//! (`docs/protocol.md` §1).
 //!
-//! The encoding is postcard. When it decodes, postcard also accepts longer forms of a number and bytes after the end. One
-//! message could then have many forms, and each of them another hash. So `decode` encodes the value again, and refuses the
-//! bytes if they differ.
+//! The encoding is postcard. When it decodes, postcard also accepts longer forms of a number and
+//! bytes after the end. One message could then have many forms, and each of them another hash. So
+//! `decode` encodes the value again, and refuses the bytes if they differ.
 
 use std::fmt;
 
@@ -38,11 +39,11 @@ impl std::error::Error for CodecError {}
 
 /// The canonical bytes of a value.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    encode_after(&[], value)
+    encode_with_prefix(&[], value)
 }
 
 /// Returns `head` followed by the canonical bytes of a value.
-pub(crate) fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Vec<u8> {
+pub(crate) fn encode_with_prefix<T: Serialize>(head: &[u8], value: &T) -> Vec<u8> {
     // With room from the start the buffer need not grow, which would cost more than the encoding.
     let mut bytes = ByteCollector(Vec::with_capacity(INITIAL_CAPACITY));
     bytes.0.extend_from_slice(head);
@@ -61,14 +62,14 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8], max: usize) -> Resu
     }
 }
 
-/// Decodes only the value at the start of the bytes, canonical or not. With it a list can be counted before memory is
-/// reserved for it.
+/// Decodes only the value at the start of the bytes, canonical or not. With it a list can be
+/// counted before memory is reserved for it.
 pub fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     postcard::take_from_bytes(bytes).map(|(value, _)| value).map_err(|_| CodecError::Malformed)
 }
 
-/// Collects encoded bytes. It does the same as postcard's own collector, but adds single bytes more quickly, and keys and
-/// hashes come as single bytes.
+/// Collects encoded bytes. It does the same as postcard's own collector, but adds single bytes more
+/// quickly, and keys and hashes come as single bytes.
 struct ByteCollector(Vec<u8>);
 
 impl Flavor for ByteCollector {
@@ -91,11 +92,12 @@ impl Flavor for ByteCollector {
     }
 }
 
-/// Says that the bytes differ. postcard offers no error for that, so it is any of its errors; `decode` does not look at it.
+/// Says that the bytes differ. postcard offers no error for that, so it is any of its errors;
+/// `decode` does not look at it.
 const MISMATCH: postcard::Error = postcard::Error::SerializeBufferFull;
 
-/// Compares encoded bytes with the expected ones as they come, without storing them. Holds the expected bytes that are still
-/// to come.
+/// Compares encoded bytes with the expected ones as they come, without storing them. Holds the
+/// expected bytes that are still to come.
 struct ByteComparer<'a>(&'a [u8]);
 
 impl<'a> Flavor for ByteComparer<'a> {

@@ -1,4 +1,5 @@
-//! What the owner of a member signs with the key that it keeps away from its board (`docs/protocol/04-keys.md`).
+//! What the owner of a member signs with the key that it keeps away from its board
+//! (`docs/protocol/04-keys.md`).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,15 +1,20 @@
-//! Where the owner of a node wants to be told when the node is in trouble: a mail address, or a page that takes a text.
+//! Where the owner of a node wants to be told when the node is in trouble: a mail address, or a
+//! page that takes a text.
 //!
-//! A member leaves its contact with other members, and one of them writes there when the member has vanished. So a contact makes other
-//! people's boards send something, and it comes from somebody who may be hostile. Two things must not happen:
+//! A member leaves its contact with other members, and one of them writes there when the member has
+//! vanished. So a contact makes other people's boards send something, and it comes from somebody
+//! who may be hostile. Two things must not happen:
 //!
-//! - It must not reach into the home of who sends: `https://192.168.1.1/reboot` would be the router there. So only names that can be
-//!   public are taken, and no IP addresses. A public name can still lead to a private address: the sender looks at that again
+//! - It must not reach into the home of who sends: `https://192.168.1.1/reboot` would be the router
+//!   there. So only names that can be public are taken, and no IP addresses. A public name can
+//!   still lead to a private address: the sender looks at that again
 //!   (`src/services/watch/notifier.rs`).
-//! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a few characters are allowed.
+//! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a
+//!   few characters are allowed.
 //!
-//! The first rule protects others, so it does not hold for the owner's own board: that may write to a server at home, or to another port
-//! ([`Contact::parse_own`]). Such a contact is never given to other members.
+//! The first rule protects others, so it does not hold for the owner's own board: that may write to
+//! a server at home, or to another port ([`Contact::parse_own`]). Such a contact is never given to
+//! other members.
 
 use std::fmt;
 use std::net::Ipv6Addr;

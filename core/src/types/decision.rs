@@ -9,13 +9,14 @@ use super::network::{Setting, Source};
 /// The most decisions for which a member can vote at the same time.
 pub const BALLOT_MAX: usize = 4;
 
-/// A change that takes effect when enough members are for it. It says what is to be the case afterwards, so it does no harm if
-/// it is decided twice.
+/// A change that takes effect when enough members are for it. It says what is to be the case
+/// afterwards, so it does no harm if it is decided twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Decision {
-    /// This masternode is a member, with this name and weight, and nobody else has the name. So it also gives a member another
-    /// name or weight, and a new key to somebody who has lost the old one.
+    /// This masternode is a member, with this name and weight, and nobody else has the name. So it
+    /// also gives a member another name or weight, and a new key to somebody who has lost the old
+    /// one.
     Admit { member: Address, name: Name, weight: u8 },
     /// Removes this member from the network.
     Drop { member: Address },
@@ -39,8 +40,9 @@ impl Decision {
         }
     }
 
-    /// Whether both are about the same masternode, the same name or the same parameter. Such decisions exclude each other: a member
-    /// can be for one of them only, and when one is made, the votes for the others are void.
+    /// Whether both are about the same masternode, the same name or the same parameter. Such
+    /// decisions exclude each other: a member can be for one of them only, and when one is made,
+    /// the votes for the others are void.
     pub fn excludes(&self, other: &Decision) -> bool {
         let same_matter = match (self, other) {
             (Decision::Admit { name: one, .. }, Decision::Admit { name: other, .. }) => {
@@ -52,8 +54,8 @@ impl Decision {
         same_matter || self.member().is_some() && self.member() == other.member()
     }
 
-    /// Whether the members of a network can decide this at all. Where a PoW ledger says who is registered, they cannot admit or drop
-    /// anybody, but they can void a masternode.
+    /// Whether the members of a network can decide this at all. Where a PoW ledger says who is
+    /// registered, they cannot admit or drop anybody, but they can void a masternode.
     fn is_allowed_for(&self, source: Source) -> bool {
         match self {
             Decision::Admit { weight, .. } => source == Source::Members && (1..=3).contains(weight),
@@ -64,9 +66,10 @@ impl Decision {
     }
 }
 
-/// Whether a member may be for all of these at the same time: they are not too many, none excludes another, and all are of a kind that
-/// the members of this network can decide. Whether a decision can be carried out is not asked here: that changes with time, and a
-/// parameter may be one that only newer versions know.
+/// Whether a member may be for all of these at the same time: they are not too many, none excludes
+/// another, and all are of a kind that the members of this network can decide. Whether a decision
+/// can be carried out is not asked here: that changes with time, and a parameter may be one that
+/// only newer versions know.
 pub fn is_ballot(decisions: &[Decision], source: Source) -> bool {
     let excluded = |at: usize| decisions[..at].iter().any(|other| decisions[at].excludes(other));
     decisions.len() <= BALLOT_MAX

@@ -21,7 +21,8 @@ pub enum Family {
 }
 
 impl Family {
-    /// Both, in the order in which they are dialled. IPv4 is first, because a node learns its own IPv4 address only from such connections.
+    /// Both, in the order in which they are dialled. IPv4 is first, because a node learns its own
+    /// IPv4 address only from such connections.
     pub const BOTH: [Family; 2] = [Family::V4, Family::V6];
 
     /// The family of an address.
@@ -50,7 +51,8 @@ impl Endpoint {
         Family::BOTH.into_iter().filter(move |family| has_both || *family == self.family())
     }
 
-    /// Whether it names one port of one machine. An IPv4 address in the form of IPv6 does not count: it would be a second name for it.
+    /// Whether it names one port of one machine. An IPv4 address in the form of IPv6 does not
+    /// count: it would be a second name for it.
     pub fn is_dialable(&self) -> bool {
         let is_special = match self.ip {
             IpAddr::V4(ip) => ip.is_broadcast(),
@@ -60,7 +62,8 @@ impl Endpoint {
     }
 }
 
-/// The first address of the /24 or /56 in which an address lies. One customer can have all of such a subnet, so limits count by it.
+/// The first address of the /24 or /56 in which an address lies. One customer can have all of such
+/// a subnet, so limits count by it.
 pub fn subnet(ip: IpAddr) -> IpAddr {
     match ip {
         IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() & (u32::MAX << 8)).into(),
@@ -68,7 +71,8 @@ pub fn subnet(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// Whether an address leads to the same place from everywhere. Those in home networks, and those behind a provider's NAT, do not.
+/// Whether an address leads to the same place from everywhere. Those in home networks, and those
+/// behind a provider's NAT, do not.
 pub fn is_public(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         IpAddr::V4(ip) => {
@@ -78,7 +82,8 @@ pub fn is_public(ip: IpAddr) -> bool {
             !(is_shared || is_special || ip.is_private())
         }
         IpAddr::V6(ip) => {
-            // Only 2000::/3 is given out. Two parts of it, 6to4 and Teredo, lead back to any IPv4 address.
+            // Only 2000::/3 is given out. Two parts of it, 6to4 and Teredo, lead back to any IPv4
+            // address.
             let [first, second, ..] = ip.segments();
             let leads_to_v4 = first == 0x2002 || (first == 0x2001 && second == 0);
             first & 0xe000 == 0x2000 && !leads_to_v4
@@ -87,7 +92,8 @@ pub fn is_public(ip: IpAddr) -> bool {
 }
 
 impl From<SocketAddr> for Endpoint {
-    /// A socket for both families shows IPv4 peers as `::ffff:203.0.113.1`. Here they get their usual form back.
+    /// A socket for both families shows IPv4 peers as `::ffff:203.0.113.1`. Here they get their
+    /// usual form back.
     fn from(address: SocketAddr) -> Endpoint {
         Endpoint { ip: address.ip().to_canonical(), port: address.port() }
     }

@@ -1,7 +1,9 @@
-//! Evidence that a masternode has signed two blocks or two votes where only one is allowed (`docs/protocol.md` §7, §10).
+//! Evidence that a masternode has signed two blocks or two votes where only one is allowed
+//! (`docs/protocol.md` §7, §10).
 //!
-//! The two signatures are all the proof that is needed. Everybody can check them, whatever chain they follow. The two are
-//! always in the same order, so that there is one form of the same evidence.
+//! The two signatures are all the proof that is needed. Everybody can check them, whatever chain
+//! they follow. The two are always in the same order, so that there is one form of the same
+//! evidence.
 
 use std::fmt;
 
@@ -13,8 +15,8 @@ use super::key::{PublicKey, Verifier};
 use super::network::Network;
 use super::seal::Vote;
 
-/// Two blocks or votes signed with one key, of which only one was allowed. The lower one comes first: blocks are ordered by their
-/// hashes, votes by their values.
+/// Two blocks or votes signed with one key, of which only one was allowed. The lower one comes
+/// first: blocks are ordered by their hashes, votes by their values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "there is little evidence, and it is mostly on disk")]
 pub enum Evidence {
@@ -83,8 +85,8 @@ impl Evidence {
 
     /// Whether these are two headers that rules 2 allow in one slot: see
     /// `Header::signing_position`.
-    pub(crate) fn is_of_two_places(&self) -> bool {
-        matches!(self, Evidence::Blocks(low, high) if low.header.place() != high.header.place())
+    pub(crate) fn has_distinct_positions(&self) -> bool {
+        matches!(self, Evidence::Blocks(low, high) if low.header.signing_position() != high.header.signing_position())
     }
 
     /// Whether both signatures are valid on this network.

@@ -1,7 +1,8 @@
 //! The frames that are newer than release 0.2.0 (`docs/protocol.md` §11).
 //!
-//! Programs match on [`Message`](super::message::Message), so that enum cannot grow. Each later kind of frame is a variant of
-//! [`Extension`]. Older nodes skip these frames, so nothing may depend on an answer to one.
+//! Programs match on [`Message`](super::message::Message), so that enum cannot grow. Each later
+//! kind of frame is a variant of [`Extension`]. Older nodes skip these frames, so nothing may
+//! depend on an answer to one.
 
 pub mod join;
 pub mod outage;

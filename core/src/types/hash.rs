@@ -1,7 +1,8 @@
-//! The one hash function of the protocol: `H(tag, x)` is BLAKE2b-256 over `len(tag) as u8 ‖ tag ‖ x` (`docs/protocol.md` §1).
+//! The one hash function of the protocol: `H(tag, x)` is BLAKE2b-256 over
+//! `len(tag) as u8 ‖ tag ‖ x` (`docs/protocol.md` §1).
 //!
-//! Each purpose has its own tag. So a hash made for one purpose, such as a block, can never pass for one of another, such as
-//! a message.
+//! Each purpose has its own tag. So a hash made for one purpose, such as a block, can never pass
+//! for one of another, such as a message.
 
 use std::fmt;
 use std::str::FromStr;

@@ -35,16 +35,17 @@ pub struct SignedHeader {
 
 impl Header {
     /// The value of `reveal` that marks a *further block*: one that is not the first of its slot.
-    pub(crate) const FURTHER: Option<Hash> = Some(Hash([0; 32]));
+    pub(crate) const FURTHER_BLOCK_MARK: Option<Hash> = Some(Hash([0; 32]));
 
-    /// Whether it is marked as a *further block*: one on a sealed block of its own slot (§19). Under rules 1 this means nothing.
+    /// Whether it is marked as a *further block*: one on a sealed block of its own slot (§19).
+    /// Under rules 1 this means nothing.
     pub fn is_further(&self) -> bool {
-        self.reveal == Header::FURTHER
+        self.reveal == Header::FURTHER_BLOCK_MARK
     }
 
     /// Under rules 2 a juror may sign one header for each such position: the round, the slot and,
     /// for a block that is not the first of its slot, the height.
-    pub(crate) fn place(&self) -> (Round, Slot, Option<Height>) {
+    pub(crate) fn signing_position(&self) -> (Round, Slot, Option<Height>) {
         (self.round, self.slot, self.is_further().then_some(self.height))
     }
 
@@ -57,8 +58,8 @@ impl Header {
 }
 
 impl SignedHeader {
-    /// H("block", header ‖ signature). Without the signature in it, a copy with a bad signature would have the same hash. Whoever
-    /// sent it first could then make us refuse the real block.
+    /// H("block", header ‖ signature). Without the signature in it, a copy with a bad signature
+    /// would have the same hash. Whoever sent it first could then make us refuse the real block.
     pub fn hash(&self) -> BlockHash {
         BlockHash(hash("block", &[&codec::encode(&self.header), &self.signature.0]))
     }

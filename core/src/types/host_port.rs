@@ -12,7 +12,8 @@ use super::endpoint::{Endpoint, is_public};
 pub const PORT: u16 = 6969;
 /// The most entries in `peers`, in a configuration or in a network file.
 pub const PEERS_MAX: usize = 16;
-/// The longest host name, in bytes. DNS allows twice as much, but three names must fit into an invitation.
+/// The longest host name, in bytes. DNS allows twice as much, but three names must fit into an
+/// invitation.
 const NAME_MAX: usize = 128;
 
 /// A name for DNS or mDNS in small letters, such as `anna.example.org` or `hypernode-ab12.local`.
@@ -30,7 +31,8 @@ pub enum HostPort {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HostPortError;
 
-/// The binary form. It has one tag where [`HostPort`] and [`IpAddr`] would have two, which keeps invitations short.
+/// The binary form. It has one tag where [`HostPort`] and [`IpAddr`] would have two, which keeps
+/// invitations short.
 #[derive(Serialize, Deserialize)]
 enum Encoded {
     V4(Ipv4Addr, u16),

@@ -1,14 +1,15 @@
 //! How somebody who is not a member yet asks to become one (`docs/protocol.md` §5).
 //!
-//! Anybody can connect to a node. If anybody could also ask to join, strangers would fill the list of requests, and the members would
-//! learn to ignore it. So a request needs an invitation. But a member that makes one cannot tell all others about it: some are
-//! switched off, and the friend may reach any of them first. So the invitation proves itself:
+//! Anybody can connect to a node. If anybody could also ask to join, strangers would fill the list
+//! of requests, and the members would learn to ignore it. So a request needs an invitation. But a
+//! member that makes one cannot tell all others about it: some are switched off, and the friend may
+//! reach any of them first. So the invitation proves itself:
 //!
 //! 1. The inviting member draws a *one-time key*, and signs it. That is the [`Voucher`].
-//! 2. The friend gets voucher and one-time key in one line of text, and signs his own key and name with the one-time key. That is the
-//!    [`JoinRequest`].
-//! 3. Every member can check both signatures without having heard of the invitation. It keeps one request for each one-time key, so
-//!    an invitation serves one friend only.
+//! 2. The friend gets voucher and one-time key in one line of text, and signs his own key and name
+//!    with the one-time key. That is the [`JoinRequest`].
+//! 3. Every member can check both signatures without having heard of the invitation. It keeps one
+//!    request for each one-time key, so an invitation serves one friend only.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +25,8 @@ const HOUR_MS: u64 = 60 * 60 * 1000;
 /// A member's signature on the one-time key of an invitation, which proves who has invited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voucher {
-    /// The first bytes of the public key of the member who invites: enough to find it among all members, and an invitation must
-    /// stay short.
+    /// The first bytes of the public key of the member who invites: enough to find it among all
+    /// members, and an invitation must stay short.
     pub inviter: [u8; 4],
     /// Until when the invitation can be used, in hours of Unix time.
     pub until_hour: u32,

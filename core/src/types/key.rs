@@ -1,10 +1,11 @@
 //! Ed25519 keys and signatures (`docs/protocol.md` §1, §4).
 //!
-//! `sign(tag, x)` signs `"hypernode" ‖ H(tag, network_id ‖ x)`. So a signature made for one network or one kind of object is
-//! not valid for another. Signing uses no random number: the same key and input give the same signature.
+//! `sign(tag, x)` signs `"hypernode" ‖ H(tag, network_id ‖ x)`. So a signature made for one network
+//! or one kind of object is not valid for another. Signing uses no random number: the same key and
+//! input give the same signature.
 //!
-//! Ed25519 libraries disagree about some odd signatures, and nodes that disagree about a signature disagree about a block.
-//! Here the verdict of ed25519-compact 2.6 counts.
+//! Ed25519 libraries disagree about some odd signatures, and nodes that disagree about a signature
+//! disagree about a block. Here the verdict of ed25519-compact 2.6 counts.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -120,8 +121,9 @@ impl SecretKey {
         SecretKey(ed25519_compact::KeyPair::from_seed(ed25519_compact::Seed::new(seed)))
     }
 
-    /// Reads a key from the text of its PKCS#8 PEM file. Spaces and line ends may differ from what `to_pem` writes, because mail
-    /// programs and editors change them. Everything else must be the same.
+    /// Reads a key from the text of its PKCS#8 PEM file. Spaces and line ends may differ from what
+    /// `to_pem` writes, because mail programs and editors change them. Everything else must be the
+    /// same.
     pub fn from_pem(text: &str) -> Result<SecretKey, PemError> {
         let text = text.trim();
         let body = match (text.strip_prefix(PEM_BEGIN), text.split_once(PEM_END)) {
@@ -153,8 +155,9 @@ impl SecretKey {
         PublicKey(*self.0.pk)
     }
 
-    /// The secret that this key commits to for a round, and reveals when it forges in it (`docs/protocol.md` §6):
-    /// H("secret", key seed ‖ network_id ‖ round). Nobody else can compute it, and it says nothing about the key.
+    /// The secret that this key commits to for a round, and reveals when it forges in it
+    /// (`docs/protocol.md` §6): H("secret", key seed ‖ network_id ‖ round). Nobody else can compute
+    /// it, and it says nothing about the key.
     pub fn secret_of(&self, network_id: &Hash, round: Round) -> Hash {
         hash("secret", &[&*self.0.sk.seed(), &network_id.0, &round.0.to_be_bytes()])
     }
@@ -199,8 +202,9 @@ impl PublicKey {
 
 /// Checks signatures, and remembers the valid ones so that they are not checked again.
 ///
-/// That pays because a node sees the same signature several times: a message first alone and then in a block, for example.
-/// All nodes of a simulation share one verifier. That changes no result, because a signature is valid for all or for none.
+/// That pays because a node sees the same signature several times: a message first alone and then
+/// in a block, for example. All nodes of a simulation share one verifier. That changes no result,
+/// because a signature is valid for all or for none.
 #[derive(Clone)]
 pub struct Verifier(Rc<RefCell<VerifierState>>);
 
@@ -276,9 +280,9 @@ impl Verifier {
         self.0.borrow().known.contains(&Self::cache_key(key, &text, signature))
     }
 
-    /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random bytes.
-    /// Everybody verifies the signature as usual. Only the signer can tell which mark it has, by
-    /// signing again.
+    /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random
+    /// bytes. Everybody verifies the signature as usual. Only the signer can tell which mark it
+    /// has, by signing again.
     pub(crate) fn sign_marked(
         &self,
         key: &SecretKey,
@@ -401,7 +405,8 @@ impl<'de> Deserialize<'de> for PublicKey {
     }
 }
 
-// serde supports arrays of up to 32 elements. Two halves of 32 bytes come out of postcard as 64 raw bytes, too.
+// serde supports arrays of up to 32 elements. Two halves of 32 bytes come out of postcard as 64 raw
+// bytes, too.
 impl Serialize for Signature {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
@@ -505,7 +510,8 @@ mod tests {
         for end in 28..pem.len() - 2 {
             assert_eq!(error(pem[..end].to_owned()), Some(PemError::CutOff), "{end}");
         }
-        // Missing characters and changed bytes of the encoding are found. A changed byte of the seed would just be another key.
+        // Missing characters and changed bytes of the encoding are found. A changed byte of the
+        // seed would just be another key.
         let shorter = format!("{}\n{}\n{}", lines[0], &lines[1][1..], lines[2]);
         assert_eq!(error(shorter), Some(PemError::Damaged));
         assert_eq!(error(pem.replace(&lines[1][..8], "AAAAAAAA")), Some(PemError::Damaged));

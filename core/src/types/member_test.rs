@@ -1,5 +1,5 @@
-//! What members send when they test each other: questions and answers between the two, and reports for the chain
-//! (`docs/protocol.md` §17).
+//! What members send when they test each other: questions and answers between the two, and reports
+//! for the chain (`docs/protocol.md` §17).
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,8 @@ pub enum TestRole {
     Tested,
 }
 
-/// What the two sides of a test send each other. Nothing of it is signed: the connection proves who is speaking.
+/// What the two sides of a test send each other. Nothing of it is signed: the connection proves who
+/// is speaking.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TestMessage {
     Question(Question),
@@ -43,7 +44,8 @@ pub struct Question {
     pub test: TestId,
     /// A random number that goes into the answer, so that nobody can prepare answers in advance.
     pub nonce: u64,
-    /// The block of the chain or of the PoW ledger that the test is about; 0 for ping and bandwidth.
+    /// The block of the chain or of the PoW ledger that the test is about; 0 for ping and
+    /// bandwidth.
     pub height: u64,
 }
 
@@ -79,7 +81,8 @@ pub enum Outcome {
     Absent,
 }
 
-/// Whether one message may hold these reports: 1 to [`REPORTS_MAX`] of them, in the order of the plan, and no test twice.
+/// Whether one message may hold these reports: 1 to [`REPORTS_MAX`] of them, in the order of the
+/// plan, and no test twice.
 pub fn is_report_list(reports: &[TestReport]) -> bool {
     (1..=REPORTS_MAX).contains(&reports.len())
         && reports.is_sorted_by(|one, next| one.test < next.test)

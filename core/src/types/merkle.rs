@@ -1,4 +1,5 @@
-//! Merkle trees: one hash stands for a whole list, and a few more show that something is in the list (`docs/protocol.md` §14).
+//! Merkle trees: one hash stands for a whole list, and a few more show that something is in the
+//! list (`docs/protocol.md` §14).
 //!
 //! ```text
 //!            root
@@ -8,11 +9,12 @@
 //!       a    b  c    d
 //! ```
 //!
-//! The trees have the form of RFC 6962 §2.1: when the number of leaves is not a power of two, the left part has the largest power of two
-//! that is smaller. So a tree grows at its right end, and what is full never changes.
+//! The trees have the form of RFC 6962 §2.1: when the number of leaves is not a power of two, the
+//! left part has the largest power of two that is smaller. So a tree grows at its right end, and
+//! what is full never changes.
 //!
-//! Leaves are hashes that were made with a tag of their own, such as message ids. Inner nodes have the tag "node". So nobody can show
-//! an inner node and say that it is a leaf.
+//! Leaves are hashes that were made with a tag of their own, such as message ids. Inner nodes have
+//! the tag "node". So nobody can show an inner node and say that it is a leaf.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +52,7 @@ pub fn root(leaves: impl IntoIterator<Item = Hash>) -> Hash {
 }
 
 /// How many of `size` leaves are in the left subtree. `size` is at least 2.
-pub(crate) fn left_part(size: u64) -> u64 {
+pub(crate) fn left_subtree_size(size: u64) -> u64 {
     1 << (size - 1).ilog2()
 }
 
@@ -93,7 +95,7 @@ impl Inclusion {
     pub fn find(at: u64, size: u64, part: impl Fn(u64, u64) -> Option<Hash>) -> Option<Inclusion> {
         let (mut from, mut rest, mut path) = (0, size, Vec::new());
         while rest > 1 {
-            let left = left_part(rest);
+            let left = left_subtree_size(rest);
             if at < from + left {
                 path.push(part(from + left, rest - left)?);
                 rest = left;
@@ -107,7 +109,7 @@ impl Inclusion {
     }
 
     /// The path's sibling subtrees, each as the position of its end, its size and its root.
-    pub(crate) fn parts(&self) -> Vec<(u64, u64, Hash)> {
+    pub(crate) fn sibling_subtrees(&self) -> Vec<(u64, u64, Hash)> {
         let parts = std::cell::RefCell::new(Vec::new());
         Inclusion::find(self.at, self.size, |from, size| {
             parts.borrow_mut().push((from + size, size));
@@ -131,14 +133,15 @@ impl Inclusion {
         Inclusion::find(at as u64, leaves.len() as u64, part)
     }
 
-    /// The root to which the path leads from this leaf. `None` when the path has another length than it must have.
+    /// The root to which the path leads from this leaf. `None` when the path has another length
+    /// than it must have.
     pub fn root(&self, leaf: Hash) -> Option<Hash> {
         if self.at >= self.size {
             return None;
         }
         let (mut at, mut size, mut lefts) = (self.at, self.size, Vec::new());
         while size > 1 {
-            let left = left_part(size);
+            let left = left_subtree_size(size);
             lefts.push(at < left);
             (at, size) = if at < left { (at, left) } else { (at - left, size - left) };
         }

@@ -1,7 +1,8 @@
 //! Everything that peers say to each other, in one enum (`docs/protocol.md` §11).
 //!
-//! Each list in a message has a limit, so that no peer can make us reserve more memory than an honest one would. The limits
-//! and their reasons are here; how a message becomes bytes is in `message/frame.rs`.
+//! Each list in a message has a limit, so that no peer can make us reserve more memory than an
+//! honest one would. The limits and their reasons are here; how a message becomes bytes is in
+//! `message/frame.rs`.
 
 mod frame;
 pub mod past;
@@ -36,7 +37,8 @@ pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, 
 pub const IDS_MAX: usize = 64;
 /// The most ids in a [`Message::NewBlock`]. On no network may a block hold more messages.
 pub(crate) const BLOCK_IDS_MAX: usize = 1_000;
-/// The most points in a [`Message::Find`]. Each is twice as far below the tip as the one before, so 64 reach down to any height.
+/// The most points in a [`Message::Find`]. Each is twice as far below the tip as the one before, so
+/// 64 reach down to any height.
 pub const LOCATOR_MAX: usize = 64;
 /// The most headers in one answer: 512 of 300 bytes stay below the limit of a frame.
 pub const HEADERS_MAX: usize = 512;
@@ -53,10 +55,12 @@ pub const SEALS_MAX: usize = 64;
 /// How many bytes of a state one answer holds.
 pub const STATE_PART_BYTES: usize = 512 * 1024;
 
-/// The longest proposal or prepare quorum, in bytes: the signatures and bits of 4,096 voters, and 1 KiB for the rest.
-/// Anybody may send these without being asked, so the limit is as low as possible.
+/// The longest proposal or prepare quorum, in bytes: the signatures and bits of 4,096 voters, and 1
+/// KiB for the rest. Anybody may send these without being asked, so the limit is as low as
+/// possible.
 pub const QUORUM_BYTES_MAX: usize = REGISTRY_MAX * 64 + REGISTRY_MAX / 8 + 1024;
-/// The longest answer with seals, in bytes. A single seal with a registry and voters of 4,096 masternodes takes 800 KiB.
+/// The longest answer with seals, in bytes. A single seal with a registry and voters of 4,096
+/// masternodes takes 800 KiB.
 pub const SEALS_BYTES_MAX: usize = 1024 * 1024;
 
 /// Everything that one peer says to another.
@@ -81,8 +85,8 @@ pub enum Message {
     Want(Vec<TxId>),
     /// The answer to a want: those of the messages that the sender has.
     Messages(Vec<Tx>),
-    /// Announces a new block that the sender has with all its messages. It brings the header and the ids of the messages in
-    /// their order.
+    /// Announces a new block that the sender has with all its messages. It brings the header and
+    /// the ids of the messages in their order.
     NewBlock {
         header: SignedHeader,
         ids: Vec<TxId>,
@@ -97,7 +101,8 @@ pub enum Message {
         request: u32,
         bodies: Vec<Vec<Tx>>,
     },
-    /// Asks where the chains of the two peers part. The points are from the sender's chain, newest first.
+    /// Asks where the chains of the two peers part. The points are from the sender's chain, newest
+    /// first.
     Find {
         request: u32,
         locator: Vec<Point>,
@@ -112,8 +117,8 @@ pub enum Message {
         request: u32,
         above: Point,
     },
-    /// Asks for the header of this block and those of its nearest ancestors, on whichever fork they are. The answer has at most
-    /// [`ANCESTORS_MAX`] headers, and ends with this one.
+    /// Asks for the header of this block and those of its nearest ancestors, on whichever fork they
+    /// are. The answer has at most [`ANCESTORS_MAX`] headers, and ends with this one.
     WantAncestors {
         request: u32,
         of: Point,
@@ -130,7 +135,8 @@ pub enum Message {
     /// The checkpoint that the proposer of a view proposes for the next seal.
     Proposal(Box<Proposal>),
     Vote(Vote),
-    /// Asks for the votes that the sender lacks. It lists the prepares and commits that it has, as bits like those of [`Quorum`].
+    /// Asks for the votes that the sender lacks. It lists the prepares and commits that it has, as
+    /// bits like those of [`Quorum`].
     WantVotes {
         index: u64,
         view: u32,
@@ -157,7 +163,8 @@ pub enum Message {
         index: u64,
         part: u32,
     },
-    /// The canonical bytes of the state from part × [`STATE_PART_BYTES`] on, and how many bytes the whole state has.
+    /// The canonical bytes of the state from part × [`STATE_PART_BYTES`] on, and how many bytes the
+    /// whole state has.
     State {
         request: u32,
         bytes_total: u32,
@@ -182,11 +189,11 @@ pub enum Message {
     Sending(Sending),
     /// Announces invitations that their makers have revoked.
     Revoked(Vec<Revocation>),
-    /// Goes before `Joined`: the listed checkpoints that have brought new voters, as a network file has them. They have no
-    /// certificate, so a newcomer cannot get past them otherwise.
+    /// Goes before `Joined`: the listed checkpoints that have brought new voters, as a network file
+    /// has them. They have no certificate, so a newcomer cannot get past them otherwise.
     Recoveries(String),
-    /// From this height on the sender has all blocks. Sent on a new connection and when it changes. It also says that the sender
-    /// answers `WantPast`.
+    /// From this height on the sender has all blocks. Sent on a new connection and when it changes.
+    /// It also says that the sender answers `WantPast`.
     Floor(Height),
     /// Asks for old seals or blocks, or for a seal to start from. The answer is `Past` or `Gone`.
     WantPast {
@@ -203,22 +210,25 @@ pub enum Message {
     Cold(ColdMessage),
 }
 
-/// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame that older versions skip.
+/// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame
+/// that older versions skip.
 pub(crate) const RECOVERIES_BYTES_MAX: usize = 63 * 1024;
 
-/// The proof of who a peer is. The signature covers the hash of the connection's Noise handshake, so nobody can use it on another
-/// connection.
+/// The proof of who a peer is. The signature covers the hash of the connection's Noise handshake,
+/// so nobody can use it on another connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     pub key: PublicKey,
-    /// sign("identity", handshake hash ‖ role ‖ key); role is 0 for who dialled, 1 for who accepted.
+    /// sign("identity", handshake hash ‖ role ‖ key); role is 0 for who dialled, 1 for who
+    /// accepted.
     pub signature: Signature,
     /// Software version, as in heartbeats.
     pub version: u32,
 }
 
 impl Hello {
-    /// Makes the greeting for a connection. `channel` is its handshake hash, and `dialled` says whether our side dialled.
+    /// Makes the greeting for a connection. `channel` is its handshake hash, and `dialled` says
+    /// whether our side dialled.
     pub fn sign(
         key: &SecretKey,
         network_id: &Hash,
@@ -231,7 +241,8 @@ impl Hello {
         Hello { key: public, signature, version: version::OWN }
     }
 
-    /// Whether the sender has proven on this connection that it has the key. `dialled` says whether the sender's side dialled.
+    /// Whether the sender has proven on this connection that it has the key. `dialled` says whether
+    /// the sender's side dialled.
     pub fn is_signed(
         &self,
         network_id: &Hash,
@@ -255,9 +266,11 @@ pub struct Tip {
     pub slot: Slot,
     /// The chain's weight: its distinct forgers, summed over all rounds (§9).
     pub weight: u64,
-    /// The newest seal whose certificate the peer has. If its chain is as high as the sealed block, it goes through that block.
+    /// The newest seal whose certificate the peer has. If its chain is as high as the sealed block,
+    /// it goes through that block.
     pub seal: SealRef,
-    /// The juror of the present slot according to the sender. If nodes disagree about it, the network is about to split.
+    /// The juror of the present slot according to the sender. If nodes disagree about it, the
+    /// network is about to split.
     pub forger: Option<PublicKey>,
 }
 
@@ -335,7 +348,8 @@ impl fmt::Display for ByeReason {
 }
 
 impl Message {
-    /// The single votes in this message. A proposal counts as a vote; the votes inside a quorum are not listed.
+    /// The single votes in this message. A proposal counts as a vote; the votes inside a quorum are
+    /// not listed.
     pub fn votes(&self) -> &[Vote] {
         if let Message::Vote(vote) = self {
             std::slice::from_ref(vote)

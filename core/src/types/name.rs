@@ -1,6 +1,7 @@
 //! The names by which people know the members of a network (`docs/protocol.md` §5).
 //!
-//! A name is short and plain, so that it can be said aloud, typed on any keyboard, and never looks like another one.
+//! A name is short and plain, so that it can be said aloud, typed on any keyboard, and never looks
+//! like another one.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +11,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// The longest name, in characters.
 pub const NAME_MAX: usize = 20;
 
-/// The name of a member: 1 to 20 small letters, digits and dashes, with a letter or digit at both ends.
+/// The name of a member: 1 to 20 small letters, digits and dashes, with a letter or digit at both
+/// ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
     /// The name in ASCII, padded with zeros.

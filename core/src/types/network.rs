@@ -1,7 +1,8 @@
-//! A network: its identity, its founders, and the parameters that it begins with (`docs/protocol.md` §2).
+//! A network: its identity, its founders, and the parameters that it begins with
+//! (`docs/protocol.md` §2).
 //!
-//! A [`Network`] only comes from [`Network::parse`] or [`Network::from_definition`], which check every bound
-//! (`network/file.rs`). So the rest of the code can rely on its values.
+//! A [`Network`] only comes from [`Network::parse`] or [`Network::from_definition`], which check
+//! every bound (`network/file.rs`). So the rest of the code can rely on its values.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,10 +28,11 @@ pub use parameter::{
     BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, SWITCH, Setting,
 };
 pub(crate) use parameter::{RECORD_BYTES_MAX, SWITCH_HEIGHT};
-pub(crate) use rule_set::RuleSet;
 pub use profile::Profile;
+pub(crate) use rule_set::RuleSet;
 
-/// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice as many blocks.
+/// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice
+/// as many blocks.
 pub(crate) const LEDGER_SPAN_MAX: usize = 4096;
 /// The most forging slots in a round. A plan and two rounds of blocks must fit into memory.
 pub const SLOTS_MAX: u32 = 256;
@@ -49,10 +51,11 @@ pub struct Network {
     pub founders: Vec<Founder>,
     /// Hosts at which a node can look for members. They are not part of the network's identity.
     pub peers: Vec<HostPort>,
-    /// Checkpoints that the file lists, by index. They are not part of the network's identity, so an operator can add some.
+    /// Checkpoints that the file lists, by index. They are not part of the network's identity, so
+    /// an operator can add some.
     pub checkpoints: Vec<Listed>,
-    /// How many parameters this program knows: those with lower numbers. It is not part of the file. A test sets another number to
-    /// play an older or a newer version.
+    /// How many parameters this program knows: those with lower numbers. It is not part of the
+    /// file. A test sets another number to play an older or a newer version.
     pub parameters_known: u16,
     /// The settings of rules 2 for which the founders vote. They are not part of the network's id.
     pub profile: Option<Profile>,
@@ -81,7 +84,8 @@ pub struct Founder {
     /// The founder's weight in votes and in the draw of jurors, from 1 to 3.
     #[serde(default = "default_weight")]
     pub weight: u8,
-    /// Where others can try to reach it at first. It is not part of the network's identity, and the founder may move.
+    /// Where others can try to reach it at first. It is not part of the network's identity, and the
+    /// founder may move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<Endpoint>,
 }
@@ -97,32 +101,37 @@ pub struct Constants {
     /// First byte of addresses.
     pub prefix: u8,
     pub clock: ClockSource,
-    /// The fewest messages that a block may hold. Only 0 is safe against hostile jurors (`docs/protocol/08-blocks.md`).
+    /// The fewest messages that a block may hold. Only 0 is safe against hostile jurors
+    /// (`docs/protocol/08-blocks.md`).
     pub messages_min: u32,
     /// The fewest distinct senders of a block's messages. Only 0 is safe against hostile jurors.
     pub senders_min: u32,
     pub test_kinds: Vec<TestKind>,
-    /// A juror forges only if this many of the connected members on its dial list have the same tip (§8).
+    /// A juror forges only if this many of the connected members on its dial list have the same tip
+    /// (§8).
     pub forge_peers_min: u32,
 }
 
 /// Values of the rules that members can change by a decision (§5).
 ///
-/// They are hashed as part of a network's identity and of each sealed state. So once a network runs, this type never gets another
-/// field: parameters that later versions add are in `SealedState::later_parameters`.
+/// They are hashed as part of a network's identity and of each sealed state. So once a network
+/// runs, this type never gets another field: parameters that later versions add are in
+/// `SealedState::later_parameters`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Parameters {
     /// The most messages that a block may hold.
     pub messages_max: u32,
-    /// A member that was not heard in this many full seals draws no tickets (§6). There is about one seal in a round.
+    /// A member that was not heard in this many full seals draws no tickets (§6). There is about
+    /// one seal in a round.
     pub activity_rounds: u32,
     /// A member that was not heard in this many full seals loses its vote.
     pub voting_rounds: u32,
     pub tests_per_slot: u32,
     /// How many others each masternode connects to.
     pub dial_count: u32,
-    /// How many bytes of records a member may have written in a round, for each unit of its weight (§7).
+    /// How many bytes of records a member may have written in a round, for each unit of its weight
+    /// (§7).
     pub record_bytes: u32,
 }
 

@@ -17,7 +17,8 @@ pub const RECORDS_MAX: usize = 32;
 /// Two nodes compare their records in this many groups, called buckets.
 pub const BUCKETS: usize = 16;
 
-/// The hosts at which a member can be reached, with its signature. Members pass these on, so that they find each other.
+/// The hosts at which a member can be reached, with its signature. Members pass these on, so that
+/// they find each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRecord {
     pub key: PublicKey,
@@ -32,7 +33,8 @@ pub struct PeerRecord {
 /// A message between two members about where members can be reached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AddressMessage {
-    /// The IP address at which the sender sees the receiver, and a digest of the sender's records in each bucket (0 if it is empty).
+    /// The IP address at which the sender sees the receiver, and a digest of the sender's records
+    /// in each bucket (0 if it is empty).
     Summary { yours: IpAddr, digests: [u32; BUCKETS] },
     /// Asks for all records in some buckets. Bit 0 stands for bucket 0.
     Want { buckets: u16 },

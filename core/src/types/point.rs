@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::clock::Height;
 use super::hash::{BlockHash, Hash};
 
-/// Names a block, or genesis. The hash alone would be enough, but with the height first the database keeps blocks in order.
+/// Names a block, or genesis. The hash alone would be enough, but with the height first the
+/// database keeps blocks in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Point {
     pub height: Height,

@@ -1,9 +1,10 @@
-//! The data of the PoW ledger as the rules need it: addresses, exact amounts, and rows grouped into blocks
-//! (`docs/protocol.md` §5).
+//! The data of the PoW ledger as the rules need it: addresses, exact amounts, and rows grouped into
+//! blocks (`docs/protocol.md` §5).
 //!
-//! The ledger is an SQLite file that stores amounts as floating-point numbers. Sums of those depend on the order of the
-//! additions, and then nodes would disagree about who has enough coins. So the reader (`src/shell/disk/ledger.rs`) turns each
-//! amount into a whole number of units first, and the rules only calculate with these.
+//! The ledger is an SQLite file that stores amounts as floating-point numbers. Sums of those depend
+//! on the order of the additions, and then nodes would disagree about who has enough coins. So the
+//! reader (`src/shell/disk/ledger.rs`) turns each amount into a whole number of units first, and
+//! the rules only calculate with these.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -26,10 +27,11 @@ pub(crate) const AMOUNT_MAX: i128 = 100_000_000_000 * COIN;
 pub const DATA_MAX: usize = 16 * 1024;
 /// How many decimals of a coin an amount has.
 const DECIMALS: i64 = 8;
-/// The longest number that is read, in characters. 1e308, the largest power of ten in floating point, written out has 309 digits.
+/// The longest number that is read, in characters. 1e308, the largest power of ten in floating
+/// point, written out has 309 digits.
 const NUMBER_TEXT_MAX: usize = 400;
-/// For each character its value as a lower-case hex digit. The first read of a ledger looks at a hundred million digits, and
-/// a table is the quickest way.
+/// For each character its value as a lower-case hex digit. The first read of a ledger looks at a
+/// hundred million digits, and a table is the quickest way.
 const DIGITS: [u8; 256] = {
     let (mut values, mut value) = ([NO_DIGIT; 256], 0);
     while value < 16 {
@@ -41,27 +43,31 @@ const DIGITS: [u8; 256] = {
 /// The value of characters that are no hex digits. It is higher than that of any digit.
 const NO_DIGIT: u8 = 0xf0;
 
-/// An address on the PoW ledger that can register masternodes: the bytes of 56 lower-case hex digits, or the digest of an
-/// address that begins with `Bis1` (`pow/bis1.rs`).
+/// An address on the PoW ledger that can register masternodes: the bytes of 56 lower-case hex
+/// digits, or the digest of an address that begins with `Bis1` (`pow/bis1.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PowAddress(pub [u8; 28]);
 
-/// A block of the ledger: all rows of one height, in ledger order. The mirror rows with the negative height belong to it, too.
+/// A block of the ledger: all rows of one height, in ledger order. The mirror rows with the
+/// negative height belong to it, too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowBlock {
     pub height: u64,
     /// A digest that differs between two blocks of the same height.
     pub id: Hash,
-    /// When the block was mined: the time of its first row with a reward and a positive height. None if it has no such row.
+    /// When the block was mined: the time of its first row with a reward and a positive height.
+    /// None if it has no such row.
     pub mined_at: Option<Timestamp>,
     /// The position of its last row in the ledger file.
     pub last_row: i64,
-    /// An amount in the block that is not a valid number, if there is one. Then no balance is known from here on.
+    /// An amount in the block that is not a valid number, if there is one. Then no balance is known
+    /// from here on.
     pub damage: Option<String>,
     pub rows: Vec<PowRow>,
 }
 
-/// A reference to a block of the ledger. With it the reader sees whether the block is still there after a rollback.
+/// A reference to a block of the ledger. With it the reader sees whether the block is still there
+/// after a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowBlockRef {
     pub height: u64,
@@ -129,8 +135,8 @@ impl PowAddress {
     }
 }
 
-/// The same order as a derived one, by the bytes. It compares the first eight bytes as numbers, which is quicker, because
-/// each lookup of a balance compares many addresses.
+/// The same order as a derived one, by the bytes. It compares the first eight bytes as numbers,
+/// which is quicker, because each lookup of a balance compares many addresses.
 impl Ord for PowAddress {
     fn cmp(&self, other: &PowAddress) -> Ordering {
         self.head().cmp(&other.head()).then_with(|| self.0.cmp(&other.0))
@@ -166,8 +172,8 @@ pub fn units_of_whole(coins: i64) -> Option<i128> {
     (units.abs() <= AMOUNT_MAX).then_some(units)
 }
 
-/// Converts a decimal number of coins such as `-12.5` or `1.5e-7` into units, rounded half to even. None if the text is not
-/// a number, or if the number is too large.
+/// Converts a decimal number of coins such as `-12.5` or `1.5e-7` into units, rounded half to even.
+/// None if the text is not a number, or if the number is too large.
 pub fn units_of_decimal(text: &str) -> Option<i128> {
     if text.len() > NUMBER_TEXT_MAX {
         return None;
@@ -306,8 +312,8 @@ mod tests {
     fn addresses_sort_by_their_bytes() {
         let mut rng = crate::types::rng::Rng::from_text("order");
         for _ in 0..1_000 {
-            // All bytes before `start` are equal, and the others have two values only. So the addresses first differ at any
-            // place, or nowhere.
+            // All bytes before `start` are equal, and the others have two values only. So the
+            // addresses first differ at any place, or nowhere.
             let start = rng.index(28);
             let [a, b] = [(); 2].map(|()| {
                 let byte = |at| if at < start { 7 } else { 255 * u8::from(rng.one_in(2)) };

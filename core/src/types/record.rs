@@ -1,7 +1,8 @@
 //! Records: what members write into the chain, in one order and for good (`docs/protocol.md` §7).
 //!
-//! Each member numbers its records 1, 2, 3, …, and the chain takes each number once. So whoever does not know whether a record got
-//! through can send it again under the same number, and it is written once.
+//! Each member numbers its records 1, 2, 3, …, and the chain takes each number once. So whoever
+//! does not know whether a record got through can send it again under the same number, and it is
+//! written once.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +33,7 @@ impl Record {
     }
 
     /// Whether the record is valid. Rules 2 allow a longer content, and a colon in the topic.
-    pub(crate) fn is_valid_by(&self, rules: RuleSet) -> bool {
+    pub(crate) fn is_valid_under(&self, rules: RuleSet) -> bool {
         let is_long_one = || {
             self.number > 0
                 && is_topic_of_rules_2(&self.topic)

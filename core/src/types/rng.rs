@@ -1,7 +1,7 @@
 //! The random numbers of the core and of the simulator: xoshiro256** (Blackman and Vigna, 2018).
 //!
-//! The same seed gives the same numbers, so that a simulation can be repeated. They are good enough for jitter and for
-//! choosing among peers, never for keys.
+//! The same seed gives the same numbers, so that a simulation can be repeated. They are good enough
+//! for jitter and for choosing among peers, never for keys.
 
 use super::hash::{Hash, hash};
 

@@ -1,4 +1,5 @@
-//! Votes on a checkpoint, and the quorum of votes that certifies it (`docs/protocol.md` §10). How they come to agree is in `core/src/consensus.rs`.
+//! Votes on a checkpoint, and the quorum of votes that certifies it (`docs/protocol.md` §10). How
+//! they come to agree is in `core/src/consensus.rs`.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,8 +17,8 @@ pub enum Step {
     Commit,
 }
 
-/// The signed vote of one voter. `value` is the identity of a checkpoint, or none for a vote for no checkpoint (nil in the
-/// protocol). A proposal is signed as a vote of the step `Propose`.
+/// The signed vote of one voter. `value` is the identity of a checkpoint, or none for a vote for no
+/// checkpoint (nil in the protocol). A proposal is signed as a vote of the step `Propose`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Vote {
     pub index: u64,
@@ -28,15 +29,15 @@ pub struct Vote {
     pub signature: Signature,
 }
 
-/// Votes for one checkpoint in one view and step, by voters with more than two thirds of the weight. Which step it is, the
-/// context says: a quorum of commits certifies the checkpoint, and a quorum of prepares allows a later proposer to propose
-/// it again.
+/// Votes for one checkpoint in one view and step, by voters with more than two thirds of the
+/// weight. Which step it is, the context says: a quorum of commits certifies the checkpoint, and a
+/// quorum of prepares allows a later proposer to propose it again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
     pub checkpoint: Checkpoint,
     pub view: u32,
-    /// Who voted: one bit for each voter, in the order of their addresses, beginning with the lowest bit of the first byte.
-    /// The last byte is never zero, so that there is one form.
+    /// Who voted: one bit for each voter, in the order of their addresses, beginning with the
+    /// lowest bit of the first byte. The last byte is never zero, so that there is one form.
     pub voters: Vec<u8>,
     /// One signature for each bit that is set in `voters`, in the same order.
     pub signatures: Vec<Signature>,
@@ -52,8 +53,9 @@ pub struct Proposal {
     pub prepared: Option<Quorum>,
 }
 
-/// A seal as it is sent and stored. The checkpoint has only digests of the registry and the voters. So the lists themselves
-/// come with the seal, but only when they have changed since the seal before.
+/// A seal as it is sent and stored. The checkpoint has only digests of the registry and the voters.
+/// So the lists themselves come with the seal, but only when they have changed since the seal
+/// before.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seal {
     pub certificate: Quorum,
@@ -99,8 +101,9 @@ impl Vote {
 
     /// Whether the voter it names signed it, for this network.
     ///
-    /// A value of zeros is refused. Its signed bytes are the same as those of a vote without a value. So from one honest
-    /// vote anybody could make a second one with the same signature, and accuse the voter of voting twice.
+    /// A value of zeros is refused. Its signed bytes are the same as those of a vote without a
+    /// value. So from one honest vote anybody could make a second one with the same signature, and
+    /// accuse the voter of voting twice.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
         if self.value == Some(Hash::default()) {
             return false;
@@ -129,7 +132,8 @@ impl Quorum {
         (0..bits).filter(|at| self.voters[usize::from(*at) / 8] >> (at % 8) & 1 == 1)
     }
 
-    /// The votes one by one. `voter_at` says which voter is at a position; positions without a voter are left out.
+    /// The votes one by one. `voter_at` says which voter is at a position; positions without a
+    /// voter are left out.
     pub fn votes<'a>(
         &'a self,
         step: Step,

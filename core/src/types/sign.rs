@@ -1,19 +1,21 @@
-//! The sign state: what a key has signed, and the one rule for what it may sign next (`docs/protocol.md` §8, §10).
+//! The sign state: what a key has signed, and the one rule for what it may sign next
+//! (`docs/protocol.md` §8, §10).
 //!
-//! The network punishes a masternode that signs two different blocks for one slot, or two different votes for one step. This must
-//! not happen even if the power goes at the worst moment. So the node writes down each signature before it sends it, and after a
-//! restart it goes by what is written.
+//! The network punishes a masternode that signs two different blocks for one slot, or two different
+//! votes for one step. This must not happen even if the power goes at the worst moment. So the node
+//! writes down each signature before it sends it, and after a restart it goes by what is written.
 //!
-//! Each signature has a *position*, for which the key may sign only once: the slot of a block; the index, view and step of a
-//! vote. Positions have an order, and this keeps the state small. Votes only go forward, so we remember the last one, and every
-//! position before it counts as signed. Blocks go forward, too, unless the clock was ahead for a while: `gaps.rs` explains what
-//! happens then.
+//! Each signature has a *position*, for which the key may sign only once: the slot of a block; the
+//! index, view and step of a vote. Positions have an order, and this keeps the state small. Votes
+//! only go forward, so we remember the last one, and every position before it counts as signed.
+//! Blocks go forward, too, unless the clock was ahead for a while: `gaps.rs` explains what happens
+//! then.
 //!
-//! [`SignState::admit`] is the rule. The core asks it before it signs, and whoever writes the file asks it again
-//! (`docs/internals/architecture.md`).
+//! [`SignState::admit`] is the rule. The core asks it before it signs, and whoever writes the file
+//! asks it again (`docs/internals/architecture.md`).
 //!
-//! The rule protects only as long as the state is complete. [`ProtectionState`] says whether it is known to be;
-//! `validator/double_sign.rs` finds that out.
+//! The rule protects only as long as the state is complete. [`ProtectionState`] says whether it is
+//! known to be; `validator/double_sign.rs` finds that out.
 
 mod gaps;
 #[cfg(test)]
@@ -40,8 +42,8 @@ pub enum SignRecord {
     Vote(VoteRecord),
     /// The heartbeat of this round that is about to be sent.
     Heartbeat(Round),
-    /// Nothing is signed. The state learns of signatures that others have shown or an import has brought, and changes its
-    /// protection state.
+    /// Nothing is signed. The state learns of signatures that others have shown or an import has
+    /// brought, and changes its protection state.
     Correction(SignState),
 }
 
@@ -64,8 +66,9 @@ pub struct VoteRecord {
     pub lock: Option<Lock>,
 }
 
-/// The checkpoint that a voter has committed to, and the view of the prepare quorum that allowed it. The voter prepares no other
-/// checkpoint in this instance, unless there is a later prepare quorum for one.
+/// The checkpoint that a voter has committed to, and the view of the prepare quorum that allowed
+/// it. The voter prepares no other checkpoint in this instance, unless there is a later prepare
+/// quorum for one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
     pub view: u32,
@@ -81,13 +84,15 @@ pub struct SignState {
     pub gaps: Gaps,
     /// The last vote. All votes before it count as cast.
     pub vote: Option<VoteRecord>,
-    /// The latest round for which the key has signed a heartbeat. It may be still to come, if our clock was ahead. To sign one twice does no
-    /// harm; but a heartbeat that we did not sign shows that another node has our key.
+    /// The latest round for which the key has signed a heartbeat. It may be still to come, if our
+    /// clock was ahead. To sign one twice does no harm; but a heartbeat that we did not sign shows
+    /// that another node has our key.
     pub heartbeat: Option<Round>,
     pub protection: ProtectionState,
 }
 
-/// Whether a sign state is known to hold everything that its key has signed (`docs/protocol/13-storage.md`).
+/// Whether a sign state is known to hold everything that its key has signed
+/// (`docs/protocol/13-storage.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProtectionState {
@@ -95,8 +100,8 @@ pub enum ProtectionState {
     /// default, for a key that was just made.
     #[default]
     Proven,
-    /// This sign state was made for a key that existed before. The key may have been used elsewhere: the node listens for two
-    /// rounds to find out.
+    /// This sign state was made for a key that existed before. The key may have been used
+    /// elsewhere: the node listens for two rounds to find out.
     New,
     /// The operator has asked for two rounds of listening (`hypernode sign-state wait`).
     Waiting,
@@ -148,9 +153,10 @@ pub enum SignError {
 impl SignState {
     /// The state after a change, or why the change is refused.
     ///
-    /// A signature is admitted for a position for which nothing was signed, and when it is identical to the one that is held:
-    /// after a restart the same block or vote may be sent again. While the state is not proven, no signature is admitted. A
-    /// correction is always admitted; it only adds to what counts as signed.
+    /// A signature is admitted for a position for which nothing was signed, and when it is
+    /// identical to the one that is held: after a restart the same block or vote may be sent again.
+    /// While the state is not proven, no signature is admitted. A correction is always admitted; it
+    /// only adds to what counts as signed.
     pub fn admit(&self, asked: SignRecord) -> Result<SignState, Box<SignError>> {
         if let SignRecord::Correction(other) = asked {
             return Ok(SignState { protection: other.protection, ..self.merged(&other) });
@@ -191,9 +197,9 @@ impl SignState {
         self.gaps.is_free(self.last_signed_slot(), (round, slot))
     }
 
-    /// Whether this can be the present slot, by what we have signed. If not, the clock is wrong. It can be in three cases: we have
-    /// signed nothing for the slot; it is the last one that we signed; or it is the last one that we signed before our clock ran
-    /// ahead.
+    /// Whether this can be the present slot, by what we have signed. If not, the clock is wrong. It
+    /// can be in three cases: we have signed nothing for the slot; it is the last one that we
+    /// signed; or it is the last one that we signed before our clock ran ahead.
     pub(crate) fn may_be_now(&self, round: Round, slot: Slot) -> bool {
         let now = Some((round, slot));
         self.last_signed_slot() == now
@@ -206,11 +212,12 @@ impl SignState {
         SignState { gaps: self.gaps.closed((round, slot)), ..*self }
     }
 
-    /// The state with which the operator has the node listen for two rounds (`hypernode sign-state wait`).
+    /// The state with which the operator has the node listen for two rounds
+    /// (`hypernode sign-state wait`).
     ///
-    /// Often another node has signed with this key before, and the operator has ended it. But what it signed is still in the chain
-    /// and in certificates. If it conflicts with our last block or vote, this node would find the conflict at each start, and stop.
-    /// So it goes past both.
+    /// Often another node has signed with this key before, and the operator has ended it. But what
+    /// it signed is still in the chain and in certificates. If it conflicts with our last block or
+    /// vote, this node would find the conflict at each start, and stop. So it goes past both.
     pub fn waiting(&self) -> SignState {
         match self.protection {
             ProtectionState::Waiting => *self,
@@ -218,8 +225,8 @@ impl SignState {
         }
     }
 
-    /// Closes the positions of the last block and the last vote: what anybody has signed there no longer matters. The next block
-    /// is for a later slot, and the next vote in a later view.
+    /// Closes the positions of the last block and the last vote: what anybody has signed there no
+    /// longer matters. The next block is for a later slot, and the next vote in a later view.
     pub fn past_conflict(&self) -> SignState {
         let closed = self.block.map_or(*self, |block| self.closed(block.round, block.slot));
         // This vote for nil was never cast. It stands for all positions before it.
@@ -230,8 +237,8 @@ impl SignState {
         SignState { vote: self.vote.map(next_view), ..closed }
     }
 
-    /// Compares a signature with this state. Two votes that differ only in their lock are the same: the lock is not signed. Of a
-    /// closed slot it does not matter what was signed for it.
+    /// Compares a signature with this state. Two votes that differ only in their lock are the same:
+    /// the lock is not signed. Of a closed slot it does not matter what was signed for it.
     pub fn compare(&self, record: &SignRecord) -> Comparison {
         let (order, same) = match (record, &self.block, &self.vote) {
             (SignRecord::Block(block), Some(held), _)
@@ -259,11 +266,12 @@ impl SignState {
         }
     }
 
-    /// This state, with what the other one has signed added to it: whatever counts as signed in one of them does so in the
-    /// result.
+    /// This state, with what the other one has signed added to it: whatever counts as signed in one
+    /// of them does so in the result.
     ///
-    /// Of the two last blocks, and of the two last votes, the later one stays; where both have the same position, that of this
-    /// state. Of two locks in one instance the later one stays. The protection state is that of this one.
+    /// Of the two last blocks, and of the two last votes, the later one stays; where both have the
+    /// same position, that of this state. Of two locks in one instance the later one stays. The
+    /// protection state is that of this one.
     pub(crate) fn merged(&self, other: &SignState) -> SignState {
         let block = match (self.block, other.block) {
             (Some(held), Some(new)) if new.position() <= held.position() => Some(held),
@@ -283,7 +291,8 @@ impl SignState {
         SignState { block, gaps, vote, heartbeat, protection: self.protection }
     }
 
-    /// Like [`SignState::merged`], but refuses when the two states hold different signatures for one position.
+    /// Like [`SignState::merged`], but refuses when the two states hold different signatures for
+    /// one position.
     pub fn try_merged(&self, other: &SignState) -> Result<SignState, Box<SignError>> {
         let records = [other.block.map(SignRecord::Block), other.vote.map(SignRecord::Vote)];
         for asked in records.into_iter().flatten() {

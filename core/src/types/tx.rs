@@ -1,6 +1,7 @@
 //! The signed messages of masternodes, which blocks put in order (`docs/protocol.md` §7).
 //!
-//! In the code such a message is a [`Tx`], for transaction. `Message` is what two peers send each other.
+//! In the code such a message is a [`Tx`], for transaction. `Message` is what two peers send each
+//! other.
 
 use std::fmt;
 
@@ -17,7 +18,8 @@ use super::member_test::TestReport;
 use super::network::Network;
 use super::record::Record;
 
-/// The longest encoded message, in bytes. The longest so far holds a record, which takes 1,200; the rest is room for later kinds.
+/// The longest encoded message, in bytes. The longest so far holds a record, which takes 1,200; the
+/// rest is room for later kinds.
 pub const TX_BYTES_MAX: usize = 4096;
 
 /// A signed message of a masternode.
@@ -30,25 +32,29 @@ pub struct Tx {
     pub signature: Signature,
 }
 
-/// What a message says. New kinds must be added at the end, because a kind is encoded as its position here.
+/// What a message says. New kinds must be added at the end, because a kind is encoded as its
+/// position here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Body {
-    /// The sender is running. It also tells its software version (major, minor, patch as 8 + 8 + 16 bits), its commitment to
-    /// the secret that it reveals if it forges two rounds later (zeros for none), and how many masternodes it can serve at
-    /// once.
+    /// The sender is running. It also tells its software version (major, minor, patch as 8 + 8 + 16
+    /// bits), its commitment to the secret that it reveals if it forges two rounds later (zeros for
+    /// none), and how many masternodes it can serve at once.
     Heartbeat { version: u32, commitment: Hash, capacity: u16 },
-    /// How the sender's tests in the message's round went. Only blocks of the round after it may hold this.
+    /// How the sender's tests in the message's round went. Only blocks of the round after it may
+    /// hold this.
     TestReports(Vec<TestReport>),
     /// Evidence that somebody signed twice where only one signature is allowed.
     Equivocation(Box<Evidence>),
-    /// All decisions that the sender is for at the moment. The latest ballot of a member replaces those before it.
+    /// All decisions that the sender is for at the moment. The latest ballot of a member replaces
+    /// those before it.
     Ballot(Vec<Decision>),
     /// A text that the sender writes into the chain.
     Record(Record),
 }
 
-/// What a message is about. A chain holds at most one message for each key, and so does a mempool. That way nobody can fill them.
+/// What a message is about. A chain holds at most one message for each key, and so does a mempool.
+/// That way nobody can fill them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TxKey {
     /// What a sender says about itself or its tests. Each sender may say it once.
@@ -102,7 +108,8 @@ impl Tx {
 
     /// Signs a message with a mark that only the signer can recognise.
     pub(crate) fn sign_marked(
-        (round, body): (Round, Body),
+        round: Round,
+        body: Body,
         mark: &Hash,
         (key, network, verifier): (&SecretKey, &Network, &Verifier),
     ) -> Tx {
@@ -124,7 +131,8 @@ impl Tx {
         verifier.knows(&self.sender, Purpose::Message, &network.id(), &[&bytes], &self.signature)
     }
 
-    /// How many signatures a check of this message verifies: its own, and two more if it holds evidence.
+    /// How many signatures a check of this message verifies: its own, and two more if it holds
+    /// evidence.
     pub(crate) fn signature_count(&self) -> usize {
         match self.body {
             Body::Heartbeat { .. } | Body::TestReports(_) | Body::Ballot(_) | Body::Record(_) => 1,
@@ -151,8 +159,9 @@ impl Tx {
         }
     }
 
-    /// The first round whose blocks may hold this message. Reports have to wait until their round is over: so the reports of both sides of a
-    /// test are in the blocks of one round, and no seal comes between them.
+    /// The first round whose blocks may hold this message. Reports have to wait until their round
+    /// is over: so the reports of both sides of a test are in the blocks of one round, and no seal
+    /// comes between them.
     pub fn first_round(&self) -> Round {
         if matches!(self.body, Body::TestReports(_)) { self.round.next() } else { self.round }
     }

@@ -1,4 +1,5 @@
-//! What members say to each other so that they notice when one of them has vanished, and can tell its owner (`docs/protocol.md` §15).
+//! What members say to each other so that they notice when one of them has vanished, and can tell
+//! its owner (`docs/protocol.md` §15).
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,8 @@ use super::contact::Contact;
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
-/// Whatever members say about each other is ignored if it is dated further than this ahead of our clock.
+/// Whatever members say about each other is ignored if it is dated further than this ahead of our
+/// clock.
 pub const AHEAD_MS: u64 = 60_000;
 
 /// The most members that one member can ask to alert its owner.

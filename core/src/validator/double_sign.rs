@@ -1,24 +1,31 @@
 //! Double-sign protection: looks for signatures of our key that our own records do not know.
 //!
-//! The sign state is the record of what this key has signed. It keeps the node from signing two different things for one slot
-//! or one vote, and it can do so only while it is complete. After a restored backup or a cloned card it is not: the node would
-//! contradict what it signed earlier, and the network punishes that. The node cannot see this by itself, because an old record
-//! looks just like a new one. So it signs by an old one, too, until it comes upon a signature that is missing there.
+//! The sign state is the record of what this key has signed. It keeps the node from signing two
+//! different things for one slot or one vote, and it can do so only while it is complete. After a
+//! restored backup or a cloned card it is not: the node would contradict what it signed earlier,
+//! and the network punishes that. The node cannot see this by itself, because an old record looks
+//! just like a new one. So it signs by an old one, too, until it comes upon a signature that is
+//! missing there.
 //!
-//! Others can tell, for they hold what was signed. So we search what peers send (headers, votes, certificates, heartbeats) and
-//! our own database for signatures of our key. A signature that the sign state does not know has one of two causes:
+//! Others can tell, for they hold what was signed. So we search what peers send (headers, votes,
+//! certificates, heartbeats) and our own database for signatures of our key. A signature that the
+//! sign state does not know has one of two causes:
 //!
-//! - **We made it earlier and have lost the record.** We assume this when the signature may be from before this node started.
-//!   The node runs on without signing, and its operator decides ([`UnprovenReason::Older`], [`UnprovenReason::Missing`]).
-//! - **Another node signs with our key.** This is certain when the signature was made while we were already watching, or when it
-//!   contradicts the one that we hold ([`UnprovenReason::Elsewhere`]). The node signs nothing any more, and the process ends. It
-//!   runs on only when [`DoubleSignProtection::open`] has found the contradiction.
+//! - **We made it earlier and have lost the record.** We assume this when the signature may be from
+//!   before this node started. The node runs on without signing, and its operator decides
+//!   ([`UnprovenReason::Older`], [`UnprovenReason::Missing`]).
+//! - **Another node signs with our key.** This is certain when the signature was made while we were
+//!   already watching, or when it contradicts the one that we hold ([`UnprovenReason::Elsewhere`]).
+//!   The node signs nothing any more, and the process ends. It runs on only when
+//!   [`DoubleSignProtection::open`] has found the contradiction.
 //!
-//! Either way a block or vote that was found goes into the sign state at once, so that its position is never signed again.
+//! Either way a block or vote that was found goes into the sign state at once, so that its position
+//! is never signed again.
 //!
-//! Two kinds of sign state are not trusted from the start: one without a history, made for a key that existed before
-//! ([`ProtectionState::New`]), and one that may lack signatures, when the operator asks to go on with it
-//! ([`ProtectionState::Waiting`]). In both cases the node first listens for two full rounds, and signs after that.
+//! Two kinds of sign state are not trusted from the start: one without a history, made for a key
+//! that existed before ([`ProtectionState::New`]), and one that may lack signatures, when the
+//! operator asks to go on with it ([`ProtectionState::Waiting`]). In both cases the node first
+//! listens for two full rounds, and signs after that.
 //!
 //! Not here: what a sign state allows ([`SignState::admit`]), its file
 //! (`shell/disk/sign_state_file.rs`), and which messages and records are searched, which the node
@@ -55,21 +62,22 @@ const ROUNDS_READ: u64 = 4;
 /// event's budget. Skipping the rest is safe: the first one that the sign state lacks already stops
 /// us from signing, and votes are sent again anyway.
 const SIGNATURES_MAX: usize = SIGNATURES_PER_EVENT_MAX - Consumer::DoubleSign as usize;
-/// Full rounds of listening before a new or waiting sign state is trusted. By then the slots that were open at the start are
-/// over, and every voter has sent its votes again.
+/// Full rounds of listening before a new or waiting sign state is trusted. By then the slots that
+/// were open at the start are over, and every voter has sent its votes again.
 const LISTEN_ROUNDS: u64 = 2;
 
 /// Compares the signatures of our key that others hold with the sign state.
-pub struct DoubleSignProtection {
+pub(crate) struct DoubleSignProtection {
     own: PublicKey,
     network: Rc<Network>,
     verifier: Verifier,
     /// Whether the database has yet to be searched for our votes after the start.
     is_first_event: bool,
-    /// The moment at which we began to watch, by a trusted clock, and its round. What our key signed for a later slot without us
-    /// is from another node.
+    /// The moment at which we began to watch, by a trusted clock, and its round. What our key
+    /// signed for a later slot without us is from another node.
     watching_since: Option<(Round, Timestamp)>,
-    /// The round in which we began to listen; a break starts it over. We heard only a part of this round, so it does not count.
+    /// The round in which we began to listen; a break starts it over. We heard only a part of this
+    /// round, so it does not count.
     listening_since: Option<Round>,
     beats: Beats,
     /// Whether seal slots have jurors.
@@ -86,7 +94,7 @@ pub struct DoubleSignProtection {
 
 /// What we found when we looked at one block, vote or heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SignatureCheck {
+pub(crate) enum SignatureCheck {
     /// The signature was not verified, because it would tell us nothing: it is not under our key,
     /// the sign state covers it already, it is dated in the future, or it is a heartbeat that we
     /// may have sent ourselves.
@@ -97,25 +105,27 @@ pub enum SignatureCheck {
     Forged,
 }
 
-/// Whether this node can hear signatures of its key at present: a round of listening counts only while it can.
+/// Whether this node can hear signatures of its key at present: a round of listening counts only
+/// while it can.
 #[derive(Debug, Clone, Copy)]
-pub struct ListeningInputs {
+pub(crate) struct ListeningInputs {
     /// The date on which this software was built. A clock that shows an earlier time is wrong.
     pub built: Timestamp,
     pub distrust: Option<ClockDistrust>,
     /// Whether a masternode of our dial list is connected, or the list is empty.
     pub is_listening: bool,
-    /// Whether we are still catching up (`Chain::is_behind`): blocks and votes of ours may be among what is to come.
+    /// Whether we are still catching up (`Chain::is_behind`): blocks and votes of ours may be among
+    /// what is to come.
     ///
-    /// Missing bodies of unsealed blocks do not count. A block's signature is in its header, which we have searched already, and a
-    /// juror that keeps bodies back could make us wait for ever.
+    /// Missing bodies of unsealed blocks do not count. A block's signature is in its header, which
+    /// we have searched already, and a juror that keeps bodies back could make us wait for ever.
     pub is_behind: bool,
 }
 
 impl DoubleSignProtection {
-    /// Compares the sign state, `signed`, with our own blocks in the database, on all forks, and with `seen`: what the sign state
-    /// held when the database was last written.
-    pub fn open(
+    /// Compares the sign state, `signed`, with our own blocks in the database, on all forks, and
+    /// with `seen`: what the sign state held when the database was last written.
+    pub(crate) fn open(
         own: PublicKey,
         network: Rc<Network>,
         verifier: Verifier,
@@ -158,9 +168,10 @@ impl DoubleSignProtection {
         }
         let known = signed.merged(seen);
         if known.gaps != signed.gaps {
-            // An old sign state can have the same last block as a new one. This happens after the clock was ahead: the key has
-            // signed a block for a slot far in the future, and now signs in the gap before it (`types/sign/gaps.rs`). The old
-            // state lacks these later signatures, and takes their slots for free. `seen` knows better.
+            // An old sign state can have the same last block as a new one. This happens after the
+            // clock was ahead: the key has signed a block for a slot far in the future, and now
+            // signs in the gap before it (`types/sign/gaps.rs`). The old state lacks these later
+            // signatures, and takes their slots for free. `seen` knows better.
             *signed = known;
             protection.is_dirty = true;
             protection.mark_incomplete(None, signed);
@@ -170,12 +181,12 @@ impl DoubleSignProtection {
 
     /// Looks for signatures of our key in a message of a peer.
     ///
-    /// Returns true when one of them is invalid. The peer is to blame then, since honest nodes verify what they pass on, and
-    /// the rest of the message is not looked at.
+    /// Returns true when one of them is invalid. The peer is to blame then, since honest nodes
+    /// verify what they pass on, and the rest of the message is not looked at.
     ///
-    /// Certificates and prepare quorums are not searched here: they name voters by position, so one has to know the voters.
-    /// See [`DoubleSignProtection::check_quorum`].
-    pub fn scan(
+    /// Certificates and prepare quorums are not searched here: they name voters by position, so one
+    /// has to know the voters. See [`DoubleSignProtection::check_quorum`].
+    pub(crate) fn scan(
         &mut self,
         ctx: &mut EventContext,
         message: &Message,
@@ -201,7 +212,7 @@ impl DoubleSignProtection {
 
     /// Checks whether a header has a signature of our key that the sign state lacks. The header may
     /// be of any fork, and need not be valid there.
-    pub fn check_block(
+    pub(crate) fn check_block(
         &mut self,
         ctx: &mut EventContext,
         header: &SignedHeader,
@@ -215,8 +226,8 @@ impl DoubleSignProtection {
         let (round, slot) = (fields.round, fields.slot);
         let record = SignRecord::Block(BlockRecord { round, slot, hash: header.hash() });
         let clock = self.network.clock;
-        // A block of a slot still to come may be the mistake of a clock that was ahead. It proves nothing, and in the sign state
-        // it would close all slots before it.
+        // A block of a slot still to come may be the mistake of a clock that was ahead. It proves
+        // nothing, and in the sign state it would close all slots before it.
         let slots = clock.slots + u32::from(self.is_paced) * clock.seal_slots;
         let is_real = slot.0 < slots && clock.start_of(round, slot) <= ctx.now.wall;
         let is_new =
@@ -235,7 +246,7 @@ impl DoubleSignProtection {
     }
 
     /// Checks whether a vote or proposal has a signature of our key that the sign state lacks.
-    pub fn check_vote(
+    pub(crate) fn check_vote(
         &mut self,
         ctx: &mut EventContext,
         vote: &Vote,
@@ -259,9 +270,9 @@ impl DoubleSignProtection {
         if !vote.is_signed(&self.network, &self.verifier) {
             return SignatureCheck::Forged;
         }
-        // A vote does not say when it was made, so we cannot compare it with the moment at which we began to watch. But after two
-        // rounds of listening we have heard all that we voted before the start. A vote that is new to us then is from another
-        // node.
+        // A vote does not say when it was made, so we cannot compare it with the moment at which we
+        // began to watch. But after two rounds of listening we have heard all that we voted before
+        // the start. A vote that is new to us then is from another node.
         let now = self.network.clock.at(ctx.now.wall);
         let was_watching = now.is_some_and(|(round, _)| self.has_listened(round));
         self.on_unknown_signature(ctx, SignRecord::Vote(record), was_watching, signed);
@@ -270,7 +281,7 @@ impl DoubleSignProtection {
 
     /// Checks our vote in a certificate or a prepare quorum against the sign state, if we are among
     /// its voters.
-    pub fn check_quorum(
+    pub(crate) fn check_quorum(
         &mut self,
         ctx: &mut EventContext,
         quorum: &Quorum,
@@ -314,13 +325,13 @@ impl DoubleSignProtection {
     }
 
     /// True at the first call only: the caller then searches the database for our votes.
-    pub fn begins(&mut self) -> bool {
+    pub(crate) fn take_first_event(&mut self) -> bool {
         std::mem::take(&mut self.is_first_event)
     }
 
-    /// Counts the rounds of listening, and has a changed sign state written. Call it once per event, after everything that came
-    /// was looked at and before anything is signed.
-    pub fn tick(
+    /// Counts the rounds of listening, and has a changed sign state written. Call it once per
+    /// event, after everything that came was looked at and before anything is signed.
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         inputs: &ListeningInputs,
@@ -344,7 +355,7 @@ impl DoubleSignProtection {
             let record = self.cause.take();
             ctx.out.note(Note::SignState { protection: signed.protection, record });
         }
-        if self.is_dirty && !ctx.out.is_guarded() {
+        if self.is_dirty && !ctx.out.writes_sign_state() {
             self.is_dirty = false;
             ctx.out.guard(SignRecord::Correction(*signed));
         }
@@ -354,7 +365,7 @@ impl DoubleSignProtection {
     }
 
     /// What `status` shows of the sign state.
-    pub fn status(&self, signed: &SignState) -> SignStatus {
+    pub(crate) fn status(&self, signed: &SignState) -> SignStatus {
         let (protection, reason, ready_in) = match signed.protection {
             ProtectionState::Proven => (SignProtection::Proven, None, None),
             ProtectionState::New => (SignProtection::New, None, self.ready_in()),
@@ -390,7 +401,8 @@ impl DoubleSignProtection {
         self.add_lost(&record, signed);
     }
 
-    /// A signature that we made before the start is not in the sign state: adds it, and marks the state as incomplete.
+    /// A signature that we made before the start is not in the sign state: adds it, and marks the
+    /// state as incomplete.
     fn add_lost(&mut self, record: &SignRecord, signed: &mut SignState) {
         self.add(record, signed);
         self.mark_incomplete(Some(*record), signed);
@@ -408,7 +420,8 @@ impl DoubleSignProtection {
                 self.cause = record;
                 self.set_protection(ProtectionState::Unproven(UnprovenReason::Missing), signed);
             }
-            // The operator knows already that signatures may be missing. While we wait, the listening is there to find them.
+            // The operator knows already that signatures may be missing. While we wait, the
+            // listening is there to find them.
             ProtectionState::Waiting | ProtectionState::Unproven(_) => {}
         }
     }
@@ -431,7 +444,8 @@ impl DoubleSignProtection {
         self.is_dirty = true;
     }
 
-    /// Adds a signature to the sign state, so that its position is never signed again. A commit brings its lock with it.
+    /// Adds a signature to the sign state, so that its position is never signed again. A commit
+    /// brings its lock with it.
     fn add(&mut self, record: &SignRecord, signed: &mut SignState) {
         let mut shown = SignState::default();
         match *record {
@@ -444,9 +458,10 @@ impl DoubleSignProtection {
         *signed = merged;
     }
 
-    /// Whether this vote shows a lock that we have lost. Votes before the last one say nothing new, as a rule. But an incomplete
-    /// sign state may lack the lock, and then we might vote against a checkpoint to which we have committed. An earlier commit of
-    /// the same instance brings the lock back.
+    /// Whether this vote shows a lock that we have lost. Votes before the last one say nothing new,
+    /// as a rule. But an incomplete sign state may lack the lock, and then we might vote against a
+    /// checkpoint to which we have committed. An earlier commit of the same instance brings the
+    /// lock back.
     fn shows_lost_lock(&self, vote: &VoteRecord, signed: &SignState) -> bool {
         let held = signed.vote.filter(|held| held.index == vote.index);
         let known = held.and_then(|held| held.lock).map(|lock| lock.view);
@@ -454,8 +469,9 @@ impl DoubleSignProtection {
         signed.protection != ProtectionState::Proven && held.is_some() && is_later
     }
 
-    /// The first round in which we have listened long enough; `None` while we do not listen. A node that begins in round 100
-    /// hears rounds 101 and 102 in full, and is ready in 103. The first of the two must be a beat, since a second node signs nothing between beats.
+    /// The first round in which we have listened long enough; `None` while we do not listen. A node
+    /// that begins in round 100 hears rounds 101 and 102 in full, and is ready in 103. The first of
+    /// the two must be a beat, since a second node signs nothing between beats.
     fn ready_in(&self) -> Option<Round> {
         self.listening_since.map(|round| Round(self.beats.from(round.next()).0 + LISTEN_ROUNDS))
     }
@@ -470,7 +486,8 @@ impl DoubleSignProtection {
         self.ready_in().is_some_and(|ready| now >= ready)
     }
 
-    /// Takes note of whether we can listen now, and trusts a new or waiting sign state when we have listened long enough.
+    /// Takes note of whether we can listen now, and trusts a new or waiting sign state when we have
+    /// listened long enough.
     fn update_listening(&mut self, round: Round, inputs: &ListeningInputs, signed: &mut SignState) {
         if inputs.distrust.is_some() || !inputs.is_listening {
             self.listening_since = None;
@@ -480,15 +497,16 @@ impl DoubleSignProtection {
         let since = *self.listening_since.get_or_insert(round);
         let waits = matches!(signed.protection, ProtectionState::New | ProtectionState::Waiting);
         if waits && !inputs.is_behind && self.has_listened(round) {
-            // We cannot know whether this key signed slots before we began to listen. So these slots stay closed, whatever
-            // the clock says later.
+            // We cannot know whether this key signed slots before we began to listen. So these
+            // slots stay closed, whatever the clock says later.
             let clock = &self.network.clock;
             *signed = signed.closed(since, Slot(clock.slots + clock.seal_slots.saturating_sub(1)));
             self.set_protection(ProtectionState::Proven, signed);
         }
     }
 
-    /// Whether the network's first round has not begun, by a clock that we may believe. Then nobody can have signed anything.
+    /// Whether the network's first round has not begun, by a clock that we may believe. Then nobody
+    /// can have signed anything.
     fn is_before_first_round(&self, now: Now, inputs: &ListeningInputs) -> bool {
         let first = self.network.first_round;
         let is_synchronised = match self.network.constants.clock {
@@ -500,8 +518,8 @@ impl DoubleSignProtection {
     }
 }
 
-/// Whether one of these is forged. The iterator verifies as it goes, so this stops at the first forged one, and after
-/// [`SIGNATURES_MAX`] signatures.
+/// Whether one of these is forged. The iterator verifies as it goes, so this stops at the first
+/// forged one, and after [`SIGNATURES_MAX`] signatures.
 fn any_forged(checks: impl Iterator<Item = SignatureCheck>) -> bool {
     let looked_at = checks.filter(|check| *check != SignatureCheck::Skipped);
     looked_at.take(SIGNATURES_MAX).any(|check| check == SignatureCheck::Forged)
@@ -522,8 +540,8 @@ fn newest_block(own: PublicKey, heights: u64, tip: &Point, db: &dyn Reader) -> O
     newest
 }
 
-/// The newest block that we forged in the slot `from` or later, by the record of our duties. It tells of blocks that the
-/// database no longer holds.
+/// The newest block that we forged in the slot `from` or later, by the record of our duties. It
+/// tells of blocks that the database no longer holds.
 fn newest_duty(from: (Round, Slot), db: &dyn Reader) -> Option<BlockRecord> {
     let duties = tables::entries(db, Table::Duties, tables::duty_key(from.0, from.1));
     let forged = duties.filter_map(|(key, value)| {

@@ -1,17 +1,20 @@
-//! What this masternode has to do: forge a block in each slot of which it is the juror, and send a heartbeat in each round
-//! (`docs/protocol.md` §6, §8).
+//! What this masternode has to do: forge a block in each slot of which it is the juror, and send a
+//! heartbeat in each round (`docs/protocol.md` §6, §8).
 //!
-//! [`DutyKeeper::tick`] looks at the present slot after each event. If the slot is ours, it tries to forge. At first
-//! something may stand against it: blocks are still missing, or too few masternodes share our tip (`may_forge` has the
-//! list). Then it tries again every few moments, until it is too late for this slot. In the end the slot has one record in the
-//! database: forged, or missed for a reason.
+//! [`DutyKeeper::tick`] looks at the present slot after each event. If the slot is ours, it tries
+//! to forge. At first something may stand against it: blocks are still missing, or too few
+//! masternodes share our tip (`may_forge` has the list). Then it tries again every few moments,
+//! until it is too late for this slot. In the end the slot has one record in the database: forged,
+//! or missed for a reason.
 //!
-//! A clock that was ahead for a while makes this harder: when it is right again, slots that are still to come may have a record
-//! already. So the code asks about the present slot alone, and never whether a later one is done. What happens when such a slot
-//! comes depends on its record:
+//! A clock that was ahead for a while makes this harder: when it is right again, slots that are
+//! still to come may have a record already. So the code asks about the present slot alone, and
+//! never whether a later one is done. What happens when such a slot comes depends on its record:
 //!
-//! - *Forged*, or our key has signed a block there: we do nothing. A second block would be a second signature for the slot.
-//! - *Missed* for any other reason: we still can forge, and do. The new record replaces the old one.
+//! - *Forged*, or our key has signed a block there: we do nothing. A second block would be a second
+//!   signature for the slot.
+//! - *Missed* for any other reason: we still can forge, and do. The new record replaces the old
+//!   one.
 //!
 //! Not here: who is the juror (`rules/plan.rs`), what is in the block (`rules/validity.rs`), and
 //! how the node adds it to the chain.
@@ -34,7 +37,7 @@ use crate::rules::quorum::is_two_thirds;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::IdentifiedTx;
-use crate::rules::written::number_of;
+use crate::rules::written::record_number;
 use crate::types::address::Address;
 use crate::types::block::Block;
 use crate::types::checkpoint::Voter;
@@ -56,13 +59,14 @@ pub(crate) const UNTIL_PERCENT: u64 = 80;
 /// The part of our slot in which we forge if the network has a pace and a record is waiting. The
 /// rest is left for the block to reach the next juror.
 const PACED_PERCENT: (u64, u64) = (0, 97);
-/// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for peers to share our tip. A hostile
-/// juror can see to it that neither ever happens (`docs/protocol/08-blocks.md`).
+/// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for
+/// peers to share our tip. A hostile juror can see to it that neither ever happens
+/// (`docs/protocol/08-blocks.md`).
 const WAIT_PERCENT: u64 = 50;
 /// A failed attempt to forge is repeated after this percentage of a slot.
 const RETRY_PERCENT: u64 = 5;
-/// Heartbeats are sent within this first part of a round, in percent of a slot: early enough for the first block, and not all
-/// at the same moment.
+/// Heartbeats are sent within this first part of a round, in percent of a slot: early enough for
+/// the first block, and not all at the same moment.
 const HEARTBEAT_PERCENT: u64 = 8;
 /// How many of our latest duties `status` shows.
 const RECENT_MAX: usize = 64;
@@ -70,7 +74,7 @@ const RECENT_MAX: usize = 64;
 const ROUNDS_READ: u64 = 48;
 
 /// The parts of the node that forging reads.
-pub struct ForgeInputs<'a> {
+pub(crate) struct ForgeInputs<'a> {
     pub network: &'a Network,
     pub chain: &'a Chain,
     pub peers: &'a Peers,
@@ -84,11 +88,11 @@ pub struct ForgeInputs<'a> {
     /// Why nothing of ours may be signed, whatever the slot.
     pub signing_blocked: Option<MissReason>,
     /// Whether the node has run for a slot: by then the first attempts to connect have ended.
-    pub settled: bool,
+    pub has_run_for_a_slot: bool,
 }
 
 /// A block that we forged, and the messages that could not go into it, with the reason.
-pub struct Forged {
+pub(crate) struct Forged {
     pub block: Block,
     pub point: Point,
     /// The sign state with this block in it.
@@ -97,7 +101,7 @@ pub struct Forged {
 }
 
 /// Keeps track of our duties: what is due, done and missed.
-pub struct DutyKeeper {
+pub(crate) struct DutyKeeper {
     own: Address,
     /// The present slot, while it is ours and has no record yet.
     open_slot: Option<(Round, Slot)>,
@@ -118,7 +122,7 @@ pub struct DutyKeeper {
 
 impl DutyKeeper {
     /// Reads the latest duties back from the database.
-    pub fn open(own: Address, network: &Network, now: Now, db: &dyn Reader) -> DutyKeeper {
+    pub(crate) fn open(own: Address, network: &Network, now: Now, db: &dyn Reader) -> DutyKeeper {
         let mut keeper = DutyKeeper {
             own,
             open_slot: None,
@@ -146,7 +150,7 @@ impl DutyKeeper {
     }
 
     /// How many signatures were refused because they conflict with an earlier one.
-    pub fn refused_signature(&self) -> u64 {
+    pub(crate) fn refused_signature(&self) -> u64 {
         self.refused_signature
     }
 
@@ -156,19 +160,19 @@ impl DutyKeeper {
     }
 
     /// Milliseconds of wall time from `now` to the next thing to do.
-    pub fn due_in_ms(&self, wall: Timestamp) -> u64 {
+    pub(crate) fn due_in_ms(&self, wall: Timestamp) -> u64 {
         self.due.since(wall)
     }
 
     /// Whether we have sent the heartbeat of this round since the start.
-    pub fn has_sent(&self, round: Round) -> bool {
+    pub(crate) fn has_sent_heartbeat(&self, round: Round) -> bool {
         self.heartbeat_sent == Some(round)
     }
 
     /// Whether the heartbeat of this round is due. If so, it counts as sent, and the caller must
     /// send it. `is_guarded` means that this event has already written to the sign state, so the
     /// heartbeat waits for the next one.
-    pub fn heartbeat(
+    pub(crate) fn take_due_heartbeat(
         &mut self,
         now: Now,
         round: Round,
@@ -193,7 +197,7 @@ impl DutyKeeper {
 
     /// Forges a block if the current slot is ours, its time has come and nothing prevents it. The
     /// caller adds the block to the chain and then calls [`DutyKeeper::record_forged`].
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         ctx: &mut EventContext,
         inputs: &ForgeInputs,
@@ -213,8 +217,9 @@ impl DutyKeeper {
         }
         let plan = inputs.chain.plan(round);
         if plan.juror(slot) != Some(&self.own) || round < inputs.network.first_round {
-            // The slot may have been ours a moment ago. A late block of the round before can name another seal, and then this
-            // round has other jurors. Such a slot does not count as missed.
+            // The slot may have been ours a moment ago. A late block of the round before can name
+            // another seal, and then this round has other jurors. Such a slot does not count as
+            // missed.
             (self.open_slot, self.last_failure) = (None, None);
             return None;
         }
@@ -228,7 +233,8 @@ impl DutyKeeper {
         {
             return self.forge_further(ctx, inputs, signed, pace_ms, until);
         }
-        // Between beats a slot is a duty only if a block is needed while there is time to forge it. A seal slot is for records.
+        // Between beats a slot is a duty only if a block is needed while there is time to forge it.
+        // A seal slot is for records.
         let is_in_time = ctx.now.wall < until || self.open_slot.is_some();
         let is_duty = match clock.is_forging(slot) {
             true => {
@@ -241,8 +247,8 @@ impl DutyKeeper {
             (self.open_slot, self.last_failure) = (None, None);
             return None;
         }
-        // We ask about this very slot. If our clock was ahead for a while, later ones may be over already, which says nothing
-        // about this one.
+        // We ask about this very slot. If our clock was ahead for a while, later ones may be over
+        // already, which says nothing about this one.
         if self.open_slot != Some((round, slot)) && is_outcome_final(ctx, round, slot, until) {
             return None;
         }
@@ -259,8 +265,8 @@ impl DutyKeeper {
             Ok(forged) => Some(forged),
             Err(why) => {
                 self.last_failure = Some(why);
-                // Try again soon even if nothing else happens. Some reasons pass with time alone, such as a header whose body
-                // never comes.
+                // Try again soon even if nothing else happens. Some reasons pass with time alone,
+                // such as a header whose body never comes.
                 let again = (clock.slot_ms * RETRY_PERCENT / 100).max(1);
                 self.due = ctx.now.wall.plus(again).min(until);
                 if why == MissReason::AlreadySigned {
@@ -271,8 +277,14 @@ impl DutyKeeper {
         }
     }
 
-    /// Records what became of the block that `tick` returned: our own rules have `accepted` it, or refused it.
-    pub fn settled(&mut self, ctx: &mut EventContext, forged: &Forged, accepted: bool) {
+    /// Records what became of the block that `tick` returned: our own rules have `accepted` it, or
+    /// refused it.
+    pub(crate) fn record_forged(
+        &mut self,
+        ctx: &mut EventContext,
+        forged: &Forged,
+        accepted: bool,
+    ) {
         let Forged { block, point, .. } = forged;
         let header = &block.header.header;
         let (round, slot) = (header.round, header.slot);
@@ -288,8 +300,9 @@ impl DutyKeeper {
         }
     }
 
-    /// What `status` shows: the latest duties, and our next slot if there is one in this round or the next.
-    pub fn status(&self, wall: Timestamp, network: &Network, chain: &Chain) -> Duties {
+    /// What `status` shows: the latest duties, and our next slot if there is one in this round or
+    /// the next.
+    pub(crate) fn status(&self, wall: Timestamp, network: &Network, chain: &Chain) -> Duties {
         let clock = &network.clock;
         let at = clock.at(wall);
         let (round, slot) = at.unwrap_or((network.first_round, Slot(0)));
@@ -305,8 +318,9 @@ impl DutyKeeper {
         Duties { next, forged: self.forged, missed: self.missed, recent }
     }
 
-    /// Records as missed those slots of ours that the clock has passed since we last looked, and that have no record. The process
-    /// was frozen, or the machine slept; or the clock has jumped ahead, which looks the same from here.
+    /// Records as missed those slots of ours that the clock has passed since we last looked, and
+    /// that have no record. The process was frozen, or the machine slept; or the clock has jumped
+    /// ahead, which looks the same from here.
     fn record_skipped_slots(
         &mut self,
         ctx: &mut EventContext,
@@ -410,7 +424,7 @@ impl DutyKeeper {
         }
         let built = build_block(ctx.now, inputs, inputs.chain.tip().at?.0).ok();
         let Some((block, left_out)) =
-            built.filter(|(block, _)| block.messages.iter().any(|it| number_of(it).is_some()))
+            built.filter(|(block, _)| block.messages.iter().any(|it| record_number(it).is_some()))
         else {
             // No waiting record fits: its writer's share is used up, or the record before it is
             // missing.
@@ -487,36 +501,38 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
         return Err(MissReason::SlotTaken);
     }
     let clock = &inputs.network.clock;
-    // We wait for the bodies of a better chain in the first half of the slot only. A seal that is not adopted yet holds us up in
-    // both halves.
+    // We wait for the bodies of a better chain in the first half of the slot only. A seal that is
+    // not adopted yet holds us up in both halves.
     let patient = now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * WAIT_PERCENT / 100);
-    let waits_for_seal = inputs.chain.is_beyond_bound(best.point.height.next());
+    let waits_for_seal = inputs.chain.exceeds_unsealed_limit(best.point.height.next());
     if inputs.chain.is_behind()
         || waits_for_seal
         || (patient && inputs.chain.expects_bodies(now.mono))
     {
         return Err(MissReason::Behind);
     }
-    let (connected, sharing) = inputs.peers.dial_list_sharing(&best.point);
+    let (connected, sharing) = inputs.peers.count_sharing_tip(&best.point);
     // A node that has nobody to dial is the only one on the network, and forges alone.
     let targets = inputs.peers.dial_list_len();
     let least = inputs.network.constants.forge_peers_min.min(targets);
-    // A node that has just started and is not connected yet knows only the chain that it had when it stopped. Others have gone on
-    // since, so its block would be a fork.
-    let alone = connected == 0 && !inputs.settled && targets > 0;
+    // A node that has just started and is not connected yet knows only the chain that it had when
+    // it stopped. Others have gone on since, so its block would be a fork.
+    let alone = connected == 0 && !inputs.has_run_for_a_slot && targets > 0;
     if alone {
         return Err(MissReason::Peers);
     }
-    // With more than two thirds of the votes our seal decides which chain counts, so we need not ask peers for theirs. If we waited for
-    // peers, the network would stop when the only other member goes offline.
+    // With more than two thirds of the votes our seal decides which chain counts, so we need not
+    // ask peers for theirs. If we waited for peers, the network would stop when the only other
+    // member goes offline.
     if inputs.forges_alone || seals_alone(&inputs.chain.sealed().state, &inputs.key.public()) {
         return Ok(());
     }
     if connected < least {
         return Err(MissReason::Peers);
     }
-    // With half of the others on our tip we are a majority, since we are on it, too. In the second half of the slot we forge
-    // all the same: tips can differ for good, and then only a new block brings the nodes together.
+    // With half of the others on our tip we are a majority, since we are on it, too. In the second
+    // half of the slot we forge all the same: tips can differ for good, and then only a new block
+    // brings the nodes together.
     if patient && (sharing < least || sharing * 2 < connected) {
         return Err(MissReason::TipsDiffer);
     }
@@ -524,7 +540,7 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
 }
 
 /// Whether this key has more than two thirds of the votes on seals.
-pub fn seals_alone(state: &SealedState, key: &PublicKey) -> bool {
+pub(crate) fn seals_alone(state: &SealedState, key: &PublicKey) -> bool {
     let weight = |voter: &Voter| u64::from(voter.weight);
     let own = state.voters.iter().filter(|voter| voter.public_key == *key).map(weight);
     is_two_thirds(own.sum(), state.voters.iter().map(weight).sum())

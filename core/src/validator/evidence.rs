@@ -1,10 +1,13 @@
-//! Evidence that a masternode has signed twice: two blocks for one slot, or two votes for one step (`docs/protocol.md` §7).
+//! Evidence that a masternode has signed twice: two blocks for one slot, or two votes for one step
+//! (`docs/protocol.md` §7).
 //!
-//! The offender loses its tickets for a while, as soon as the evidence is in the chain. So we keep it over restarts and put
-//! it into each block that we forge, until the chain has it or it is too late.
+//! The offender loses its tickets for a while, as soon as the evidence is in the chain. So we keep
+//! it over restarts and put it into each block that we forge, until the chain has it or it is too
+//! late.
 //!
-//! Evidence itself is not sent to peers. Instead the node passes on, once, the two votes or the second block that it comes
-//! from. So every forger can make the evidence by itself, and one that does is enough.
+//! Evidence itself is not sent to peers. Instead the node passes on, once, the two votes or the
+//! second block that it comes from. So every forger can make the evidence by itself, and one that
+//! does is enough.
 
 use std::collections::BTreeMap;
 
@@ -26,21 +29,23 @@ const PER_BLOCK_MAX: usize = 32;
 
 /// Keeps evidence of double signing, in memory and on disk.
 #[derive(Debug, Default)]
-pub struct EvidenceKeeper {
+pub(crate) struct EvidenceKeeper {
     kept: BTreeMap<Offence, Evidence>,
 }
 
 impl EvidenceKeeper {
-    /// Reads the evidence back from the database. A damaged record is skipped, since it proves nothing any more.
-    pub fn open(db: &dyn Reader) -> EvidenceKeeper {
+    /// Reads the evidence back from the database. A damaged record is skipped, since it proves
+    /// nothing any more.
+    pub(crate) fn open(db: &dyn Reader) -> EvidenceKeeper {
         let end = tables::conflict_key(0);
         let all = tables::entries(db, Table::Evidence, Vec::new()).take_while(|it| it.0 < end);
         let evidence = all.filter_map(|(_, value)| tables::parse::<Evidence>(&value));
         EvidenceKeeper { kept: evidence.map(|it| (it.offence(), it)).collect() }
     }
 
-    /// Keeps a piece of evidence whose signatures have been verified. Returns whether the offence is new to us.
-    pub fn keep(&mut self, ctx: &mut EventContext, evidence: Evidence) -> bool {
+    /// Keeps a piece of evidence whose signatures have been verified. Returns whether the offence
+    /// is new to us.
+    pub(crate) fn keep(&mut self, ctx: &mut EventContext, evidence: Evidence) -> bool {
         let offence = evidence.offence();
         if self.kept.contains_key(&offence) {
             return false;
@@ -54,9 +59,9 @@ impl EvidenceKeeper {
         true
     }
 
-    /// The evidence for a block of this round that names this seal: what the chain does not have yet and may still take, up
-    /// to the limit for one block.
-    pub fn due<'a>(
+    /// The evidence for a block of this round that names this seal: what the chain does not have
+    /// yet and may still take, up to the limit for one block.
+    pub(crate) fn due<'a>(
         &'a self,
         state: &'a ChainState,
         round: Round,
@@ -69,13 +74,19 @@ impl EvidenceKeeper {
     }
 
     /// How many pieces of evidence are kept.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.kept.len()
     }
 
-    /// What `status` shows, at most `limit` pieces. Votes are dated by the index of their seal and blocks by their round, and
-    /// the two cannot be compared here. So the newest of each kind alternate.
-    pub fn list(&self, state: &ChainState, names: Names<'_>, limit: usize) -> Vec<EvidenceStatus> {
+    /// What `status` shows, at most `limit` pieces. Votes are dated by the index of their seal and
+    /// blocks by their round, and the two cannot be compared here. So the newest of each kind
+    /// alternate.
+    pub(crate) fn list(
+        &self,
+        state: &ChainState,
+        names: Names<'_>,
+        limit: usize,
+    ) -> Vec<EvidenceStatus> {
         let newest = |votes: bool| {
             let is_meant = move |offence: &&Offence| {
                 matches!(offence.kind, OffenceKind::Votes { .. }) == votes

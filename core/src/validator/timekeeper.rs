@@ -1,13 +1,15 @@
 //! Decides whether the wall clock is good enough to sign by (`docs/protocol.md` §3).
 //!
-//! The wall clock says which slot is the present one. If it is ahead, we sign for slots that are still to come, and cannot
-//! sign for them again when their time comes. Small boards have no clock chip, so a wrong time after a start is normal. We
-//! cannot simply ask peers for the time either, because they may lie.
+//! The wall clock says which slot is the present one. If it is ahead, we sign for slots that are
+//! still to come, and cannot sign for them again when their time comes. Small boards have no clock
+//! chip, so a wrong time after a start is normal. We cannot simply ask peers for the time either,
+//! because they may lie.
 //!
-//! So the clock is checked against what we know without them: whether the system calls it synchronised, the date on which
-//! this software was built, the slots that we have signed, and the monotonic clock, which shows when the wall clock was set.
-//! Peers can only forbid: when our clock is ahead of more than half of the dial list, nothing is signed. So a minority of
-//! liars cannot stop us, and no peer can make us sign.
+//! So the clock is checked against what we know without them: whether the system calls it
+//! synchronised, the date on which this software was built, the slots that we have signed, and the
+//! monotonic clock, which shows when the wall clock was set. Peers can only forbid: when our clock
+//! is ahead of more than half of the dial list, nothing is signed. So a minority of liars cannot
+//! stop us, and no peer can make us sign.
 
 use crate::contract::note::{ClockDistrust, Note};
 use crate::types::clock::{Monotonic, Now, Timestamp};
@@ -23,7 +25,8 @@ const SLEW_PER_MILLE: u64 = 1;
 /// Decides at each event whether the wall clock can be trusted for signing.
 #[derive(Debug, Default)]
 pub struct Timekeeper {
-    /// By how much the wall clock should be ahead of the monotonic one, and when we last adapted this to slow drift.
+    /// By how much the wall clock should be ahead of the monotonic one, and when we last adapted
+    /// this to slow drift.
     expected_offset: Option<(i128, Monotonic)>,
     /// When the wall clock is trusted again after somebody has set it.
     untrusted_until: Option<Monotonic>,
@@ -36,8 +39,8 @@ impl Timekeeper {
         self.distrust
     }
 
-    /// Compares the clocks, and returns what has changed. `built` is the date of this software. `ahead` says that our clock
-    /// is ahead of more than half of the dial list.
+    /// Compares the clocks, and returns what has changed. `built` is the date of this software.
+    /// `ahead` says that our clock is ahead of more than half of the dial list.
     pub fn observe(
         &mut self,
         now: Now,
@@ -63,9 +66,10 @@ impl Timekeeper {
         notes
     }
 
-    /// By how many milliseconds somebody has set the wall clock since the last event, if it was set.
+    /// By how many milliseconds somebody has set the wall clock since the last event, if it was
+    /// set.
     fn detect_step(&mut self, now: Now) -> Option<i64> {
-        let offset = now.wall_less_mono();
+        let offset = now.wall_offset_ms();
         let Some((expected, since)) = self.expected_offset else {
             self.expected_offset = Some((offset, now.mono));
             return None;
@@ -75,8 +79,8 @@ impl Timekeeper {
             self.expected_offset = Some((offset, now.mono));
             return Some(i64::try_from(moved).unwrap_or(i64::MAX));
         }
-        // Follow a slow drift. Events may be so close that the allowance between them is less than a millisecond: then wait
-        // until it is a whole one, or rounding would swallow it.
+        // Follow a slow drift. Events may be so close that the allowance between them is less than
+        // a millisecond: then wait until it is a whole one, or rounding would swallow it.
         let allowance = i128::from(now.mono.since(since) * SLEW_PER_MILLE / 1000);
         if allowance > 0 {
             self.expected_offset = Some((expected + moved.clamp(-allowance, allowance), now.mono));

@@ -1,4 +1,5 @@
-//! When a member sends a heartbeat between beats, and so wakes a quiet network (`docs/protocol/19-rules-2.md`).
+//! When a member sends a heartbeat between beats, and so wakes a quiet network
+//! (`docs/protocol/19-rules-2.md`).
 
 use crate::rules::sealed::Anchor;
 use crate::types::clock::Round;
@@ -7,7 +8,7 @@ use crate::types::key::PublicKey;
 use crate::types::sign::VoteRecord;
 
 /// Decides when we send an extra heartbeat, which makes an idle network seal a round.
-pub(crate) struct Waking {
+pub(crate) struct WakeHeartbeats {
     /// Whether we should send an extra heartbeat. True after a start and after the members have
     /// changed.
     pub is_wanted: bool,
@@ -20,33 +21,44 @@ pub(crate) struct Waking {
     newcomers_round: Option<Round>,
 }
 
-impl Waking {
+impl WakeHeartbeats {
     /// Starts from the newest seal and the last vote in our sign state.
-    pub fn new(sealed: &Anchor, own: &PublicKey, vote: Option<VoteRecord>) -> Waking {
+    pub(crate) fn new(
+        sealed: &Anchor,
+        own: &PublicKey,
+        vote: Option<VoteRecord>,
+    ) -> WakeHeartbeats {
         let vote_before = is_voter(sealed, own).then_some(vote);
-        Waking { is_wanted: true, vote_before, members: members(sealed), newcomers_round: None }
+        WakeHeartbeats {
+            is_wanted: true,
+            vote_before,
+            members: members(sealed),
+            newcomers_round: None,
+        }
     }
 
     /// Asks for a heartbeat if a new round seal has changed the members. All members send one,
     /// because the voters change only when enough are heard in one round.
-    pub fn adopted(&mut self, sealed: &Anchor, own: &PublicKey) {
+    pub(crate) fn on_seal_adopted(&mut self, sealed: &Anchor, own: &PublicKey) {
         self.vote_before.take_if(|_| !is_voter(sealed, own));
         let before = std::mem::replace(&mut self.members, members(sealed));
         self.is_wanted |= before != self.members;
         if before.0 != self.members.0 {
-            // A block of the next round names this seal, and so makes it the anchor of the round after that.
+            // A block of the next round names this seal, and so makes it the anchor of the round
+            // after that.
             self.newcomers_round = Some(sealed.checkpoint.round.next().next());
         }
     }
 
-    /// Whether newcomers send their first heartbeats in this round. If the others do so too, its seal gives them their votes.
-    pub fn expects_newcomers(&self, round: Round) -> bool {
+    /// Whether newcomers send their first heartbeats in this round. If the others do so too, its
+    /// seal gives them their votes.
+    pub(crate) fn expects_newcomers(&self, round: Round) -> bool {
         self.newcomers_round == Some(round)
     }
 
     /// Whether we are a voter and have signed no vote since the start, so that nothing shows yet
     /// that this version can vote.
-    pub fn awaits_vote(&self, last: Option<VoteRecord>) -> bool {
+    pub(crate) fn awaits_vote(&self, last: Option<VoteRecord>) -> bool {
         self.vote_before == Some(last)
     }
 }

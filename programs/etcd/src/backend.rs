@@ -17,7 +17,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Refusal>> + 'a
 
 /// Reserves memory for one answer until it is dropped. The default reserves nothing.
 #[derive(Default)]
-pub struct Share(Option<SemaphoreGuardArc>);
+pub struct MemoryPermit(Option<SemaphoreGuardArc>);
 
 /// The key space that a server serves. The server drops futures that take too long.
 pub trait Backend {
@@ -28,13 +28,13 @@ pub trait Backend {
     fn query(&self, query: Query) -> BoxFuture<'_, Found>;
 
     /// Like [`Backend::query`], with a permit that the caller holds until the answer is sent.
-    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, Share)> {
-        Box::pin(async { Ok((self.query(query).await?, Share::default())) })
+    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
+        Box::pin(async { Ok((self.query(query).await?, MemoryPermit::default())) })
     }
 
     /// Waits for a permit for a write whose result may have the maximum size.
-    fn large_write_permit(&self) -> BoxFuture<'_, Share> {
-        Box::pin(async { Ok(Share::default()) })
+    fn large_write_permit(&self) -> BoxFuture<'_, MemoryPermit> {
+        Box::pin(async { Ok(MemoryPermit::default()) })
     }
 
     /// Returns how many calls of each gateway have run.
@@ -59,9 +59,9 @@ pub trait Backend {
     }
 }
 
-impl Share {
-    pub fn new(guard: SemaphoreGuardArc) -> Share {
-        Share(Some(guard))
+impl MemoryPermit {
+    pub fn new(guard: SemaphoreGuardArc) -> MemoryPermit {
+        MemoryPermit(Some(guard))
     }
 
     /// Whether this permit reserves memory, which other requests may be waiting for.

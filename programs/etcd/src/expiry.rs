@@ -21,7 +21,7 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This machine's monotonic clock, in milliseconds.
 #[derive(Clone, Copy)]
-pub struct Clock(Instant);
+pub(crate) struct Clock(Instant);
 
 struct Expirer<'a> {
     space: &'a Space,
@@ -31,21 +31,21 @@ struct Expirer<'a> {
 
 #[allow(clippy::disallowed_methods, reason = "the store sees it only as a sealed call")]
 impl Clock {
-    pub fn start() -> Clock {
+    pub(crate) fn start() -> Clock {
         Clock(Instant::now())
     }
 
-    pub fn now(self) -> u64 {
+    pub(crate) fn now(self) -> u64 {
         u64::try_from(self.0.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-pub fn new_reader() -> Arc<Reader> {
+pub(crate) fn new_reader() -> Arc<Reader> {
     Arc::new(Reader::new(Timers::new(getrandom::u64().unwrap_or_default())))
 }
 
 /// Expires leases for ever. The caller may choose `T`, since this never returns.
-pub async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> T {
+pub(crate) async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> T {
     let (expirer, writes) = (Expirer { space, reader, clock }, LocalExecutor::new());
     let expire = async {
         loop {

@@ -1,11 +1,13 @@
 //! One stream of keep-alives.
 //!
-//! etcd's Go client sends all its leases over one stream, and repeats each unanswered one twice a second. A renewal takes a seal, so one
-//! after another would fall behind for good. So the stream is read ahead, the renewals that wait share a record, and a repeat of a lease
-//! that is under way gets the answer of that renewal.
+//! etcd's Go client sends all its leases over one stream, and repeats each unanswered one twice a
+//! second. A renewal takes a seal, so one after another would fall behind for good. So the stream
+//! is read ahead, the renewals that wait share a record, and a repeat of a lease that is under way
+//! gets the answer of that renewal.
 //!
-//! Each answer leaves as soon as its renewal has run, whatever the order of the requests. A client counts the time of its lease from
-//! the answer, so one that waited for other leases would promise too much.
+//! Each answer leaves as soon as its renewal has run, whatever the order of the requests. A client
+//! counts the time of its lease from the answer, so one that waited for other leases would promise
+//! too much.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,7 @@ use hypernode_kv::messages::{LeaseRequest, LeaseResponse};
 use smol::future::{FutureExt, pending};
 use smol::{LocalExecutor, channel};
 
-use crate::wire::{Requests, Responses};
+use crate::wire::{RequestReader, ResponseWriter};
 
 /// How many leases of one stream can be in renewal at once.
 const LEASES_MAX: usize = 4_096;
@@ -25,9 +27,9 @@ enum Wakeup {
 }
 
 /// Serves a stream until its client ends it. Each request gets one answer.
-pub async fn run(
-    mut requests: Requests,
-    out: &Responses,
+pub(crate) async fn run(
+    mut requests: RequestReader,
+    out: &ResponseWriter,
     renew: impl AsyncFn(i64) -> Result<LeaseResponse, Refusal>,
 ) -> Result<(), Refusal> {
     let ((done, results), renew) = (channel::bounded(LEASES_MAX), &renew);

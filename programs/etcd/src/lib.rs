@@ -1,7 +1,10 @@
-//! etcd's API v3 for a key space of the store: gRPC and the JSON gateway on one port (`docs/internals/programs.md`).
+//! etcd's API v3 for a key space of the store: gRPC and the JSON gateway on one port
+//! (`docs/internals/programs.md`).
 //!
-//! `server.rs` takes connections, `wire.rs` knows the two encodings, and `service.rs` what each method does. `plain.rs` has our own
-//! routes, and `backend.rs` the key space behind all of them.
+//! `server.rs` takes connections, `wire.rs` knows the two encodings, and `service.rs` what each
+//! method does. `plain.rs` has our own routes, and `backend.rs` the key space behind all of them.
+
+#![warn(unreachable_pub)]
 
 mod backend;
 mod expiry;
@@ -15,7 +18,7 @@ mod wire;
 
 #[doc(hidden)]
 pub use backend::BoxFuture as Later;
-pub use backend::{Backend, BoxFuture, Share};
+pub use backend::{Backend, BoxFuture, MemoryPermit};
 pub use local::LocalStore;
 pub use plain::is_write;
 pub use server::{Listeners, serve};

@@ -1,4 +1,5 @@
-//! The store that runs on this member, as a server uses it: with the timers of its leases, and a bound on the memory of answers.
+//! The store that runs on this member, as a server uses it: with the timers of its leases, and a
+//! bound on the memory of answers.
 //!
 //! The size of an answer is known only once it is built. So a read first tries with a small budget,
 //! which is nearly always enough. Otherwise it waits for one of a few permits for a larger budget,
@@ -14,7 +15,7 @@ use hypernode_runner::{Error, Space};
 use smol::future::FutureExt;
 use smol::lock::Semaphore;
 
-use crate::backend::{Backend, BoxFuture, Share};
+use crate::backend::{Backend, BoxFuture, MemoryPermit};
 use crate::expiry::{self, Clock};
 
 /// The memory that an answer may use without a permit.
@@ -70,20 +71,20 @@ impl Backend for LocalStore {
         Box::pin(async { Ok(self.query_with_share(query).await?.0) })
     }
 
-    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, Share)> {
+    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
         Box::pin(async move {
             if query.fresh {
                 self.space.catch_up().await?;
             }
             let query = Arc::new(query);
             let mut found = self.read(&query, SMALL_ANSWER_BYTES).await;
-            let mut share = Share::default();
+            let mut share = MemoryPermit::default();
             for (permits, bytes_max) in
                 [(&self.medium, MEDIUM_ANSWER_BYTES), (&self.large, ANSWER_BYTES_MAX)]
             {
                 if found.as_ref().is_err_and(Refusal::is_answer_too_large) {
                     drop(share);
-                    share = Share::new(permits.acquire_arc().await);
+                    share = MemoryPermit::new(permits.acquire_arc().await);
                     found = self.read(&query, bytes_max).await;
                 }
             }
@@ -91,8 +92,8 @@ impl Backend for LocalStore {
         })
     }
 
-    fn large_write_permit(&self) -> BoxFuture<'_, Share> {
-        Box::pin(async { Ok(Share::new(self.writes.acquire_arc().await)) })
+    fn large_write_permit(&self) -> BoxFuture<'_, MemoryPermit> {
+        Box::pin(async { Ok(MemoryPermit::new(self.writes.acquire_arc().await)) })
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {

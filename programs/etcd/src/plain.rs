@@ -1,4 +1,5 @@
-//! The routes below `/v1/kv`: the store in plain JSON, and what gateways ask (`docs/reference/api.md`). A node passes them on to us.
+//! The routes below `/v1/kv`: the store in plain JSON, and what gateways ask
+//! (`docs/reference/api.md`). A node passes them on to us.
 
 mod keys;
 mod options;
@@ -17,9 +18,9 @@ use hypernode_runner::{Error, ranges};
 use prost::Message;
 use serde_json::json;
 
-use crate::backend::Share;
-use crate::service::{Access, Client, Right, Service, in_time, require_write};
-use crate::wire::{Codec, Parts, REQUEST_BYTES_MAX, Responses, invalid};
+use crate::backend::MemoryPermit;
+use crate::service::{Access, Client, RequestContext, Service, require_write, with_timeout};
+use crate::wire::{Codec, REQUEST_BYTES_MAX, ResponseBody, ResponseWriter, invalid};
 use options::Options;
 
 /// A request for changes is answered after this time, even if there are none.
@@ -42,11 +43,11 @@ pub(crate) async fn answer(
     head: &Head,
     client: Client<'_>,
     body: Incoming,
-) -> Result<(Response<Parts>, impl Future + use<>), Refusal> {
-    let (out, parts) = Responses::new(Codec::Json);
-    let (kind, body) = answer_body(service, head, client, &out.share, body).await?;
-    let response = parts.of_length(StatusCode::OK, kind, body.len());
-    Ok((response, async move { out.data(body).await }))
+) -> Result<(Response<ResponseBody>, impl Future + use<>), Refusal> {
+    let (out, parts) = ResponseWriter::new(Codec::Json);
+    let (kind, body) = answer_body(service, head, client, &out.permit, body).await?;
+    let response = parts.into_sized_response(StatusCode::OK, kind, body.len());
+    Ok((response, async move { out.send_bytes(body).await }))
 }
 
 /// Checks access and runs the route. Returns the media type and the body of the answer.
@@ -54,10 +55,10 @@ async fn answer_body(
     service: &Service,
     head: &Head,
     client: Client<'_>,
-    share: &RefCell<Share>,
+    share: &RefCell<MemoryPermit>,
     body: Incoming,
 ) -> Result<(&'static str, Vec<u8>), Refusal> {
-    let (right, path) = (service.right(client, share), head.uri.path());
+    let (right, path) = (service.request_context(client, share), head.uri.path());
     if right.access == Access::None {
         return Err(match client.token {
             None => Refusal::new(Code::Unauthenticated, "this needs a token"),
@@ -68,29 +69,29 @@ async fn answer_body(
         require_write(right)?;
     }
     let body = read_body(body, REQUEST_BYTES_MAX).await.map_err(|_| Error::TooLong)?;
-    let mut query = Options::of_query(head.uri.query().unwrap_or_default())?;
+    let mut query = Options::from_query(head.uri.query().unwrap_or_default())?;
     query.check_space(&service.space_name)?;
-    let fields = || Options::of_body(&body);
+    let fields = || Options::from_body(&body);
     let (schema, document) = match (head.method.as_str(), path) {
         ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
         ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, right, query).await?),
         ("GET", "/v1/kv/records") => ("appended", records::list(service, right, query).await?),
         ("GET", "/v1/kv/epoch") => {
-            query.end()?;
-            ("epoch", json!(in_time(service.space.epoch()).await?))
+            query.reject_unknown()?;
+            ("epoch", json!(with_timeout(service.space.epoch()).await?))
         }
         ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
-            query.end()?;
+            query.reject_unknown()?;
             return Ok((BYTES, answer_gateway(service, right, path, &body).await?));
         }
         ("POST", "/v1/kv/txn") => {
-            query.end()?;
+            query.reject_unknown()?;
             let mut text = Vec::new();
             service.txn(right, parse_txn(&body)?).await?.write_json(&mut text);
             return Ok((JSON, with_schema("txn", text)));
         }
         ("POST", _) => {
-            query.end()?;
+            query.reject_unknown()?;
             let revision = match path {
                 "/v1/kv/put" => keys::put(service, right, fields()?).await?,
                 "/v1/kv/delete" => keys::delete(service, right, fields()?).await?,
@@ -112,10 +113,10 @@ fn with_schema(schema: &str, mut object: Vec<u8>) -> Vec<u8> {
 }
 
 fn parse_txn(body: &[u8]) -> Result<TxnRequest, Refusal> {
-    let mut options = Options::of_body(body)?;
+    let mut options = Options::from_body(body)?;
     let (compare, success, failure) =
         (options.take("compare")?, options.take("success")?, options.take("failure")?);
-    options.end()?;
+    options.reject_unknown()?;
     Ok(TxnRequest {
         compare: compare.unwrap_or_default(),
         success: success.unwrap_or_default(),
@@ -125,7 +126,7 @@ fn parse_txn(body: &[u8]) -> Result<TxnRequest, Refusal> {
 
 async fn answer_gateway(
     service: &Service,
-    right: Right<'_>,
+    right: RequestContext<'_>,
     path: &str,
     body: &[u8],
 ) -> Result<Vec<u8>, Refusal> {
@@ -136,9 +137,9 @@ async fn answer_gateway(
             (Err(_), Ok(group)) => service.space.call_numbered(group),
             (Err(_), Err(_)) => return Err(invalid("expected the calls of a gateway")),
         };
-        return Ok(ranges::encode(&in_time(ran).await?));
+        return Ok(ranges::encode(&with_timeout(ran).await?));
     }
-    match look(service, right, Query::decode(body).map_err(invalid)?).await {
+    match run_query(service, right, Query::decode(body).map_err(invalid)?).await {
         // Another member may be able to answer.
         Err(refusal) if refusal.status() == Code::Unavailable => Err(refusal),
         Err(refusal) => {
@@ -153,20 +154,26 @@ fn no_route(method: &str, path: &str) -> Refusal {
 }
 
 /// Runs a query. One that waits for changes returns an empty result after `LONG_POLL_TIMEOUT`.
-async fn look(service: &Service, right: Right<'_>, query: Query) -> Result<Found, Refusal> {
+async fn run_query(
+    service: &Service,
+    right: RequestContext<'_>,
+    query: Query,
+) -> Result<Found, Refusal> {
     if query.watches.is_empty() {
-        return service.read(right.share, query).await;
+        return service.read(right.permit, query).await;
     }
     let waited = timeout(LONG_POLL_TIMEOUT, service.space.query_with_share(query)).await;
     let (found, share) = waited.transpose()?.unwrap_or_default();
-    right.share.replace(share);
+    right.permit.replace(share);
     Ok(found)
 }
 
 /// Turns a refusal into an error response in the format of the node's API.
-pub(crate) fn error_response(refusal: &Refusal) -> Response<Parts> {
+pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
     let (status, code, action) = match refusal.status() {
-        Code::NotFound => (404, "not_found", "ask for something that is there; a gateway has only /v1/kv"),
+        Code::NotFound => {
+            (404, "not_found", "ask for something that is there; a gateway has only /v1/kv")
+        }
         Code::AlreadyExists => (422, "key_used", "give each write a key of its own"),
         Code::PermissionDenied => (403, "read_only", "use a token that may write"),
         Code::ResourceExhausted => {
@@ -179,12 +186,18 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<Parts> {
             "ask for a revision between the last compaction and the present one",
         ),
         Code::Unimplemented => (400, "not_here", "leave that out, or ask there"),
-        Code::Unavailable => (503, "unavailable", "try again later; if this was a write, it may still happen"),
+        Code::Unavailable => {
+            (503, "unavailable", "try again later; if this was a write, it may still happen")
+        }
         Code::DataLoss => (500, "result_lost", "read the keys"),
         Code::Unauthenticated => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
-        _ if refusal.code == BAD_TOKEN => (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`"),
+        _ if refusal.code == BAD_TOKEN => {
+            (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`")
+        }
         _ if refusal.code == BAD_QUERY => (400, "bad_query", "correct the request"),
-        _ if refusal.code == FOREIGN_ORIGIN => (403, "foreign_origin", "ask from a program, or use the page of a node"),
+        _ if refusal.code == FOREIGN_ORIGIN => {
+            (403, "foreign_origin", "ask from a program, or use the page of a node")
+        }
         _ if *refusal == Error::TooLong.into() => {
             (413, "too_large", "a write has about 46,000 bytes at most")
         }
@@ -193,5 +206,5 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<Parts> {
     let status = StatusCode::from_u16(status).expect("they are valid");
     let message = refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: ");
     let error = json!({ "error": { "code": code, "message": message, "action": action } });
-    Parts::whole(status, JSON, format!("{error}\n").into_bytes())
+    ResponseBody::full_response(status, JSON, format!("{error}\n").into_bytes())
 }

@@ -29,7 +29,7 @@ use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use crate::plain;
 use crate::service::{Client, Service};
-use crate::wire::{Codec, Parts, Requests, Responses};
+use crate::wire::{Codec, RequestReader, ResponseBody, ResponseWriter};
 
 /// The most connections on one listener. Further clients wait until one is closed.
 const CONNECTIONS_MAX: usize = 512;
@@ -130,7 +130,11 @@ async fn answer_http1(
     Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |it| it, respond).await?)
 }
 
-async fn respond(request: Request<Incoming>, ends: Addresses, tasks: Tasks) -> Response<Parts> {
+async fn respond(
+    request: Request<Incoming>,
+    ends: Addresses,
+    tasks: Tasks,
+) -> Response<ResponseBody> {
     let ((head, body), permit) = (request.into_parts(), tasks.calls.try_acquire_arc());
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
@@ -159,19 +163,22 @@ async fn respond(request: Request<Incoming>, ends: Addresses, tasks: Tasks) -> R
         .get(CONTENT_TYPE)
         .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
     let codec = if is_grpc { Codec::Grpc } else { Codec::Json };
-    let ((responses, parts), service) = (Responses::new(codec), Rc::clone(&tasks.service));
+    let ((responses, parts), service) = (ResponseWriter::new(codec), Rc::clone(&tasks.service));
     tasks.execute(async move {
         let work = async {
             let _permit = admitted?;
             if head.method != Method::POST && head.uri.path() != "/version" {
-                return Err(Refusal::new(Code::Unimplemented, "this port takes POST, and GET /version"));
+                return Err(Refusal::new(
+                    Code::Unimplemented,
+                    "this port takes POST, and GET /version",
+                ));
             }
-            let requests = Requests::new(codec, body);
+            let requests = RequestReader::new(codec, body);
             service
                 .answer(head.uri.path(), identify_client(&head, ends), requests, &responses)
                 .await
         };
-        let outcome = work.or(async { Err(responses.gone().await) }).await;
+        let outcome = work.or(async { Err(responses.disconnected().await) }).await;
         responses.end(outcome).await;
     });
     parts.into_response().await
@@ -181,9 +188,10 @@ fn identify_client(head: &Head, ends: Addresses) -> Client<'_> {
     let text = |name: &str| head.headers.get(name)?.to_str().ok();
     let token =
         text("token").or_else(|| text("authorization")).map(|it| it.trim_start_matches("Bearer "));
-    // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an address.
+    // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an
+    // address.
     let is_proxied = |ip: IpAddr| ip.is_loopback() && !Source::new(head).is_local(ip);
     let ends =
         ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
-    Client { ends, token, key: text("idempotency-key") }
+    Client { addresses: ends, token, idempotency_key: text("idempotency-key") }
 }

@@ -15,8 +15,8 @@ use serde_json::json;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use crate::backend::{Backend, Share};
-use crate::wire::{Requests, Responses, WireMessage};
+use crate::backend::{Backend, MemoryPermit};
+use crate::wire::{RequestReader, ResponseWriter, WireMessage};
 use crate::{keep_alive, watch};
 
 /// The etcd version that we imitate. Clients choose their URL paths by it.
@@ -49,20 +49,20 @@ pub struct Service {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Client<'a> {
     /// The client's address, and ours as it dialled it. `None` for our node, which checks its own.
-    pub ends: Option<(IpAddr, SocketAddr)>,
+    pub addresses: Option<(IpAddr, SocketAddr)>,
     pub token: Option<&'a str>,
     /// The request's `Idempotency-Key` header.
-    pub key: Option<&'a str>,
+    pub idempotency_key: Option<&'a str>,
 }
 
 /// The access level, idempotency key and memory permit of one request.
 #[derive(Clone, Copy)]
-pub(crate) struct Right<'a> {
+pub(crate) struct RequestContext<'a> {
     pub access: Access,
     /// The request's `Idempotency-Key` header.
-    pub key: Option<&'a str>,
+    pub idempotency_key: Option<&'a str>,
     /// Holds the memory permit of the answer until the answer is sent.
-    pub share: &'a RefCell<Share>,
+    pub permit: &'a RefCell<MemoryPermit>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,13 +115,13 @@ impl Service {
         &self,
         path: &str,
         client: Client<'_>,
-        mut requests: Requests,
-        out: &Responses,
+        mut requests: RequestReader,
+        out: &ResponseWriter,
     ) -> Result<(), Refusal> {
         let method = Method::from_path(path).ok_or_else(|| {
             Refusal::new(Code::Unimplemented, format!("hypernode does not implement {path}"))
         })?;
-        let context = self.right(client, &out.share);
+        let context = self.request_context(client, &out.permit);
         match (method, context.access, client.token) {
             (Method::Version, ..) => {
                 out.send_json(&json!({ "etcdserver": ETCD_VERSION, "etcdcluster": "3.4.0" })).await
@@ -144,7 +144,7 @@ impl Service {
             }
             (Method::Members | Method::Status, ..) => {
                 requests.read_unary::<Empty>().await?;
-                self.describe_server(method, client.ends.map(|it| it.1), out).await
+                self.describe_server(method, client.addresses.map(|it| it.1), out).await
             }
             (Method::Compact, ..) => {
                 let command =
@@ -163,20 +163,28 @@ impl Service {
         }
     }
 
-    pub(crate) fn right<'a>(&self, client: Client<'a>, share: &'a RefCell<Share>) -> Right<'a> {
-        Right { access: self.access(client), key: client.key, share }
+    pub(crate) fn request_context<'a>(
+        &self,
+        client: Client<'a>,
+        share: &'a RefCell<MemoryPermit>,
+    ) -> RequestContext<'a> {
+        RequestContext {
+            access: self.access(client),
+            idempotency_key: client.idempotency_key,
+            permit: share,
+        }
     }
 
     fn access(&self, client: Client<'_>) -> Access {
-        client.ends.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
+        client.addresses.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
     }
 
     async fn handle_kv(
         &self,
         method: Method,
-        context: Right<'_>,
-        mut requests: Requests,
-        out: &Responses,
+        context: RequestContext<'_>,
+        mut requests: RequestReader,
+        out: &ResponseWriter,
     ) -> Result<(), Refusal> {
         let run_step = async |step: RequestOp| {
             let TxnResponse { header, mut responses, .. } = self.txn(context, step.into()).await?;
@@ -210,7 +218,7 @@ impl Service {
 
     pub(crate) async fn txn(
         &self,
-        context: Right<'_>,
+        context: RequestContext<'_>,
         txn: TxnRequest,
     ) -> Result<TxnResponse, Refusal> {
         kv::check(&txn)?;
@@ -220,7 +228,7 @@ impl Service {
         let fresh = steps.peek().is_none() || !steps.all(is_serializable);
         let done: TxnResponse = match kv::is_read_only(&txn) {
             true => self
-                .read(context.share, Query { fresh, txn: Some(txn), ..Query::default() })
+                .read(context.permit, Query { fresh, txn: Some(txn), ..Query::default() })
                 .await?
                 .txn
                 .unwrap_or_default(),
@@ -228,7 +236,7 @@ impl Service {
                 require_write(context)?;
                 // Unlike a read, a write cannot be tried with a small memory budget first.
                 if kv::may_return_many_keys(&txn) {
-                    context.share.replace(in_time(self.space.large_write_permit()).await?);
+                    context.permit.replace(with_timeout(self.space.large_write_permit()).await?);
                 }
                 self.call(context, Command { txn: Some(txn), ..Command::default() }).await?
             }
@@ -239,9 +247,9 @@ impl Service {
     async fn handle_lease(
         &self,
         method: Method,
-        context: Right<'_>,
-        mut requests: Requests,
-        out: &Responses,
+        context: RequestContext<'_>,
+        mut requests: RequestReader,
+        out: &ResponseWriter,
     ) -> Result<(), Refusal> {
         let mut command = Command::default();
         let with_header =
@@ -271,14 +279,14 @@ impl Service {
                 let time_to_live = Some(requests.read_unary().await?);
                 let query = Query { fresh: true, time_to_live, ..Query::default() };
                 let mut found =
-                    self.read(context.share, query).await?.time_to_live.unwrap_or_default();
+                    self.read(context.permit, query).await?.time_to_live.unwrap_or_default();
                 found.header = self.header(found.header);
                 out.send_unary(&found).await
             }
             _ => {
                 requests.read_unary::<Empty>().await?;
                 let query = Query { fresh: true, leases: true, ..Query::default() };
-                let mut found = self.read(context.share, query).await?.leases.unwrap_or_default();
+                let mut found = self.read(context.permit, query).await?.leases.unwrap_or_default();
                 found.header = self.header(found.header);
                 out.send_unary(&found).await
             }
@@ -291,9 +299,9 @@ impl Service {
         &self,
         method: Method,
         at: Option<SocketAddr>,
-        out: &Responses,
+        out: &ResponseWriter,
     ) -> Result<(), Refusal> {
-        let Found { revision, bytes, .. } = self.read(&out.share, Query::default()).await?;
+        let Found { revision, bytes, .. } = self.read(&out.permit, Query::default()).await?;
         let header = self.header(ResponseHeader::at(revision));
         if method == Method::Members {
             let url = |at: SocketAddr| {
@@ -334,15 +342,19 @@ impl Service {
 
     pub(crate) async fn call<M: WireMessage>(
         &self,
-        right: Right<'_>,
+        right: RequestContext<'_>,
         command: Command,
     ) -> Result<M, Refusal> {
         require_write(right)?;
-        decode(&in_time(self.space.call(&command, right.key)).await?)
+        decode(&with_timeout(self.space.call(&command, right.idempotency_key)).await?)
     }
 
-    pub(crate) async fn read(&self, held: &RefCell<Share>, query: Query) -> Result<Found, Refusal> {
-        let (found, share) = in_time(self.space.query_with_share(query)).await?;
+    pub(crate) async fn read(
+        &self,
+        held: &RefCell<MemoryPermit>,
+        query: Query,
+    ) -> Result<Found, Refusal> {
+        let (found, share) = with_timeout(self.space.query_with_share(query)).await?;
         held.replace(share);
         Ok(found)
     }
@@ -357,13 +369,13 @@ impl Service {
     }
 }
 
-pub(crate) fn require_write(right: Right<'_>) -> Result<(), Refusal> {
+pub(crate) fn require_write(right: RequestContext<'_>) -> Result<(), Refusal> {
     (right.access == Access::Write)
         .then_some(())
         .ok_or_else(|| Refusal::etcd(Code::PermissionDenied, "permission denied"))
 }
 
-pub(crate) async fn in_time<T>(
+pub(crate) async fn with_timeout<T>(
     work: impl Future<Output = Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
     let late = async {

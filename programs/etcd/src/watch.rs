@@ -1,4 +1,5 @@
-//! The watches of one stream. Each holds only its next revision, and reads on when the client has taken what it got.
+//! The watches of one stream. Each holds only its next revision, and reads on when the client has
+//! taken what it got.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
 use crate::backend::Backend;
-use crate::wire::{Requests, Responses};
+use crate::wire::{RequestReader, ResponseWriter};
 
 const WATCHES_MAX: usize = 1_024;
 /// How often an idle watch gets a progress notification, if it asked for them. etcd uses the same.
@@ -30,11 +31,11 @@ enum Wakeup {
 }
 
 /// Serves a watch stream until the client disconnects, even after it has stopped sending.
-pub async fn run(
+pub(crate) async fn run(
     space: &dyn Backend,
     header: &dyn Fn(i64) -> Option<ResponseHeader>,
-    mut requests: Requests,
-    out: &Responses,
+    mut requests: RequestReader,
+    out: &ResponseWriter,
 ) -> Result<(), Refusal> {
     let (mut watches, mut next_id, mut is_client_sending) = (Watches::new(), 0, true);
     let mut progress = Timer::interval(PROGRESS_INTERVAL);
@@ -52,7 +53,7 @@ pub async fn run(
             }
             let query = Query { watches: watches.values().cloned().collect(), ..Query::default() };
             let (found, share) = space.query_with_share(query).await?;
-            out.share.replace(share);
+            out.permit.replace(share);
             Ok(Wakeup::Changes(Box::new(found)))
         };
         let progress_tick = async {
@@ -79,7 +80,7 @@ pub async fn run(
         for response in responses {
             out.send_streamed(&WatchResponse { header: header(at), ..response }).await?;
         }
-        drop(out.share.take());
+        drop(out.permit.take());
     }
 }
 

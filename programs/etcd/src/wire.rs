@@ -18,10 +18,10 @@ use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 use smol::stream::Stream;
 
-use crate::backend::Share;
+use crate::backend::MemoryPermit;
 
 /// The maximum size of a request. The longest call fits, even in JSON.
-pub const REQUEST_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const REQUEST_BYTES_MAX: usize = 128 * 1024;
 /// The size of a gRPC message's prefix: a compression flag, and a length of four bytes.
 const GRPC_PREFIX_BYTES: usize = 5;
 /// A large answer is sent in pieces of this size. A client that reads none for `STALL_TIMEOUT`
@@ -32,48 +32,48 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A message that can be encoded both as protobuf and as JSON.
-pub trait WireMessage: Message + Json + Default {}
+pub(crate) trait WireMessage: Message + Json + Default {}
 impl<M: Message + Json + Default> WireMessage for M {}
 
 /// The encoding that a client uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Codec {
+pub(crate) enum Codec {
     Grpc,
     Json,
 }
 
 /// Decodes the messages in the body of a request.
-pub struct Requests {
+pub(crate) struct RequestReader {
     codec: Codec,
     body: Incoming,
     unread: Vec<u8>,
 }
 
 /// Encodes messages, and sends them into the body of a response.
-pub struct Responses {
+pub(crate) struct ResponseWriter {
     codec: Codec,
     parts: Sender<BodyItem>,
     /// The memory permit of the answer that is being sent.
-    pub share: RefCell<Share>,
+    pub permit: RefCell<MemoryPermit>,
 }
 
 /// A message, or the status that ends a response.
 type BodyItem = Result<Frame<Bytes>, Refusal>;
 
 /// The body of a response.
-pub struct Parts {
+pub(crate) struct ResponseBody {
     codec: Codec,
     first: Option<Frame<Bytes>>,
     rest: Pin<Box<Receiver<BodyItem>>>,
 }
 
-impl Requests {
-    pub fn new(codec: Codec, body: Incoming) -> Requests {
-        Requests { codec, body, unread: Vec::new() }
+impl RequestReader {
+    pub(crate) fn new(codec: Codec, body: Incoming) -> RequestReader {
+        RequestReader { codec, body, unread: Vec::new() }
     }
 
     /// Reads the next message, or `None` at the end of the body. It is safe to cancel.
-    pub async fn next<M: WireMessage>(&mut self) -> Result<Option<M>, Refusal> {
+    pub(crate) async fn next<M: WireMessage>(&mut self) -> Result<Option<M>, Refusal> {
         loop {
             if let Some((message, bytes)) = self.parse()? {
                 self.unread.drain(..bytes);
@@ -93,7 +93,7 @@ impl Requests {
     }
 
     /// Reads the message of a unary request. As in etcd, an empty body is an empty message.
-    pub async fn read_unary<M: WireMessage>(&mut self) -> Result<M, Refusal> {
+    pub(crate) async fn read_unary<M: WireMessage>(&mut self) -> Result<M, Refusal> {
         Ok(self.next().await?.unwrap_or_default())
     }
 
@@ -123,43 +123,43 @@ impl Requests {
     }
 }
 
-impl Responses {
+impl ResponseWriter {
     /// Creates a sender and its body. They buffer one frame, so a slow client delays only itself.
-    pub fn new(codec: Codec) -> (Responses, Parts) {
+    pub(crate) fn new(codec: Codec) -> (ResponseWriter, ResponseBody) {
         let (parts, rest) = channel::bounded(1);
-        let body = Parts { codec, first: None, rest: Box::pin(rest) };
-        (Responses { codec, parts, share: RefCell::default() }, body)
+        let body = ResponseBody { codec, first: None, rest: Box::pin(rest) };
+        (ResponseWriter { codec, parts, permit: RefCell::default() }, body)
     }
 
     /// Sends the message of a unary response.
-    pub async fn send_unary(&self, message: &impl WireMessage) -> Result<(), Refusal> {
+    pub(crate) async fn send_unary(&self, message: &impl WireMessage) -> Result<(), Refusal> {
         self.send(message, "", "\n").await
     }
 
     /// Sends one message of a streaming response.
-    pub async fn send_streamed(&self, message: &impl WireMessage) -> Result<(), Refusal> {
+    pub(crate) async fn send_streamed(&self, message: &impl WireMessage) -> Result<(), Refusal> {
         self.send(message, "{\"result\":", "}\n").await
     }
 
     /// Sends a JSON document as it is, whatever the client's encoding.
-    pub async fn send_json(&self, json: &Value) -> Result<(), Refusal> {
-        self.data(format!("{json}\n").into_bytes()).await
+    pub(crate) async fn send_json(&self, json: &Value) -> Result<(), Refusal> {
+        self.send_bytes(format!("{json}\n").into_bytes()).await
     }
 
     /// Ends the response.
-    pub async fn end(self, outcome: Result<(), Refusal>) {
+    pub(crate) async fn end(self, outcome: Result<(), Refusal>) {
         let part = match outcome {
             Ok(()) if self.codec == Codec::Json => return,
             Ok(()) => Ok(trailers(&Refusal::new(Code::Ok, String::new()))),
             Err(refusal) => Err(refusal),
         };
-        drop(self.share);
+        drop(self.permit);
         // The client may have gone.
         let _ = self.parts.send(part).await;
     }
 
     /// Returns when the client has gone.
-    pub async fn gone(&self) -> Refusal {
+    pub(crate) async fn disconnected(&self) -> Refusal {
         self.parts.closed().await;
         client_disconnected()
     }
@@ -175,20 +175,20 @@ impl Responses {
             let mut text = Vec::from(before);
             message.write_json(&mut text);
             text.extend(after.bytes());
-            return self.data(text).await;
+            return self.send_bytes(text).await;
         }
         let length = u32::try_from(message.encoded_len()).map_err(invalid)?;
         let mut bytes = [&[0][..], &length.to_be_bytes()].concat();
         message.encode(&mut bytes).map_err(invalid)?;
-        self.data(bytes).await
+        self.send_bytes(bytes).await
     }
 
     /// Sends raw bytes. While a memory permit is held, a client that reads too slowly times out.
-    pub async fn data(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
+    pub(crate) async fn send_bytes(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
         let send = async |bytes: Bytes| {
             self.parts.send(Ok(Frame::data(bytes))).await.map_err(|_| client_disconnected())
         };
-        if !self.share.borrow().is_reserved() {
+        if !self.permit.borrow().is_reserved() {
             return send(bytes.into()).await;
         }
         let mut deadline = Timer::after(ANSWER_TIMEOUT);
@@ -204,21 +204,25 @@ impl Responses {
     }
 }
 
-impl Parts {
+impl ResponseBody {
     /// Builds a response from a complete body.
-    pub fn whole(status: StatusCode, content_type: &'static str, body: Vec<u8>) -> Response<Parts> {
-        let (length, (_, parts)) = (body.len(), Responses::new(Codec::Json));
+    pub(crate) fn full_response(
+        status: StatusCode,
+        content_type: &'static str,
+        body: Vec<u8>,
+    ) -> Response<ResponseBody> {
+        let (length, (_, parts)) = (body.len(), ResponseWriter::new(Codec::Json));
         let first = Some(Frame::data(body.into()));
-        Parts { first, ..parts }.of_length(status, content_type, length)
+        ResponseBody { first, ..parts }.into_sized_response(status, content_type, length)
     }
 
     /// Wraps this body in a response with a `Content-Length`.
-    pub fn of_length(
+    pub(crate) fn into_sized_response(
         self,
         status: StatusCode,
         content_type: &'static str,
         length: usize,
-    ) -> Response<Parts> {
+    ) -> Response<ResponseBody> {
         let mut response = Response::new(self);
         *response.status_mut() = status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -228,7 +232,7 @@ impl Parts {
 
     /// Wraps this body in a response. In JSON it waits for the first frame, which decides the
     /// status.
-    pub async fn into_response(mut self) -> Response<Parts> {
+    pub(crate) async fn into_response(mut self) -> Response<ResponseBody> {
         let (mut status, mut content_type) = (StatusCode::OK, "application/grpc");
         if self.codec == Codec::Json {
             let first = self.rest.recv().await.ok();
@@ -254,7 +258,7 @@ impl Parts {
     }
 }
 
-impl Body for Parts {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -301,7 +305,7 @@ fn http_status(code: Code) -> StatusCode {
     }
 }
 
-pub fn invalid(why: impl ToString) -> Refusal {
+pub(crate) fn invalid(why: impl ToString) -> Refusal {
     Refusal::new(Code::InvalidArgument, why.to_string())
 }
 

@@ -1,13 +1,16 @@
-//! Replays the requests in `scenarios/*.txt`, and compares our answers with those that a real etcd gave.
+//! Replays the requests in `scenarios/*.txt`, and compares our answers with those that a real etcd
+//! gave.
 //!
-//! Each file begins with an empty store. A step is a request, a line `----`, the answer, and an empty line. Lines that begin with
-//! `#` are comments. Keys and values are plain text here, and base64 on the wire. There are three kinds of request:
+//! Each file begins with an empty store. A step is a request, a line `----`, the answer, and an
+//! empty line. Lines that begin with `#` are comments. Keys and values are plain text here, and
+//! base64 on the wire. There are three kinds of request:
 //!
 //! - `PATH JSON` posts to `/v3/PATH` of etcd's JSON API.
 //! - `watch NAME JSON` opens a watch with this `create_request`.
 //! - `events NAME COUNT` waits for the next events of that watch, or for its end.
 //!
-//! To add a step, write only its request and run the script `record` beside this file, which fills in etcd's answers.
+//! To add a step, write only its request and run the script `record` beside this file, which fills
+//! in etcd's answers.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(clippy::disallowed_methods, reason = "servers and clients are threads and processes")]
@@ -135,7 +138,8 @@ fn read_events(stream: &mut BufReader<TcpStream>, count: usize) -> Vec<String> {
     lines
 }
 
-/// The next message, without what differs from run to run: the seconds that a lease has left, and the order of sets.
+/// The next message, without what differs from run to run: the seconds that a lease has left, and
+/// the order of sets.
 fn read_message(stream: &mut BufReader<TcpStream>) -> Map<String, Value> {
     let mut line = String::new();
     stream.read_line(&mut line).unwrap();

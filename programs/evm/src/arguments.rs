@@ -13,9 +13,10 @@ use crate::chain::{Chain, Fund};
 /// The highest chain id that MetaMask takes.
 const CHAIN_ID_MAX: u64 = 4_503_599_627_370_476;
 
-/// Run a chain of Ethereum's virtual machine beside a node of hypernode, and answer wallets. Begin one with `new`.
+/// Run a chain of Ethereum's virtual machine beside a node of hypernode, and answer wallets. Begin
+/// one with `new`.
 #[derive(FromArgs)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// socket of the node; /run/hypernode/api.sock otherwise
     #[argh(option, default = "\"/run/hypernode/api.sock\".into()")]
     pub api: PathBuf,
@@ -24,7 +25,8 @@ pub struct Arguments {
     #[argh(option, default = "\"default\".into()", from_str_fn(parse_name))]
     pub chain: String,
 
-    /// address and port for JSON-RPC; 127.0.0.1:8545 otherwise. Whoever reaches it can use up this member's share
+    /// address and port for JSON-RPC; 127.0.0.1:8545 otherwise. Whoever reaches it can use up this
+    /// member's share
     #[argh(
         option,
         default = "(Ipv4Addr::LOCALHOST, 8545).into()",
@@ -47,7 +49,7 @@ pub struct Arguments {
 /// What it does instead of running a chain.
 #[derive(FromArgs)]
 #[argh(subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     New(New),
     Fixtures(Fixtures),
 }
@@ -55,16 +57,18 @@ pub enum Command {
 /// Begin a chain, for all members. Its id and its funds can never be changed.
 #[derive(FromArgs)]
 #[argh(subcommand, name = "new")]
-pub struct New {
+pub(crate) struct New {
     /// socket of the node
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// number by which wallets know the chain. Take one that no other chain has, or its transactions count there, too
+    /// number by which wallets know the chain. Take one that no other chain has, or its
+    /// transactions count there, too
     #[argh(option, from_str_fn(parse_chain_id))]
     pub chain_id: u64,
 
-    /// what an address has at the start, as ADDRESS=AMOUNT in wei or such as 100ether; can be repeated
+    /// what an address has at the start, as ADDRESS=AMOUNT in wei or such as 100ether; can be
+    /// repeated
     #[argh(option, from_str_fn(parse_fund))]
     pub fund: Vec<Fund>,
 
@@ -76,7 +80,7 @@ pub struct New {
 /// Run Ethereum's public state and transaction tests.
 #[derive(FromArgs)]
 #[argh(subcommand, name = "fixtures")]
-pub struct Fixtures {
+pub(crate) struct Fixtures {
     /// a checkout of ethereum/tests, or a directory or file of it
     #[argh(positional)]
     pub directory: PathBuf,
@@ -84,7 +88,7 @@ pub struct Fixtures {
 
 /// Parses the command line. The error is the help or complaint to print, with the exit code.
 #[allow(clippy::disallowed_methods, reason = "this is where the arguments are read")]
-pub fn parse() -> Result<Arguments, (String, u8)> {
+pub(crate) fn parse() -> Result<Arguments, (String, u8)> {
     let words: Option<Vec<String>> =
         std::env::args_os().skip(1).map(|it| it.into_string().ok()).collect();
     let words = words.ok_or_else(|| ("arguments are text in UTF-8".to_owned(), 2))?;

@@ -11,14 +11,15 @@ use revm::context_interface::block::BlobExcessGasAndPrice;
 
 use crate::rows::{self, BLOCK_NUMBERS, BLOCKS, HEAD, key, refused};
 
-/// The gas of a block, and so of a transaction. It is enough to deploy the longest code, and bounds time and memory.
-pub const GAS_MAX: u64 = 8_000_000;
+/// The gas of a block, and so of a transaction. It is enough to deploy the longest code, and bounds
+/// time and memory.
+pub(crate) const GAS_MAX: u64 = 8_000_000;
 /// The oldest blocks are pruned when all blocks together exceed this size.
-pub const HISTORY_BYTES_MAX: u64 = 128 * 1024 * 1024;
+pub(crate) const HISTORY_BYTES_MAX: u64 = 128 * 1024 * 1024;
 
 /// The chain's id, and the numbers and total size of its stored blocks.
 #[derive(Debug, Clone, Copy, Default, RlpEncodable, RlpDecodable)]
-pub struct Head {
+pub(crate) struct Head {
     pub chain_id: u64,
     pub oldest: u64,
     pub newest: u64,
@@ -27,7 +28,7 @@ pub struct Head {
 
 /// A block with its one transaction, and the result of that transaction.
 #[derive(Debug, Clone, Default, RlpEncodable, RlpDecodable)]
-pub struct Block {
+pub(crate) struct Block {
     pub number: u64,
     pub hash: B256,
     pub parent: B256,
@@ -45,12 +46,12 @@ pub struct Block {
 
 impl Block {
     /// Decodes the block's transaction. The genesis block has none.
-    pub fn transaction(&self) -> Option<TxEnvelope> {
+    pub(crate) fn transaction(&self) -> Option<TxEnvelope> {
         TxEnvelope::decode_2718(&mut &self.bytes[..]).ok()
     }
 
     /// Builds the Ethereum header from which the block's hash is computed.
-    pub fn header(&self) -> Header {
+    pub(crate) fn header(&self) -> Header {
         let tx = self.transaction();
         let receipt = Receipt {
             status: self.has_succeeded.into(),
@@ -79,7 +80,7 @@ impl Block {
     }
 
     /// The next block as it is before its transaction runs. Its time is never before this one's.
-    pub fn child(&self, time: u64) -> Block {
+    pub(crate) fn child(&self, time: u64) -> Block {
         Block {
             number: self.number + 1,
             parent: self.hash,
@@ -90,7 +91,7 @@ impl Block {
     }
 
     /// The properties of this block that contracts can read, in revm's form.
-    pub fn environment(&self) -> BlockEnv {
+    pub(crate) fn environment(&self) -> BlockEnv {
         BlockEnv {
             number: U256::from(self.number),
             timestamp: U256::from(self.time),
@@ -112,19 +113,19 @@ impl Block {
 }
 
 /// Reads the chain's head. The read is refused if the chain has no genesis yet.
-pub fn head(state: &State<'_>) -> Result<Head, Fault> {
+pub(crate) fn head(state: &State<'_>) -> Result<Head, Fault> {
     rows::get(state, &[HEAD])?.ok_or_else(|| {
         refused("this chain has not begun: check --chain, or run `hypernode-evm new`")
     })
 }
 
 /// Reads the block with this number, unless it is pruned or does not exist yet.
-pub fn block(state: &State<'_>, number: u64) -> Result<Option<Block>, Fault> {
+pub(crate) fn block(state: &State<'_>, number: u64) -> Result<Option<Block>, Fault> {
     rows::get(state, &key(BLOCKS, &number.to_be_bytes()))
 }
 
 /// Reads only a block's hash. Decoding up to a megabyte of logs would be too much work for 20 gas.
-pub fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
+pub(crate) fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
     let second_field = |mut row: &[u8]| {
         alloy_rlp::Header::decode(&mut row)?;
         <u64 as alloy_rlp::Decodable>::decode(&mut row)?;
@@ -137,18 +138,18 @@ pub fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
 }
 
 /// Reads the newest block, which is never pruned.
-pub fn newest(state: &State<'_>) -> Result<Block, Fault> {
+pub(crate) fn newest(state: &State<'_>) -> Result<Block, Fault> {
     block(state, head(state)?.newest)?
         .ok_or_else(|| Fault::Broken("the newest block is missing".to_owned()))
 }
 
 /// Finds a block by its own hash, or by the hash of its transaction.
-pub fn find(state: &State<'_>, hash: &B256) -> Result<Option<Block>, Fault> {
+pub(crate) fn find(state: &State<'_>, hash: &B256) -> Result<Option<Block>, Fault> {
     rows::get(state, &key(BLOCK_NUMBERS, &hash.0))?.map_or(Ok(None), |number| block(state, number))
 }
 
 /// Hashes a block, appends it to the chain, and prunes old blocks if needed.
-pub fn append(state: &mut State<'_>, mut head: Head, mut new: Block) -> Result<(), Fault> {
+pub(crate) fn append(state: &mut State<'_>, mut head: Head, mut new: Block) -> Result<(), Fault> {
     new.hash = new.header().hash_slow();
     let others = state.bytes() - head.history_bytes;
     rows::put(state, &key(BLOCKS, &new.number.to_be_bytes()), &new)?;

@@ -33,33 +33,33 @@ const CACHED_SENDERS_MAX: usize = 4_096;
 
 /// The id and the initial balances of a chain. Only the first genesis in a key space counts.
 #[derive(Debug, Clone, PartialEq, Eq, RlpEncodable, RlpDecodable)]
-pub struct Genesis {
+pub(crate) struct Genesis {
     pub chain_id: u64,
     pub funds: Vec<Fund>,
 }
 
 /// What an address has at the start, in wei.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, RlpEncodable, RlpDecodable)]
-pub struct Fund {
+pub(crate) struct Fund {
     pub address: Address,
     pub amount: U256,
 }
 
 /// The EVM as a program. Clones share a cache of transactions' senders, which affects no result.
 #[derive(Clone, Default)]
-pub struct Chain {
+pub(crate) struct Chain {
     senders: Arc<Mutex<BTreeMap<B256, Address>>>,
 }
 
 impl Genesis {
     /// Encodes the genesis as a call: its tag, then its RLP.
-    pub fn to_call(&self) -> Vec<u8> {
+    pub(crate) fn to_call(&self) -> Vec<u8> {
         [vec![GENESIS_TAG], alloy_rlp::encode(self)].concat()
     }
 
     /// Decodes a genesis, and rejects it unless its funds sum within 256 bits, so no balance
     /// overflows.
-    pub fn from_call(call: &[u8]) -> Option<Genesis> {
+    pub(crate) fn from_call(call: &[u8]) -> Option<Genesis> {
         let genesis: Genesis = alloy_rlp::decode_exact(call.strip_prefix(&[GENESIS_TAG])?).ok()?;
         let total = genesis.funds.iter().try_fold(U256::ZERO, |sum, it| sum.checked_add(it.amount));
         total.map(|_| genesis)
@@ -82,7 +82,7 @@ impl Genesis {
 
 impl Chain {
     /// Caches the sender of a transaction that we submit, so that it is not recovered twice.
-    pub fn cache_sender(&self, hash: B256, sender: Address) {
+    pub(crate) fn cache_sender(&self, hash: B256, sender: Address) {
         let mut senders = self.senders.lock().unwrap_or_else(PoisonError::into_inner);
         if senders.len() >= CACHED_SENDERS_MAX {
             senders.pop_first();

@@ -31,8 +31,9 @@ enum CaseResult {
     Unsupported(&'static str),
 }
 
-/// Runs all files below a directory, lists each case that has not passed, and returns whether none has failed.
-pub fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
+/// Runs all files below a directory, lists each case that has not passed, and returns whether none
+/// has failed.
+pub(crate) fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
     let (scratch, mut counts) = (tempfile::tempdir()?, BTreeMap::<(&str, CaseResult), u32>::new());
     for file in list_json_files(dir)? {
         let text = std::fs::read_to_string(&file);

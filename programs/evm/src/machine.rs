@@ -1,4 +1,5 @@
-//! Runs one transaction in revm. Whatever goes wrong there is the transaction's fault, unless our disk has failed.
+//! Runs one transaction in revm. Whatever goes wrong there is the transaction's fault, unless our
+//! disk has failed.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,7 +20,7 @@ use crate::rows::refused;
 use crate::world::{self, Changes, StorageError, World};
 
 /// The rules of Ethereum that hold here.
-pub const FORK: SpecId = SpecId::CANCUN;
+pub(crate) const FORK: SpecId = SpecId::CANCUN;
 
 /// Cancun's precompiled contracts. The check of blob proofs needs C code and we have no blobs, so
 /// it always fails as for a wrong proof. revm's own stub would abort the whole transaction.
@@ -48,8 +49,9 @@ thread_local! {
     static PRECOMPILE_GAS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// The gas that precompiled contracts have used on this thread since the last call of this function.
-pub fn take_precompile_gas() -> u64 {
+/// The gas that precompiled contracts have used on this thread since the last call of this
+/// function.
+pub(crate) fn take_precompile_gas() -> u64 {
     PRECOMPILE_GAS.take()
 }
 
@@ -64,7 +66,7 @@ fn run_metered<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
 }
 
 /// The chain and the block in which a transaction runs.
-pub struct Environment {
+pub(crate) struct Environment {
     pub chain_id: u64,
     pub block: BlockEnv,
     /// Whether the transaction is only simulated. Its nonce and sender are then not checked.
@@ -72,7 +74,7 @@ pub struct Environment {
 }
 
 /// Executes a transaction, and returns its result and its changes without storing them.
-pub fn run(
+pub(crate) fn run(
     world: World<'_, '_>,
     env: &Environment,
     tx: TxEnv,

@@ -1,7 +1,10 @@
-//! `hypernode-evm`: Ethereum's virtual machine on the order that the members of a network agree on (`docs/use/evm.md`).
+//! `hypernode-evm`: Ethereum's virtual machine on the order that the members of a network agree on
+//! (`docs/use/evm.md`).
 //!
-//! `chain.rs` is the program. It runs a transaction in `machine.rs`, on the accounts of `world.rs`, and adds it to `blocks.rs`.
-//! `rpc.rs` answers wallets.
+//! `chain.rs` is the program. It runs a transaction in `machine.rs`, on the accounts of `world.rs`,
+//! and adds it to `blocks.rs`. `rpc.rs` answers wallets.
+
+#![warn(unreachable_pub)]
 
 mod arguments;
 mod blocks;
@@ -98,7 +101,8 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         }
         smol::future::pending().await
     };
-    // At these signals the key space is dropped, and tells the node that it was closed and has not crashed.
+    // At these signals the key space is dropped, and tells the node that it was closed and has not
+    // crashed.
     let mut signals = Signals::new([Signal::Term, Signal::Int]).map_err(|it| it.to_string())?;
     let asked_to_stop = async {
         signals.next().await;

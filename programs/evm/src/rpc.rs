@@ -37,7 +37,7 @@ const BATCH_READS_MAX: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The JSON-RPC server of one chain, with its clients' pending transactions and filters.
-pub struct Rpc {
+pub(crate) struct Rpc {
     pub space: Space,
     chain: Chain,
     nonces: RefCell<PendingNonces>,
@@ -61,7 +61,7 @@ enum Code {
 
 /// The error object of a JSON-RPC response.
 #[derive(Debug, Clone)]
-pub struct RpcError {
+pub(crate) struct RpcError {
     code: Code,
     message: String,
     /// What a contract has reverted with.
@@ -76,7 +76,7 @@ struct Batch {
 }
 
 /// The text of an answer. It counts against `UNSENT_BYTES_MAX` until it is dropped.
-pub struct PendingAnswer {
+pub(crate) struct PendingAnswer {
     text: String,
     bytes: usize,
     all: Arc<AtomicUsize>,
@@ -113,7 +113,7 @@ type RpcResult = Result<Value, RpcError>;
 
 impl Rpc {
     /// `chain` must be a clone of the program that `space` runs, to share its cache of senders.
-    pub fn new(space: Space, chain: Chain) -> Rpc {
+    pub(crate) fn new(space: Space, chain: Chain) -> Rpc {
         Rpc {
             space,
             chain,
@@ -124,7 +124,7 @@ impl Rpc {
     }
 
     /// Answers a request or a batch. The answer is empty if there were only notifications.
-    pub async fn answer(&self, body: &[u8]) -> PendingAnswer {
+    pub(crate) async fn answer(&self, body: &[u8]) -> PendingAnswer {
         let unsent =
             PendingAnswer { text: String::new(), bytes: 0, all: Arc::clone(&self.unsent_bytes) };
         let batch = Batch {

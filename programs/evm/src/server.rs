@@ -23,7 +23,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Answers clients until the chain stops on this member, and returns why it stopped. `sites` are
 /// the web origins that may use the port.
-pub async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error {
+pub(crate) async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error {
     let loopback = listener.local_addr().ok().map(|it| it.ip()).filter(IpAddr::is_loopback);
     let serve = move |(stream, _): (TcpStream, _)| async move {
         // If this fails, answers are only slower.

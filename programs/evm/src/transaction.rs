@@ -12,7 +12,7 @@ use crate::machine::FORK;
 use crate::rows::refused;
 
 /// Decodes a transaction, and checks what needs no state. One without a chain id fits any chain.
-pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
+pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
     if let Some(kind @ (3 | 4)) = bytes.first() {
         return Err(refused(format_args!(
             "transaction type {kind} is not supported: there are no blobs, and the fork is Cancun"
@@ -39,12 +39,12 @@ pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
 }
 
 /// Recovers the address that signed a transaction, which is slower than running most of them.
-pub fn recover_sender(tx: &TxEnvelope) -> Result<Address, Fault> {
+pub(crate) fn recover_sender(tx: &TxEnvelope) -> Result<Address, Fault> {
     tx.recover_signer().map_err(|_| refused("invalid sender: the signature is wrong"))
 }
 
 /// Converts a transaction into revm's form, with the gas prices that it offers.
-pub fn to_tx_env(tx: &TxEnvelope, caller: Address) -> TxEnv {
+pub(crate) fn to_tx_env(tx: &TxEnvelope, caller: Address) -> TxEnv {
     TxEnv {
         tx_type: tx.tx_type().into(),
         caller,

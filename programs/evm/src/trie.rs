@@ -1,7 +1,8 @@
 //! Ethereum's Merkle Patricia trie over keys of 32 bytes, kept up to date one key at a time.
 //!
-//! The leaves are plain rows, so a read needs no walk. Only branches have rows of their own, found by their path. An extension is
-//! part of the branch below it. A change rewrites the branches above its key, so it costs the depth of the trie.
+//! The leaves are plain rows, so a read needs no walk. Only branches have rows of their own, found
+//! by their path. An extension is part of the branch below it. A change rewrites the branches above
+//! its key, so it costs the depth of the trie.
 
 use alloy_primitives::{B256, keccak256};
 use alloy_rlp::{EMPTY_STRING_CODE, Encodable, Header};
@@ -13,7 +14,7 @@ type Path = Vec<u8>;
 type NodeRef = Vec<u8>;
 
 /// One trie, identified by the key prefixes of its leaf rows and of its branch rows.
-pub struct Trie {
+pub(crate) struct Trie {
     pub leaves: Vec<u8>,
     pub branches: Vec<u8>,
 }
@@ -27,12 +28,12 @@ struct Branch {
 
 impl Trie {
     /// The key of the row of a leaf.
-    pub fn leaf_key(&self, key: &B256) -> Vec<u8> {
+    pub(crate) fn leaf_key(&self, key: &B256) -> Vec<u8> {
         [&self.leaves[..], &key.0].concat()
     }
 
     /// Gives a key a value in RLP, or deletes it. Returns the new root.
-    pub fn set(
+    pub(crate) fn set(
         &self,
         state: &mut State<'_>,
         key: &B256,

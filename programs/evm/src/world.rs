@@ -1,4 +1,5 @@
-//! Accounts, their code and their slots: as revm reads them, now or some blocks ago, and how its changes are stored.
+//! Accounts, their code and their slots: as revm reads them, now or some blocks ago, and how its
+//! changes are stored.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,11 +18,11 @@ use crate::rows::{
 use crate::trie::Trie;
 
 /// For how many past blocks the state can be read. Wallets ask for the last one that they saw.
-pub const PAST_BLOCKS: u64 = 64;
+pub(crate) const PAST_BLOCKS: u64 = 64;
 
 /// A view of all accounts, code and storage as of one block.
 #[derive(Clone, Copy)]
-pub struct World<'a, 'b> {
+pub(crate) struct World<'a, 'b> {
     pub state: &'a State<'b>,
     /// The number of the block, or `None` for the newest.
     pub block: Option<u64>,
@@ -29,7 +30,7 @@ pub struct World<'a, 'b> {
 
 /// The new state of an account. Only the slots that change are listed.
 #[derive(Default)]
-pub struct AccountChange {
+pub(crate) struct AccountChange {
     pub nonce: u64,
     pub balance: U256,
     /// The new code, or `None` if the code is unchanged.
@@ -39,27 +40,27 @@ pub struct AccountChange {
 
 /// Changed accounts in address order, unlike revm's hash map. A value of `None` deletes the
 /// account.
-pub type Changes = BTreeMap<Address, Option<AccountChange>>;
+pub(crate) type Changes = BTreeMap<Address, Option<AccountChange>>;
 
 /// Wraps a fault of our storage, so that it can pass through revm.
 #[derive(Debug)]
-pub struct StorageError(pub Fault);
+pub(crate) struct StorageError(pub Fault);
 
 impl World<'_, '_> {
     /// Reads the account of an address, if it has one.
-    pub fn account(&self, address: Address) -> Result<Option<Account>, Fault> {
+    pub(crate) fn account(&self, address: Address) -> Result<Option<Account>, Fault> {
         self.get(&account_trie().leaf_key(&keccak256(address)))
     }
 
     /// Reads one of a contract's storage slots. A slot that was never written is zero.
-    pub fn slot(&self, address: Address, slot: U256) -> Result<U256, Fault> {
+    pub(crate) fn slot(&self, address: Address, slot: U256) -> Result<U256, Fault> {
         Ok(self
             .get(&storage_trie(&keccak256(address)).leaf_key(&slot_hash(slot)))?
             .unwrap_or_default())
     }
 
     /// Reads contract code by its hash. An unknown hash gives empty code.
-    pub fn code(&self, hash: B256) -> Result<Bytes, Fault> {
+    pub(crate) fn code(&self, hash: B256) -> Result<Bytes, Fault> {
         Ok(Bytes::copy_from_slice(self.state.get(&key(CODE, &hash.0))?.unwrap_or_default()))
     }
 
@@ -100,7 +101,7 @@ impl revm::Database for World<'_, '_> {
 }
 
 /// Extracts the changed accounts from revm's state after a transaction.
-pub fn collect_changes(touched: EvmState) -> Changes {
+pub(crate) fn collect_changes(touched: EvmState) -> Changes {
     let change = |account: revm::state::Account| {
         let changed = account.changed_storage_slots();
         let slots = changed.map(|(slot, value)| (*slot, value.present_value)).collect();
@@ -117,8 +118,9 @@ pub fn collect_changes(touched: EvmState) -> Changes {
 
 /// Stores changes, and returns the new state root if any account has changed.
 ///
-/// No slots are deleted with an account: since Cancun it can only end in the transaction that has made it.
-pub fn apply(state: &mut State<'_>, changes: &Changes) -> Result<Option<B256>, Fault> {
+/// No slots are deleted with an account: since Cancun it can only end in the transaction that has
+/// made it.
+pub(crate) fn apply(state: &mut State<'_>, changes: &Changes) -> Result<Option<B256>, Fault> {
     let mut root = None;
     for (address, change) in changes {
         let (hash, old) = (keccak256(address), World { state, block: None }.account(*address)?);
@@ -150,7 +152,11 @@ fn apply_to_account(
 }
 
 /// Saves the values that block `number` will overwrite, and prunes those older than `PAST_BLOCKS`.
-pub fn save_old_values(state: &mut State<'_>, changes: &Changes, number: u64) -> Result<(), Fault> {
+pub(crate) fn save_old_values(
+    state: &mut State<'_>,
+    changes: &Changes,
+    number: u64,
+) -> Result<(), Fault> {
     let mut keys: Vec<Bytes> = Vec::new();
     for (address, change) in changes {
         let hash = keccak256(address);

@@ -1,4 +1,5 @@
-//! Leases a range through etcd's API, from the network itself or from a real etcd, and publishes epochs there.
+//! Leases a range through etcd's API, from the network itself or from a real etcd, and publishes
+//! epochs there.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ pub(crate) struct Coordinator<'a> {
 impl Coordinator<'_> {
     /// Creates a key for `owner` unless it exists, and returns its creation revision as the range.
     /// So no two gateways get the same range, and asking again is harmless.
-    pub async fn lease_range(&self, owner: u64) -> Result<u64, Error> {
+    pub(crate) async fn lease_range(&self, owner: u64) -> Result<u64, Error> {
         let key = self.key(&format!("gateways/{owner:016x}"));
         let read = RequestOp {
             request_range: Some(RangeRequest { key: key.clone(), ..RangeRequest::default() }),
@@ -45,7 +46,7 @@ impl Coordinator<'_> {
     }
 
     /// Publishes an epoch, unless a later one is there.
-    pub async fn publish(&self, epoch: &Epoch) -> Result<(), Error> {
+    pub(crate) async fn publish(&self, epoch: &Epoch) -> Result<(), Error> {
         // etcd compares values as bytes, so the height has a key of its own and a fixed length.
         let (key, height) = (self.key("height"), format!("{:020}", epoch.height));
         let success =

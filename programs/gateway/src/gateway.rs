@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use hypernode_etcd::{Backend, BoxFuture, Share};
+use hypernode_etcd::{Backend, BoxFuture, MemoryPermit};
 use hypernode_kv::messages::{Command, Found, PutRequest, Query, RangeRequest, RequestOp};
 use hypernode_kv::{Code, Refusal};
 use hypernode_runner::http::Server;
@@ -39,11 +39,13 @@ pub struct Options {
     pub nodes: Vec<Server>,
     /// The name of the key space, usually `default`.
     pub space: String,
-    /// The servers of a real etcd, for ranges and epochs. Without any, the network gives out the range.
+    /// The servers of a real etcd, for ranges and epochs. Without any, the network gives out the
+    /// range.
     pub coordinator: Vec<Server>,
 }
 
-/// A running gateway. Dropping it ends its thread; calls that still wait are sent when it is opened again.
+/// A running gateway. Dropping it ends its thread; calls that still wait are sent when it is opened
+/// again.
 pub struct Gateway {
     nodes: Arc<Nodes>,
     submissions: Sender<Submission>,
@@ -143,7 +145,8 @@ impl Gateway {
         if found.refusal.is_empty() { Ok(found) } else { Err(Error::Refused(found.refusal).into()) }
     }
 
-    /// Whether some member would take a write now. The error is [`Error::Stopped`] if each of them refuses the gateway.
+    /// Whether some member would take a write now. The error is [`Error::Stopped`] if each of them
+    /// refuses the gateway.
     pub async fn check(&self) -> Result<(), Error> {
         // This request needs a token that may write, but writes nothing.
         let nothing = r#"{"success": [{"request_range": {"key": "AA==", "serializable": true}}]}"#;
@@ -212,11 +215,11 @@ impl Backend for Gateway {
         })
     }
 
-    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, Share)> {
+    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
         Box::pin(async move {
             let share = match query.txn.as_ref().is_some_and(hypernode_kv::may_return_many_keys) {
-                true => Share::new(self.large_reads.acquire_arc().await),
-                false => Share::default(),
+                true => MemoryPermit::new(self.large_reads.acquire_arc().await),
+                false => MemoryPermit::default(),
             };
             Ok((self.query(query).await?, share))
         })

@@ -19,7 +19,8 @@ const WAITING_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const RESULT_BYTES_MAX: usize = 1024;
 const MAP_BYTES: usize = 512 * 1024 * 1024;
 const HEAD_KEY: &[u8] = b"head";
-/// The seed of the gateway's key. A journal of release 0.2.0 has none, and keeps its range without one.
+/// The seed of the gateway's key. A journal of release 0.2.0 has none, and keeps its range without
+/// one.
 const SEED_KEY: &[u8] = b"seed";
 
 /// The hash of a client's idempotency key.
@@ -61,10 +62,11 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Opens the journal in `dir`, or creates one with a new key.
-    pub fn open(dir: &Path, space: &str) -> Result<Journal, Fault> {
+    pub(crate) fn open(dir: &Path, space: &str) -> Result<Journal, Fault> {
         let lock = hypernode_runner::lock(dir).map_err(|error| Fault::Broken(error.to_string()))?;
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
-        // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other gateways out.
+        // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other
+        // gateways out.
         let env = unsafe { options.max_dbs(3).map_size(MAP_BYTES).open(dir) }?;
         let mut txn = env.write_txn()?;
         let calls = env.create_database(&mut txn, Some("calls"))?;
@@ -95,7 +97,7 @@ impl Journal {
     }
 
     /// Stores calls with one flush. A call with a known idempotency key keeps its earlier number.
-    pub fn add<'a>(
+    pub(crate) fn add<'a>(
         &mut self,
         calls: impl Iterator<Item = (Option<KeyHash>, &'a [u8])>,
     ) -> Result<Vec<Result<StoredCall, Error>>, Fault> {
@@ -133,7 +135,7 @@ impl Journal {
     }
 
     /// The oldest unconfirmed calls, as many as fit into a record.
-    pub fn next_group(&self, range: u64) -> Result<CallGroup, Fault> {
+    pub(crate) fn next_group(&self, range: u64) -> Result<CallGroup, Fault> {
         let mut group =
             CallGroup { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
         let (txn, mut bytes) = (self.env.read_txn()?, group.bytes());
@@ -149,7 +151,7 @@ impl Journal {
     }
 
     /// Records that the oldest unconfirmed calls have run, with these outcomes.
-    pub fn confirm(&mut self, outcomes: &[Outcome]) -> Result<(), Fault> {
+    pub(crate) fn confirm(&mut self, outcomes: &[Outcome]) -> Result<(), Fault> {
         self.transact(|journal, txn, head| {
             for outcome in outcomes {
                 let Entry { key, state } = journal.entry(txn, head.done)?;
@@ -169,7 +171,7 @@ impl Journal {
     }
 
     /// Stores our range. `None` gives up a range that is another gateway's, and makes a new key.
-    pub fn set_range(&mut self, range: Option<u64>) -> Result<(), Fault> {
+    pub(crate) fn set_range(&mut self, range: Option<u64>) -> Result<(), Fault> {
         self.key = self.transact(|journal, txn, head| {
             head.range = range;
             if range.is_some() {

@@ -1,8 +1,12 @@
-//! Writes to the key-value store exactly once and in order, from a machine that is no member (`docs/use/gateway.md`).
+//! Writes to the key-value store exactly once and in order, from a machine that is no member
+//! (`docs/use/gateway.md`).
 //!
-//! A [`Gateway`] gives each call the next number of its range, stores it on its own disk, and hands it to any member that answers.
-//! The key space runs each number once (`ranges.rs` in the runner), so a call can be handed over again whenever nobody knows what
-//! has become of it. `examples/count.rs` shows the use.
+//! A [`Gateway`] gives each call the next number of its range, stores it on its own disk, and hands
+//! it to any member that answers. The key space runs each number once (`ranges.rs` in the runner),
+//! so a call can be handed over again whenever nobody knows what has become of it.
+//! `examples/count.rs` shows the use.
+
+#![warn(unreachable_pub)]
 
 mod coordinator;
 mod gateway;

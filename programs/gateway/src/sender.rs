@@ -1,4 +1,5 @@
-//! The thread of a gateway: stores the calls that come, hands them to members group by group, and publishes epochs.
+//! The thread of a gateway: stores the calls that come, hands them to members group by group, and
+//! publishes epochs.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,15 +33,15 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub fn path(&self, route: &str) -> String {
+    pub(crate) fn path(&self, route: &str) -> String {
         format!("/v1/kv/{route}?space={}", self.space)
     }
 
-    pub fn set_stall_reason(&self, why: Option<String>) {
+    pub(crate) fn set_stall_reason(&self, why: Option<String>) {
         *self.stall_reason.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
-    pub async fn epoch(&self) -> Result<Epoch, Error> {
+    pub(crate) async fn epoch(&self) -> Result<Epoch, Error> {
         let (_, answer) = self.servers.ask(&self.path("epoch"), None, READ_TIMEOUT).await?;
         serde_json::from_slice(&answer).map_err(|error| Error::Unavailable(error.to_string()))
     }
@@ -68,7 +69,7 @@ pub(crate) struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
-    pub fn new(journal: Journal, nodes: &'a Nodes, etcd: Option<Servers>) -> Worker<'a> {
+    pub(crate) fn new(journal: Journal, nodes: &'a Nodes, etcd: Option<Servers>) -> Worker<'a> {
         let (stored, confirmed) = (channel::bounded(1), channel::bounded(1));
         Worker {
             journal: RefCell::new(journal),
@@ -81,7 +82,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Runs until the channel of submissions closes, or a fault stops the gateway.
-    pub async fn run(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
+    pub(crate) async fn run(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
         self.send().or(self.publish()).or(self.store(submissions)).await
     }
 
@@ -172,14 +173,15 @@ impl<'a> Worker<'a> {
                 Ok(refusal) if refusers.contains(&at) => return Ok(refusal),
                 Ok(_) => _ = refusers.insert(at),
             }
-            servers.pass(at);
+            servers.fail_over_from(at);
             Err(Error::Unavailable("a member has not run them".to_owned()))
         };
         retry("no member takes writes", |why| self.nodes.set_stall_reason(why), attempt).await
     }
 
     fn confirm(&self, first: u64, outcomes: Vec<Outcome>) -> Result<(), Fault> {
-        // The members remember these results until the next group, so clients need not wait for our disk.
+        // The members remember these results until the next group, so clients need not wait for our
+        // disk.
         for (number, outcome) in (first..).zip(&outcomes) {
             let clients = self.waiting.borrow_mut().remove(&number);
             clients.iter().flatten().for_each(|client| _ = client.try_send(outcome.clone()));

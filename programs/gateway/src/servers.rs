@@ -16,11 +16,11 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
-    pub fn new(list: Vec<Server>, first: usize) -> Servers {
+    pub(crate) fn new(list: Vec<Server>, first: usize) -> Servers {
         Servers { list, first: AtomicUsize::new(first) }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.list.len()
     }
 
@@ -29,7 +29,7 @@ impl Servers {
     ///
     /// The error is [`Error::Stopped`] if all have refused the request, since retrying would not
     /// help.
-    pub async fn ask(
+    pub(crate) async fn ask(
         &self,
         path: &str,
         body: Option<Bytes>,
@@ -55,7 +55,7 @@ impl Servers {
                 Err(Error::Unavailable(why)) => reasons.push(why),
                 Err(error) => reasons.push(error.to_string()),
             }
-            self.pass(at);
+            self.fail_over_from(at);
         }
         Err(if refusals == self.len() { Error::Stopped } else { Error::Unavailable }(
             reasons.join("; "),
@@ -63,7 +63,7 @@ impl Servers {
     }
 
     /// Makes the server after the one at this index the first to be asked.
-    pub fn pass(&self, at: usize) {
+    pub(crate) fn fail_over_from(&self, at: usize) {
         self.first.store(at + 1, Ordering::Relaxed);
     }
 }

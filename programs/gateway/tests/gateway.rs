@@ -68,7 +68,8 @@ impl Network {
         open(&self.directory.path().join(name), &self.proxies)
     }
 
-    /// What was appended to a prefix, in the order of its revisions. Both members must have the same.
+    /// What was appended to a prefix, in the order of its revisions. Both members must have the
+    /// same.
     fn appended(&self, prefix: &str) -> Vec<String> {
         let range = RangeRequest {
             key: prefix.into(),
@@ -109,7 +110,8 @@ fn start_proxy(member: SocketAddr, lines: Arc<Mutex<Lines>>) -> SocketAddr {
     address
 }
 
-/// A gateway makes one request on each connection. When the answer begins, the member has run the request.
+/// A gateway makes one request on each connection. When the answer begins, the member has run the
+/// request.
 fn forward(mut client: &TcpStream, member: SocketAddr, lines: &Mutex<Lines>) -> io::Result<()> {
     if lines.lock().unwrap().loss == Loss::Requests {
         return Ok(());

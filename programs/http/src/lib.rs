@@ -4,6 +4,8 @@
 //! own limits, and check with [`Source`] where a request comes from. Commands and UPnP ask through
 //! [`client`].
 
+#![warn(unreachable_pub)]
+
 pub mod client;
 pub mod server;
 mod source;

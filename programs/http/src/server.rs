@@ -123,7 +123,8 @@ impl Connection {
 }
 
 /// Like [`Connections::accept`] for a port whose clients keep their connections open: beyond `max`
-/// new clients wait, and nobody is evicted. An error is passed to `warn`, and retried after a pause.
+/// new clients wait, and nobody is evicted. An error is passed to `warn`, and retried after a
+/// pause.
 pub async fn accept_without_eviction<'a, S, F: Future<Output = ()> + 'a>(
     executor: Weak<LocalExecutor<'a>>,
     max: usize,

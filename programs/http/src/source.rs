@@ -1,8 +1,10 @@
-//! Decides where an HTTP request comes from. The ports of the node, the store, the gateway and the EVM all use this one check.
+//! Decides where an HTTP request comes from. The ports of the node, the store, the gateway and the
+//! EVM all use this one check.
 //!
-//! The address of a connection says too little. A browser connects for any web site that it shows, and a proxy on this machine
-//! connects for anybody in the world. Both show in the headers `Host`, `Origin` and those that proxies add. A tunnel that passes
-//! bytes on unchanged cannot be told from a local client.
+//! The address of a connection says too little. A browser connects for any web site that it shows,
+//! and a proxy on this machine connects for anybody in the world. Both show in the headers `Host`,
+//! `Origin` and those that proxies add. A tunnel that passes bytes on unchanged cannot be told from
+//! a local client.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -40,7 +42,8 @@ impl<'a> Source<'a> {
         names.any(|name| name.starts_with("x-forwarded-") || PROXY_HEADERS.contains(&name))
     }
 
-    /// The client that the nearest proxy names. Entries before the last one may come from the client itself.
+    /// The client that the nearest proxy names. Entries before the last one may come from the
+    /// client itself.
     pub fn forwarded_for(self) -> Option<IpAddr> {
         let last = |name| self.0.headers.get_all(name).iter().next_back()?.to_str().ok();
         let listed = last("x-forwarded-for").or_else(|| last("x-real-ip"));
@@ -53,8 +56,8 @@ impl<'a> Source<'a> {
         with_port.or_else(|_| client.trim_matches(['[', ']']).parse()).ok()
     }
 
-    /// Whether the request is for one of these names, or for a name that no stranger can own. A foreign site can point its own
-    /// name at a board, and its scripts could then read the answers.
+    /// Whether the request is for one of these names, or for a name that no stranger can own. A
+    /// foreign site can point its own name at a board, and its scripts could then read the answers.
     pub fn has_own_host(self, names: &[String]) -> bool {
         // Browsers always send `Host`; the health checks of some proxies do not.
         self.host().map(host_name).is_none_or(|name| {
@@ -64,7 +67,8 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// Whether the request is for the host of one of these origins, such as `https://rpc.example.org`.
+    /// Whether the request is for the host of one of these origins, such as
+    /// `https://rpc.example.org`.
     pub fn is_for_one_of(self, origins: &[String]) -> bool {
         let host = self.header("x-forwarded-host").or(self.host()).map(host_name);
         origins.iter().filter_map(|it| strip_scheme(it)).any(|site| Some(host_name(site)) == host)
@@ -85,7 +89,8 @@ impl<'a> Source<'a> {
     pub fn is_foreign_site(self, origins: &[String]) -> bool {
         match self.origin() {
             Some(origin) => !origins.iter().any(|it| it.eq_ignore_ascii_case(origin)),
-            // A browser names no origin in a GET to the site's own name, which its owner can point at us.
+            // A browser names no origin in a GET to the site's own name, which its owner can point
+            // at us.
             None => {
                 let agent = self.header(USER_AGENT.as_str());
                 self.0.method == Method::GET && agent.is_some_and(|it| it.starts_with("Mozilla/"))
@@ -114,8 +119,9 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Whether a client that has dialled loopback could name this host. Some versions of gRPC send a label of their own, such as
-/// `etcd-endpoints` or `#initially=[127.0.0.1:2379]`. Nobody outside can ask under such a name.
+/// Whether a client that has dialled loopback could name this host. Some versions of gRPC send a
+/// label of their own, such as `etcd-endpoints` or `#initially=[127.0.0.1:2379]`. Nobody outside
+/// can ask under such a name.
 fn is_local_host(host: &str) -> bool {
     let name = host_name(host);
     match name.parse::<IpAddr>() {

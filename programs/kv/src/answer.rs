@@ -20,7 +20,7 @@ pub(crate) struct AnswerBudget {
 
 impl AnswerBudget {
     /// The maximum budget counts no overhead per item, because the results of calls depend on it.
-    pub fn new(bytes: usize) -> AnswerBudget {
+    pub(crate) fn new(bytes: usize) -> AnswerBudget {
         match bytes < ANSWER_BYTES_MAX {
             true => AnswerBudget { left: bytes, item_bytes: ITEM_OVERHEAD_BYTES },
             false => AnswerBudget { left: ANSWER_BYTES_MAX, item_bytes: 0 },
@@ -28,14 +28,14 @@ impl AnswerBudget {
     }
 
     /// Deducts an item with this encoded size, or refuses the request if it does not fit.
-    pub fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
+    pub(crate) fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
         require(bytes + self.item_bytes <= self.left, refusal::ANSWER_TOO_LARGE)?;
         self.left -= bytes + self.item_bytes;
         Ok(())
     }
 
     /// Refunds an item that was removed from the answer.
-    pub fn free(&mut self, bytes: usize) {
+    pub(crate) fn free(&mut self, bytes: usize) {
         self.left += bytes + self.item_bytes;
     }
 }

@@ -79,8 +79,8 @@ fn check_key(key: &[u8]) -> Result<(), Fault> {
     require(key.len() <= KEY_BYTES_MAX + 1, refusal::KEY_TOO_LONG)
 }
 
-/// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion without an end, and one in a
-/// nested transaction after another that puts.
+/// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion
+/// without an end, and one in a nested transaction after another that puts.
 fn collect_writes(steps: &[RequestOp]) -> Result<Writes<'_>, Fault> {
     let deletes = steps.iter().filter_map(|step| step.request_delete_range.as_ref());
     let deletes = deletes.filter(|it| it.range_end != [0]);

@@ -1,7 +1,8 @@
 //! Remembers how many keys some long ranges have.
 //!
-//! Each page of a list says how many keys follow. To count them for each page would take quadratic time. But all pages are of one
-//! revision, so the count of a page is that of the one before, less the keys between the two.
+//! Each page of a list says how many keys follow. To count them for each page would take quadratic
+//! time. But all pages are of one revision, so the count of a page is that of the one before, less
+//! the keys between the two.
 
 use std::collections::VecDeque;
 
@@ -29,7 +30,7 @@ struct CachedCount {
 impl CountCache {
     /// Derives the number of keys in `span` from an earlier page of the same list, if one is
     /// cached. The cache entry moves on to this page, even if the read fails afterwards.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         state: &State<'_>,
         span: KeyRange<'_>,
@@ -51,7 +52,7 @@ impl CountCache {
     }
 
     /// Caches the number of keys that was counted for the first page of a list.
-    pub fn remember(&mut self, span: KeyRange<'_>, revision: i64, keys: i64) {
+    pub(crate) fn remember(&mut self, span: KeyRange<'_>, revision: i64, keys: i64) {
         if keys >= COUNT_MIN {
             let (key, end) = (span.key.to_vec(), span.end.to_vec());
             self.0.push_back(CachedCount { key, end, revision, keys });

@@ -1,4 +1,5 @@
-//! Messages in the JSON of etcd's gateway: bytes are base64, 64-bit numbers are strings, and what is zero or empty is left out.
+//! Messages in the JSON of etcd's gateway: bytes are base64, 64-bit numbers are strings, and what
+//! is zero or empty is left out.
 
 use ct_codecs::{Base64, Base64NoPadding, Base64UrlSafeNoPadding, Decoder, Encoder};
 use serde_json::{Map, Value};

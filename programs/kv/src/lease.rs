@@ -1,4 +1,5 @@
-//! Leases. The store has no clock: a lease ends by a call that a server writes when its timer has run out (`timers.rs`).
+//! Leases. The store has no clock: a lease ends by a call that a server writes when its timer has
+//! run out (`timers.rs`).
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ impl Lease {
         })
     }
 
-    pub fn ttl_ms(self) -> u64 {
+    pub(crate) fn ttl_ms(self) -> u64 {
         self.ttl.unsigned_abs() * 1000
     }
 }

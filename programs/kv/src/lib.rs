@@ -1,7 +1,9 @@
-//! A key-value store with the semantics of etcd 3.4: revisions, ranges, transactions, leases and compaction
-//! (`docs/internals/programs.md`).
+//! A key-value store with the semantics of etcd 3.4: revisions, ranges, transactions, leases and
+//! compaction (`docs/internals/programs.md`).
 //!
 //! [`Store`] is the program. Its calls and results are etcd's own [`messages`], in protobuf.
+
+#![warn(unreachable_pub)]
 
 mod answer;
 mod check;

@@ -1,4 +1,5 @@
-//! The messages of etcd's API v3, with the tags and names of its `rpc.proto`. A `oneof` is a message with optional fields.
+//! The messages of etcd's API v3, with the tags and names of its `rpc.proto`. A `oneof` is a
+//! message with optional fields.
 
 // The fields of messages hold these enums as `i32`, since a client can send any number.
 crate::json::enums! {

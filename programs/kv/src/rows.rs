@@ -1,7 +1,8 @@
 //! The rows of the store, by the first byte of their keys.
 //!
-//! Only the present version of a key is found by its name. The history is in the order of revisions, as watches read it, and each
-//! change has the version before it. So an older revision is the present one with the later changes taken back.
+//! Only the present version of a key is found by its name. The history is in the order of
+//! revisions, as watches read it, and each change has the version before it. So an older revision
+//! is the present one with the later changes taken back.
 
 use hypernode_runner::{Fault, Row, State};
 use prost::Message;
@@ -42,7 +43,7 @@ pub(crate) struct KeyRange<'a> {
 }
 
 impl KeyRange<'_> {
-    pub fn contains(&self, key: &[u8]) -> bool {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
         match self.end {
             [] => key == self.key,
             [0] => key >= self.key,
@@ -51,7 +52,7 @@ impl KeyRange<'_> {
     }
 
     /// Iterates over the current versions of the keys in this range, in key order.
-    pub fn current_versions<'s>(
+    pub(crate) fn current_versions<'s>(
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<KeyValue, Fault>> + use<'s>, Fault> {
@@ -59,7 +60,7 @@ impl KeyRange<'_> {
     }
 
     /// Iterates over the keys in this range, each with its current version still encoded.
-    pub fn rows<'s>(
+    pub(crate) fn rows<'s>(
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
@@ -120,17 +121,17 @@ pub(crate) struct RevisionWriter {
 }
 
 impl RevisionWriter {
-    pub fn new(state: &State<'_>) -> Result<RevisionWriter, Fault> {
+    pub(crate) fn new(state: &State<'_>) -> Result<RevisionWriter, Fault> {
         Ok(RevisionWriter { base_revision: revision(state)?, changes: 0 })
     }
 
     /// The store's revision now: one above the base as soon as anything has changed.
-    pub fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> i64 {
         self.base_revision + i64::from(self.changes > 0)
     }
 
     /// Stores a new version of a key. Its revisions and version number are filled in here.
-    pub fn put(
+    pub(crate) fn put(
         &mut self,
         state: &mut State<'_>,
         new: KeyValue,
@@ -149,7 +150,7 @@ impl RevisionWriter {
         self.append_history(state, &event)
     }
 
-    pub fn delete(&mut self, state: &mut State<'_>, old: KeyValue) -> Result<(), Fault> {
+    pub(crate) fn delete(&mut self, state: &mut State<'_>, old: KeyValue) -> Result<(), Fault> {
         detach_lease(state, &old)?;
         state.delete(&row_key(KEYS, &[&old.key]))?;
         let tombstone = KeyValue {

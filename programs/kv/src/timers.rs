@@ -1,12 +1,15 @@
-//! Decides when a server ends a lease. It goes by the server's monotonic clock alone, since any wall clock can be wrong.
+//! Decides when a server ends a lease. It goes by the server's monotonic clock alone, since any
+//! wall clock can be wrong.
 //!
 //! A timer starts when the server sees a grant or a renewal. The call that expires the lease names
 //! that renewal, so a later renewal cancels it. But a client cannot renew while the network cannot
 //! seal. Two rules protect it:
 //!
-//! 1. All timers begin anew after a start, and after a time without a quorum. They stand still while this process is held up.
-//! 2. Shortly before an end, the server writes a barrier. When that has run, so have the renewals that were waiting for a seal. Others
-//!    may have been queued behind those, so the lease lasts a little longer from then on, and much longer if the barrier was slow.
+//! 1. All timers begin anew after a start, and after a time without a quorum. They stand still
+//!    while this process is held up.
+//! 2. Shortly before an end, the server writes a barrier. When that has run, so have the renewals
+//!    that were waiting for a seal. Others may have been queued behind those, so the lease lasts a
+//!    little longer from then on, and much longer if the barrier was slow.
 //!
 //! This file has no clock and no IO. The server's `expiry.rs` carries out its actions.
 

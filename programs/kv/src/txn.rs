@@ -1,7 +1,7 @@
 //! Runs a transaction, or a put. A delete and a range are transactions of one step.
 //!
-//! As in etcd, all comparisons look at the state before the first step, also those of nested transactions. Then the chosen steps
-//! are checked against that state, and only then done.
+//! As in etcd, all comparisons look at the state before the first step, also those of nested
+//! transactions. Then the chosen steps are checked against that state, and only then done.
 
 use hypernode_runner::{Fault, State};
 use prost::Message;
@@ -82,7 +82,8 @@ impl<'a> Branch<'a> {
         })
     }
 
-    /// Deletes from the step `prepaid_from` on are free, however many keys they have. No step from there on may be able to fail.
+    /// Deletes from the step `prepaid_from` on are free, however many keys they have. No step from
+    /// there on may be able to fail.
     fn run(
         &self,
         state: &mut State<'_>,

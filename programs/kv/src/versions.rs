@@ -1,7 +1,8 @@
 //! Walks the keys of a span as they are, or as they were at a revision.
 //!
-//! An older revision is the present one with the later changes taken back. The history is not in the order of keys, and after a large
-//! delete it names more keys than fit into memory. So it is read once for each window of keys.
+//! An older revision is the present one with the later changes taken back. The history is not in
+//! the order of keys, and after a large delete it names more keys than fit into memory. So it is
+//! read once for each window of keys.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -33,7 +34,7 @@ struct Window<'a> {
 }
 
 impl Version<'_> {
-    pub fn decode(self) -> Result<KeyValue, Fault> {
+    pub(crate) fn decode(self) -> Result<KeyValue, Fault> {
         match self {
             Version::Current(row) => rows::decode(row),
             Version::Replaced(row) => Ok(rows::decode::<Event>(row)?.prev_kv.unwrap_or_default()),

@@ -1,4 +1,5 @@
-//! What keeps one call, or one member, from stopping the store; and that calls from before the switch keep their results.
+//! What keeps one call, or one member, from stopping the store; and that calls from before the
+//! switch keep their results.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 

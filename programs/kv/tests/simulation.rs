@@ -1,8 +1,9 @@
 //! Several stores on a simulated chain, by a seed (`docs/internals/programs.md`).
 //!
-//! Members crash between any two commits, lag, start from snapshots, and have wrong clocks. The chain stalls, loses its quorum, is
-//! pruned, and is restored to an older height. One member writes anything at all. All states must be equal and as a plain model says,
-//! no member may use more fuel than its budget, and no lease may end early or never. `SEED=17` runs that seed alone.
+//! Members crash between any two commits, lag, start from snapshots, and have wrong clocks. The
+//! chain stalls, loses its quorum, is pruned, and is restored to an older height. One member writes
+//! anything at all. All states must be equal and as a plain model says, no member may use more fuel
+//! than its budget, and no lease may end early or never. `SEED=17` runs that seed alone.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 

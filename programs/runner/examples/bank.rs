@@ -1,6 +1,7 @@
 //! A bank: the smallest useful program (`docs/use/own-program.md`).
 //!
-//! `bank SOCKET` runs it beside the node with that socket, and answers each line of its input with one line:
+//! `bank SOCKET` runs it beside the node with that socket, and answers each line of its input with
+//! one line:
 //!
 //!   open NAME          gives this member an account. The first member to open one is the founder
 //!   mint AMOUNT        makes money for the founder
@@ -83,7 +84,8 @@ fn mint(state: &mut State<'_>, sender: &str, amount: u64) -> Result<String, Faul
 fn pay(state: &mut State<'_>, sender: &str, name: &str, amount: u64) -> Result<String, Fault> {
     let own = account_of(state, sender)?;
     let answer = book(state, &own, -i128::from(amount), &format!("to {name}"))?;
-    // A refusal takes back all that its call has changed, so the order of the steps does not matter.
+    // A refusal takes back all that its call has changed, so the order of the steps does not
+    // matter.
     if name == own || !has_account(state, name)? {
         return Err(refused("there is no other account of that name"));
     }

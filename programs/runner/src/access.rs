@@ -2,8 +2,9 @@
 
 use crate::batch::{Batch, Entry};
 
-/// Whether the text of a record speaks for its member about the state of a program, as marks and roots do. Only the member's own
-/// runner may write those. Calls are data, and a text that is no batch is skipped by all. A part could hide a root.
+/// Whether the text of a record speaks for its member about the state of a program, as marks and
+/// roots do. Only the member's own runner may write those. Calls are data, and a text that is no
+/// batch is skipped by all. A part could hide a root.
 pub fn speaks_for_member(text: &str) -> bool {
     let is_data = |it: &Entry| {
         matches!(it, Entry::Call(_) | Entry::Numbered(_) | Entry::Signed(..) | Entry::Barrier)

@@ -59,18 +59,19 @@ pub(crate) fn put(
 }
 
 impl Account {
-    pub fn load(state: &State<'_>, member: &str) -> Result<Account, Fault> {
+    pub(crate) fn load(state: &State<'_>, member: &str) -> Result<Account, Fault> {
         Ok(get(state, ACCOUNT_PREFIX, member.as_bytes())?.unwrap_or_default())
     }
 
-    pub fn store(&self, state: &mut State<'_>, member: &str) -> Result<(), Fault> {
+    pub(crate) fn store(&self, state: &mut State<'_>, member: &str) -> Result<(), Fault> {
         put(state, ACCOUNT_PREFIX, member.as_bytes(), self)
     }
 
     /// Charges `member` for a call that has changed the state's size from `before` bytes.
     ///
-    /// Rows have no owners. So freed bytes count first as the member's own, and the rest as those of all others in proportion.
-    pub fn charge_size_change(
+    /// Rows have no owners. So freed bytes count first as the member's own, and the rest as those
+    /// of all others in proportion.
+    pub(crate) fn charge_size_change(
         &mut self,
         state: &mut State<'_>,
         member: &str,
@@ -95,10 +96,11 @@ impl Account {
     }
 }
 
-/// Adds a part to a member's unfinished entry, and returns the bytes of the entry if this is the last one.
+/// Adds a part to a member's unfinished entry, and returns the bytes of the entry if this is the
+/// last one.
 ///
-/// A member has one such entry at most. A part that does not continue it drops it. So does a short one that is not the last,
-/// since each part rewrites the row.
+/// A member has one such entry at most. A part that does not continue it drops it. So does a short
+/// one that is not the last, since each part rewrites the row.
 pub(crate) fn add_part(
     state: &mut State<'_>,
     member: &str,

@@ -90,21 +90,21 @@ impl Entry {
 
 impl Batch {
     /// Creates a batch with a random nonce and the current time.
-    pub fn new(entries: Vec<Entry>) -> Batch {
+    pub(crate) fn new(entries: Vec<Entry>) -> Batch {
         Batch { nonce: random_nonce(), time_ms: now_ms(), entries }
     }
 
     /// The key by which the node recognises a repeated request, and writes the batch only once.
-    pub fn idempotency_key(&self) -> String {
+    pub(crate) fn idempotency_key(&self) -> String {
         format!("{:032x}", u128::from_be_bytes(self.nonce))
     }
 
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         Base64::encode_to_string(encode(self)).expect("it is short")
     }
 
     /// Returns `None` if the text is not a batch. Every member skips such a record.
-    pub fn parse(text: &str) -> Option<Batch> {
+    pub(crate) fn parse(text: &str) -> Option<Batch> {
         postcard::from_bytes(&Base64::decode_to_vec(text, None).ok()?).ok()
     }
 }

@@ -1,8 +1,9 @@
 //! Compares our state root with the other members', and reports our status to the node.
 //!
-//! A beat after a change, some member writes a *mark*, and the first one counts. Each member then writes the root of its state
-//! there. If more than a third of the weight has written one other root, an honest member is among them, and our space stops.
-//! If more than two thirds have written ours, we tell the node that we hold the snapshot.
+//! A beat after a change, some member writes a *mark*, and the first one counts. Each member then
+//! writes the root of its state there. If more than a third of the weight has written one other
+//! root, an honest member is among them, and our space stops. If more than two thirds have written
+//! ours, we tell the node that we hold the snapshot.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -15,7 +16,7 @@ use smol::future::FutureExt;
 use crate::batch::Entry;
 use crate::encoding::Root;
 use crate::executor::{Input, ReplySender};
-use crate::http::failed;
+use crate::http::unavailable;
 use crate::log::{Log, Outlook, Phase, Snapshot};
 use crate::machine::MARK_INTERVAL_MS_MIN;
 use crate::progress::{Comparison, Progress, SharedProgress};
@@ -36,7 +37,7 @@ pub(crate) struct StateChecker<'a, L> {
 }
 
 impl<L: Log> StateChecker<'_, L> {
-    pub async fn run(self) {
+    pub(crate) async fn run(self) {
         self.report_status().or(self.write_marks()).or(self.compare_roots()).await;
     }
 
@@ -107,7 +108,7 @@ impl<L: Log> StateChecker<'_, L> {
             if let Some(snapshot) = self.shared.with(|it| self.take_confirmed_snapshot(it)) {
                 let announced = match snapshot::confirm(self.dir, snapshot.height) {
                     Ok(()) => self.log.hold(&snapshot).await,
-                    Err(error) => Err(failed(error)),
+                    Err(error) => Err(unavailable(error)),
                 };
                 if let Err(error) = announced {
                     let Snapshot { topic, height, .. } = snapshot;

@@ -103,14 +103,14 @@ impl Default for Tuning {
 }
 
 impl Tuning {
-    pub fn simulated(changes_max: usize) -> Tuning {
+    pub(crate) fn simulated(changes_max: usize) -> Tuning {
         Tuning { changes_max, commits_left: Some(Arc::new(AtomicU64::new(u64::MAX))) }
     }
 }
 
 impl Head {
     /// The tables that the state root covers, in the order in which they are hashed.
-    pub fn tables(&self) -> &'static [Table] {
+    pub(crate) fn tables(&self) -> &'static [Table] {
         match self.is_switched {
             true => &[Table::Ranges, Table::Rows, Table::Accounts],
             false => &[Table::Ranges, Table::Rows],
@@ -121,7 +121,7 @@ impl Head {
 impl Database {
     /// Opens or creates the database of a topic, and drops a state that is marked as wrong. Use
     /// `state::open_database`, which also rolls back an unfinished transaction.
-    pub fn open(
+    pub(crate) fn open(
         dir: &Path,
         topic: &str,
         bytes_max: u64,
@@ -135,10 +135,12 @@ impl Database {
             .max_dbs(5)
             .map_size(usize::try_from(bytes.next_multiple_of(1 << 20)).expect("it is bounded"));
         if tuning.commits_left.is_some() {
-            // SAFETY: without flushes only a real power cut can damage the file, and a simulation keeps nothing.
+            // SAFETY: without flushes only a real power cut can damage the file, and a simulation
+            // keeps nothing.
             unsafe { options.flags(EnvFlags::NO_SYNC) };
         }
-        // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other runners out.
+        // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other
+        // runners out.
         let env = unsafe { options.open(dir) }?;
         let mut txn = env.write_txn()?;
         let mut table = |name| env.create_database(&mut txn, Some(name));
@@ -179,17 +181,17 @@ impl Database {
         Ok(head.filter(|it| it.cursor == cursor).or(Some(Head { cursor, ..Head::default() })))
     }
 
-    pub fn table(&self, table: Table) -> RawTable {
+    pub(crate) fn table(&self, table: Table) -> RawTable {
         self.tables[table as usize]
     }
 
-    pub fn clear(&self, txn: &mut RwTxn<'_>) -> Result<(), Fault> {
+    pub(crate) fn clear(&self, txn: &mut RwTxn<'_>) -> Result<(), Fault> {
         let mut all = self.tables.iter().chain([&self.undo, &self.meta]);
         Ok(all.try_for_each(|table| table.clear(txn))?)
     }
 
     /// Commits a transaction together with the head that it leads to.
-    pub fn finish(&self, mut txn: RwTxn<'_>, head: &Head) -> Result<(), Fault> {
+    pub(crate) fn finish(&self, mut txn: RwTxn<'_>, head: &Head) -> Result<(), Fault> {
         let cursor = if head.is_switched { Vec::new() } else { encode(&head.cursor) };
         self.meta.put(&mut txn, CURSOR_KEY, &cursor)?;
         self.meta.put(&mut txn, HEAD_KEY, &encode(head))?;
@@ -197,14 +199,14 @@ impl Database {
     }
 
     /// Stores changes that the head does not cover yet. Their old values must be in `undo`.
-    pub fn commit_unfinished(&self, mut txn: RwTxn<'_>) -> Result<(), Fault> {
+    pub(crate) fn commit_unfinished(&self, mut txn: RwTxn<'_>) -> Result<(), Fault> {
         if self.meta.get(&txn, CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
             self.meta.delete(&mut txn, CURSOR_KEY)?;
         }
         self.commit(txn)
     }
 
-    pub fn commit(&self, txn: RwTxn<'_>) -> Result<(), Fault> {
+    pub(crate) fn commit(&self, txn: RwTxn<'_>) -> Result<(), Fault> {
         if let Some(left) = &self.tuning.commits_left {
             left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
                 .map_err(|_| Fault::Broken("the power has gone".to_owned()))?;

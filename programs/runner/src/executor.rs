@@ -46,7 +46,8 @@ pub(crate) enum Input {
     ExpectBatch(Nonce, Vec<ReplySender>),
     /// A read that is tried now, and again after each record until it is done.
     Read(PendingRead),
-    /// Replaces the state by the snapshot of this height, and answers with the id of its last record.
+    /// Replaces the state by the snapshot of this height, and answers with the id of its last
+    /// record.
     LoadSnapshot(u64, Sender<Option<String>>),
     Stop(String),
 }
@@ -72,7 +73,12 @@ pub(crate) struct Executor<P> {
 }
 
 impl<P: Program> Executor<P> {
-    pub fn new(program: P, database: Database, head: Head, shared: SharedProgress) -> Executor<P> {
+    pub(crate) fn new(
+        program: P,
+        database: Database,
+        head: Head,
+        shared: SharedProgress,
+    ) -> Executor<P> {
         Executor {
             machine: Machine::new(program, head),
             database,
@@ -86,7 +92,7 @@ impl<P: Program> Executor<P> {
     }
 
     /// Handles inputs until the channel closes, or a fault stops the key space.
-    pub fn run(&mut self, inputs: &Receiver<Input>) -> Result<(), Fault> {
+    pub(crate) fn run(&mut self, inputs: &Receiver<Input>) -> Result<(), Fault> {
         let database = self.database.clone();
         self.publish_progress();
         while let Ok(first) = inputs.recv_blocking() {
@@ -233,7 +239,7 @@ impl<P: Program> Executor<P> {
     }
 
     /// Waits until no other thread uses the database.
-    pub fn join_hash_thread(&mut self) {
+    pub(crate) fn join_hash_thread(&mut self) {
         // A panic has been reported already.
         let _ = self.hash_thread.take().map(JoinHandle::join);
     }

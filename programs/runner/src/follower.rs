@@ -11,7 +11,7 @@ use smol::channel::{self, Sender};
 
 use crate::error::Error;
 use crate::executor::Input;
-use crate::http::failed;
+use crate::http::unavailable;
 use crate::log::{Delivery, Log, News, Phase, Snapshot};
 use crate::position::{self, ChainMatch, Position};
 use crate::progress::SharedProgress;
@@ -40,7 +40,7 @@ pub(crate) struct Follower<'a, L> {
 
 impl<L: Log> Follower<'_, L> {
     /// Follows the topic until the future is dropped, and reconnects after each failure.
-    pub async fn run(mut self, topic: &str) {
+    pub(crate) async fn run(mut self, topic: &str) {
         let mut last = None;
         loop {
             last = Some(self.connect(topic, last).await);
@@ -50,7 +50,7 @@ impl<L: Log> Follower<'_, L> {
 
     /// Makes one attempt to follow the topic, and returns the error that ends it. `last` is the
     /// error of the previous attempt.
-    pub async fn connect(&mut self, topic: &str, last: Option<Error>) -> Error {
+    pub(crate) async fn connect(&mut self, topic: &str, last: Option<Error>) -> Error {
         let needs_snapshot = last == Some(Error::Gone);
         let mut restored = Ok(());
         if needs_snapshot || self.position.after.is_none() && last.is_none() {
@@ -118,14 +118,14 @@ impl<L: Log> Follower<'_, L> {
                 Ok(())
             }
             ChainMatch::NodeIsBehind(height) => {
-                self.inputs.send(Input::NodeIsBehind).await.map_err(failed)?;
+                self.inputs.send(Input::NodeIsBehind).await.map_err(unavailable)?;
                 Timer::after(self.retry_pause).await;
-                Err(failed(why(height)))
+                Err(unavailable(why(height)))
             }
             ChainMatch::OtherChain => {
                 let outlook = self.log.report(&self.shared.with(|it| it.report())).await?;
                 let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
-                position::discard_state(self.dir, &agreed).map_err(failed)?;
+                position::discard_state(self.dir, &agreed).map_err(unavailable)?;
                 Err(Error::Stopped(format!(
                     "its state is of a block {own} that the network no longer has, and is rebuilt from the chain at the next start"
                 )))
@@ -146,7 +146,7 @@ impl<L: Log> Follower<'_, L> {
     /// Replaces the state with the newest agreed snapshot that is on disk or can be downloaded.
     async fn restore_snapshot(&mut self) -> Result<(), Error> {
         let report = self.shared.with(|it| it.report());
-        let mut why = failed("too few members hold one");
+        let mut why = unavailable("too few members hold one");
         for snapshot in
             self.log.report(&report).await?.snapshots.iter().filter(|it| it.height > report.height)
         {
@@ -155,8 +155,11 @@ impl<L: Log> Follower<'_, L> {
                 continue;
             }
             let (loaded, after) = channel::bounded(1);
-            self.inputs.send(Input::LoadSnapshot(snapshot.height, loaded)).await.map_err(failed)?;
-            let after = after.recv().await.map_err(failed)?;
+            self.inputs
+                .send(Input::LoadSnapshot(snapshot.height, loaded))
+                .await
+                .map_err(unavailable)?;
+            let after = after.recv().await.map_err(unavailable)?;
             self.position = Position { after, height: snapshot.height, block: None };
             log::info!("{} starts from the snapshot of block {}", snapshot.topic, snapshot.height);
             return Ok(());
@@ -180,10 +183,10 @@ impl<L: Log> Follower<'_, L> {
     /// Downloads all parts from one member, so that a dishonest one spoils only this attempt.
     async fn download(&self, snapshot: &Snapshot, file: &Path) -> Result<(), Error> {
         let draft = self.dir.join(DOWNLOAD_FILE);
-        let (mut out, mut bytes) = (File::create(&draft).map_err(failed)?, 0);
+        let (mut out, mut bytes) = (File::create(&draft).map_err(unavailable)?, 0);
         for number in 0.. {
             let part = self.log.part(snapshot, number, self.failed_downloads).await?;
-            out.write_all(&part).map_err(failed)?;
+            out.write_all(&part).map_err(unavailable)?;
             bytes += part.len() as u64;
             let progress = format!("it fetches a snapshot: {bytes} of {} bytes", snapshot.bytes);
             self.shared.with(|it| it.report.reason = Some(progress));
@@ -192,8 +195,8 @@ impl<L: Log> Follower<'_, L> {
             }
         }
         if !snapshot::is_intact(&draft, snapshot) {
-            return Err(failed("a member has sent a wrong one"));
+            return Err(unavailable("a member has sent a wrong one"));
         }
-        out.sync_all().and_then(|()| fs::rename(draft, file)).map_err(failed)
+        out.sync_all().and_then(|()| fs::rename(draft, file)).map_err(unavailable)
     }
 }

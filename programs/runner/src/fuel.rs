@@ -1,7 +1,8 @@
 //! What calls cost, and how much of that a member may spend (`docs/internals/prices.md`).
 //!
-//! Every member runs every call, so one member's expensive calls would hold up all others. Time cannot be the measure, since it
-//! differs between machines. So work is counted in *fuel*: one unit is about the work of reading one row.
+//! Every member runs every call, so one member's expensive calls would hold up all others. Time
+//! cannot be the measure, since it differs between machines. So work is counted in *fuel*: one unit
+//! is about the work of reading one row.
 //!
 //! A member has two budgets. The large one (`all`) pays for all its work. The small one (`extra`)
 //! pays again for work beyond a call's *allowance*, which is proportional to the call's size. The
@@ -88,47 +89,47 @@ pub(crate) fn allowance(call_bytes: usize, fuel_per_byte: u64) -> u64 {
 }
 
 impl Meter {
-    pub fn new(limit: u64, reason: &'static [u8]) -> Meter {
+    pub(crate) fn new(limit: u64, reason: &'static [u8]) -> Meter {
         let (used, has_run_out) = Default::default();
         Meter { used, prepaid: 0, limit, allows_prepaid: false, has_run_out, reason }
     }
 
-    pub fn unlimited() -> Meter {
+    pub(crate) fn unlimited() -> Meter {
         Meter::new(u64::MAX, &[])
     }
 
-    pub fn used(&self) -> u64 {
+    pub(crate) fn used(&self) -> u64 {
         self.used.get()
     }
 
     /// The refusal for the caller if the fuel ran out, even if the program ignored that error.
-    pub fn refusal(&self) -> Option<Vec<u8>> {
+    pub(crate) fn refusal(&self) -> Option<Vec<u8>> {
         self.has_run_out.get().then(|| self.reason.to_vec())
     }
 
     /// Fails, and marks the meter as run out, unless `fuel` is still available.
-    pub fn require(&self, fuel: u64) -> Result<(), Fault> {
+    pub(crate) fn require(&self, fuel: u64) -> Result<(), Fault> {
         if self.used().saturating_add(fuel) > self.limit {
             self.has_run_out.set(true);
         }
         self.refusal().map_or(Ok(()), |reason| Err(Fault::Refused(reason)))
     }
 
-    pub fn spend(&self, fuel: u64) -> Result<(), Fault> {
+    pub(crate) fn spend(&self, fuel: u64) -> Result<(), Fault> {
         // The work may be done already, so it is counted even if it exceeds the limit.
         self.used.set(self.used().saturating_add(fuel));
         self.require(0)
     }
 
     /// Moves the fuel that was used since the meter read `before` from `used` to `prepaid`.
-    pub fn make_prepaid(&mut self, before: u64) {
+    pub(crate) fn make_prepaid(&mut self, before: u64) {
         self.prepaid += self.used.replace(before) - before;
     }
 }
 
 impl Budget {
     /// Adds the fuel that has accrued between the last refill and `block_time_ms`.
-    pub fn refill(&mut self, fuel_per_ms: u64, block_time_ms: u64) {
+    pub(crate) fn refill(&mut self, fuel_per_ms: u64, block_time_ms: u64) {
         let passed_ms = block_time_ms.saturating_sub(self.at_ms);
         for (balance, refill) in
             [(&mut self.all, Refill::large(fuel_per_ms)), (&mut self.extra, SMALL_BUDGET)]
@@ -140,13 +141,13 @@ impl Budget {
     }
 
     /// Deducts `fuel` from the large budget, and the part above `allowance` from the small one too.
-    pub fn pay(&mut self, fuel: u64, allowance: u64) {
+    pub(crate) fn pay(&mut self, fuel: u64, allowance: u64) {
         self.all = self.all.saturating_sub_unsigned(fuel);
         self.extra = self.extra.saturating_sub_unsigned(fuel.saturating_sub(allowance));
     }
 
     /// Fails if the member must wait for a refill before any of its calls may begin.
-    pub fn check(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
+    pub(crate) fn check(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
         let waits = [
             Refill::large(fuel_per_ms).wait_ms(self.all),
             SMALL_BUDGET.wait_ms(self.extra + SMALL_BUDGET_DEBT_MAX),
@@ -156,7 +157,7 @@ impl Budget {
     }
 
     /// Fails if the small budget is empty, so that calls may use only their allowance.
-    pub fn check_extra(&self) -> Result<(), NoFuel> {
+    pub(crate) fn check_extra(&self) -> Result<(), NoFuel> {
         let wait_ms = SMALL_BUDGET.wait_ms(self.extra);
         wait_ms.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, is_expensive: true }))
     }

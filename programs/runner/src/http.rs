@@ -45,9 +45,9 @@ impl Server {
         read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let stream =
-            self.connect().await.map_err(|error| failed(format_args!("{self}: {error}")))?;
+            self.connect().await.map_err(|error| unavailable(format_args!("{self}: {error}")))?;
         let (mut sender, connection) =
-            http1::handshake(FuturesIo::new(stream)).await.map_err(failed)?;
+            http1::handshake(FuturesIo::new(stream)).await.map_err(unavailable)?;
         let request = match self {
             Server::Tcp(host, Some(token)) => {
                 request.header("host", host).header("authorization", format!("Bearer {token}"))
@@ -55,8 +55,9 @@ impl Server {
             Server::Tcp(host, None) => request.header("host", host),
             Server::Socket(_) | Server::Space(_) => request.header("host", "localhost"),
         };
-        let request = request.body(Full::new(body)).map_err(failed)?;
-        let exchange = async { read(sender.send_request(request).await.map_err(failed)?).await };
+        let request = request.body(Full::new(body)).map_err(unavailable)?;
+        let exchange =
+            async { read(sender.send_request(request).await.map_err(unavailable)?).await };
         let connection = async {
             // An error of the connection also fails the exchange, which reports it.
             let _ = connection.await;
@@ -125,7 +126,7 @@ fn socket_in(dir: &File) -> String {
 
 /// Reads the whole body of a response, up to [`ANSWER_BYTES_MAX`].
 pub async fn whole(response: Response<Incoming>) -> Result<Bytes, Error> {
-    read_body(response.into_body(), ANSWER_BYTES_MAX).await.map_err(failed)
+    read_body(response.into_body(), ANSWER_BYTES_MAX).await.map_err(unavailable)
 }
 
 /// Runs `work`, and fails with [`Error::Unavailable`] if it takes longer than `time`.
@@ -133,10 +134,10 @@ pub async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let late = || Err(failed(format_args!("no answer within {} s", time.as_secs())));
+    let late = || Err(unavailable(format_args!("no answer within {} s", time.as_secs())));
     timeout(time, work).await.unwrap_or_else(late)
 }
 
-pub(crate) fn failed(why: impl Display) -> Error {
+pub(crate) fn unavailable(why: impl Display) -> Error {
     Error::Unavailable(why.to_string())
 }

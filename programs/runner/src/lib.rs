@@ -61,6 +61,8 @@
 //! *The switch* is the height at which a network adopts the rules of version 0.3, such as fuel.
 //! `docs/internals/programs.md` explains the design. In the source, start with `space.rs`.
 
+#![warn(unreachable_pub)]
+
 pub mod access;
 mod accounts;
 mod batch;

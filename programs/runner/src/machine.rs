@@ -1,7 +1,8 @@
 //! Runs records on the state of a key space. It must be deterministic: no clock, no threads.
 //!
-//! Records up to the height of the switch run as in release 0.2.0. Those above it pay fuel (`fuel.rs`), are charged for their bytes
-//! (`accounts.rs`), and may have entries that are signed or in parts.
+//! Records up to the height of the switch run as in release 0.2.0. Those above it pay fuel
+//! (`fuel.rs`), are charged for their bytes (`accounts.rs`), and may have entries that are signed
+//! or in parts.
 
 use crate::accounts::{self, Account};
 use crate::batch::{Batch, Entry, Nonce};
@@ -67,32 +68,36 @@ struct BatchRunner<'a, P> {
 }
 
 impl<P: Program> Machine<P> {
-    pub fn new(program: P, head: Head) -> Machine<P> {
+    pub(crate) fn new(program: P, head: Head) -> Machine<P> {
         Machine { program, head, switch_height: None, block: None, uncommitted_bytes: 0 }
     }
 
     /// Sets the height of the switch. Returns false if records above it have run by the old rules.
-    pub fn set_switch_height(&mut self, height: u64) -> bool {
+    pub(crate) fn set_switch_height(&mut self, height: u64) -> bool {
         self.switch_height = P::HAS_PRICES.then_some(height);
         !P::HAS_PRICES || self.head.is_switched || self.head.cursor.height <= height
     }
 
     /// Forgets the switch and the announced block, since the node may have been restored since.
-    pub fn begin_stream(&mut self) {
+    pub(crate) fn begin_stream(&mut self) {
         (self.switch_height, self.block) = (None, None);
     }
 
     /// Whether records that are written now will run by the rules of the switch.
-    pub fn knows_switch(&self) -> bool {
+    pub(crate) fn knows_switch(&self) -> bool {
         self.switch_height.is_some()
     }
 
     /// Remembers the hash of the block whose records come next.
-    pub fn set_next_block(&mut self, height: u64, hash: String) {
+    pub(crate) fn set_next_block(&mut self, height: u64, hash: String) {
         self.block = Some((height, hash));
     }
 
-    pub fn run(&mut self, state: &mut State<'_>, record: &Sealed) -> Result<RecordResult, Fault> {
+    pub(crate) fn run(
+        &mut self,
+        state: &mut State<'_>,
+        record: &Sealed,
+    ) -> Result<RecordResult, Fault> {
         self.head.is_switched |= self.switch_height.is_some_and(|height| record.height > height);
         let is_known =
             |batch: &Batch| self.head.is_switched || !batch.entries.iter().any(Entry::needs_switch);
@@ -122,12 +127,12 @@ impl<P: Program> Machine<P> {
     }
 
     /// Whether the open transaction has grown so large that it must end before the next record.
-    pub fn must_commit(&self, state: &State<'_>) -> bool {
+    pub(crate) fn must_commit(&self, state: &State<'_>) -> bool {
         self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX || state.is_large()
     }
 
     /// Ends the open transaction. One that has only served reads is dropped, which saves a flush.
-    pub fn commit(&mut self, state: State<'_>) -> Result<(), Fault> {
+    pub(crate) fn commit(&mut self, state: State<'_>) -> Result<(), Fault> {
         match std::mem::take(&mut self.uncommitted_bytes) {
             0 if !state.is_large() => Ok(()),
             _ => state.finish(&self.head),
@@ -135,7 +140,7 @@ impl<P: Program> Machine<P> {
     }
 
     /// Runs `read` with the fuel limit of a read, and rolls back whatever it changes.
-    pub fn read<T>(
+    pub(crate) fn read<T>(
         state: &mut State<'_>,
         read: impl FnOnce(&mut State<'_>) -> T,
     ) -> Result<T, Fault> {

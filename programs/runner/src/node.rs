@@ -15,7 +15,7 @@ use smol::Timer;
 use smol::future::poll_once;
 
 use crate::error::Error;
-use crate::http::{self, Server, failed};
+use crate::http::{self, Server, unavailable};
 use crate::log::{Delivery, Location, Log, News, Outlook, Report, Sealed, Snapshot};
 
 /// How long a fresh read is retried while the node restarts or its voters are slow.
@@ -89,7 +89,7 @@ impl Node {
     /// The directory for the key space of a topic, from which this node serves its snapshots.
     pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
         let data_dir = self.spaces().await?.data_dir;
-        let data_dir = data_dir.ok_or_else(|| failed("the node names no data directory"))?;
+        let data_dir = data_dir.ok_or_else(|| unavailable("the node names no data directory"))?;
         Ok(crate::database::directory(&data_dir, topic))
     }
 
@@ -111,7 +111,7 @@ impl Node {
     }
 
     async fn fetch_json<T: DeserializeOwned>(&self, request: (Builder, Bytes)) -> Result<T, Error> {
-        serde_json::from_slice(&self.fetch_bytes(request).await?).map_err(failed)
+        serde_json::from_slice(&self.fetch_bytes(request).await?).map_err(unavailable)
     }
 
     async fn stream(
@@ -132,13 +132,13 @@ impl Node {
             let mut body = error_for_status(response).await?.into_body();
             let (mut unread, mut id) = (Vec::new(), String::new());
             while let Some(frame) = body.frame().await {
-                let data = frame.map_err(failed)?.into_data().unwrap_or_default();
+                let data = frame.map_err(unavailable)?.into_data().unwrap_or_default();
                 let end = data
                     .iter()
                     .rposition(|byte| *byte == b'\n')
                     .map_or(0, |at| unread.len() + at + 1);
                 unread.extend_from_slice(&data);
-                for line in std::str::from_utf8(&unread[..end]).map_err(failed)?.lines() {
+                for line in std::str::from_utf8(&unread[..end]).map_err(unavailable)?.lines() {
                     if let Some(text) = line.strip_prefix("id: ") {
                         text.clone_into(&mut id);
                     } else if let Some(delivery) = parse_line(line, &id, &own.public_key)? {
@@ -201,8 +201,9 @@ impl Log for Node {
     }
 
     async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
-        let read =
-            async |response| serde_json::from_slice(&http::whole(response).await?).map_err(failed);
+        let read = async |response| {
+            serde_json::from_slice(&http::whole(response).await?).map_err(unavailable)
+        };
         let mut deadline = Timer::after(FRESH_READ_TIMEOUT);
         loop {
             let error = match self.server.ask(get("/v1/fresh"), read).await {
@@ -210,7 +211,7 @@ impl Log for Node {
                 Ok(FreshAnswer::Refused {
                     error: Refusal { code, message, action, retry_after },
                 }) => {
-                    let error = failed(format_args!("{message}; {action}"));
+                    let error = unavailable(format_args!("{message}; {action}"));
                     match retry_after {
                         None if code == "no_quorum" => return Ok(None),
                         Some(seconds) if seconds > FRESH_READ_TIMEOUT.as_secs() => {
@@ -252,10 +253,10 @@ impl Log for Node {
 /// Parses one line of the node's event stream. `id` is the id of the event that the line belongs
 /// to.
 fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<Delivery>, Error> {
-    let number = |text: &str| text.parse::<u64>().map_err(failed);
+    let number = |text: &str| text.parse::<u64>().map_err(unavailable);
     Ok(if let Some(json) = line.strip_prefix("data: ") {
         let Record { sender, height, timestamp: time_ms, content: text } =
-            serde_json::from_str(json).map_err(failed)?;
+            serde_json::from_str(json).map_err(unavailable)?;
         let (id, is_own) = (id.to_owned(), sender == own_key);
         Some(Delivery::News(News::Record(Sealed { id, height, sender, is_own, time_ms, text })))
     } else if let Some(height) = line.strip_prefix(": sealed ") {
@@ -272,7 +273,7 @@ fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<Delivery>, E
 }
 
 fn node_stopped_error() -> Error {
-    failed("the node has stopped")
+    unavailable("the node has stopped")
 }
 
 fn get(path: &str) -> (Builder, Bytes) {
@@ -288,13 +289,14 @@ async fn error_for_status(response: Response<Incoming>) -> Result<Response<Incom
     if response.status().is_success() {
         return Ok(response);
     }
-    let answer: Value = serde_json::from_slice(&http::whole(response).await?).map_err(failed)?;
+    let answer: Value =
+        serde_json::from_slice(&http::whole(response).await?).map_err(unavailable)?;
     Err(match answer["error"]["code"].as_str() {
         Some("pruned") => Error::Gone,
         // The topics of programs are valid under rules 2, so the network must have rules 1.
-        Some("bad_topic") => failed("the network has no rules 2 yet; see `hypernode status`"),
+        Some("bad_topic") => unavailable("the network has no rules 2 yet; see `hypernode status`"),
         Some(_) | None => {
-            failed(answer["error"]["message"].as_str().unwrap_or("it gives no reason"))
+            unavailable(answer["error"]["message"].as_str().unwrap_or("it gives no reason"))
         }
     })
 }

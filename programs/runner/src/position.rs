@@ -1,5 +1,6 @@
-//! Whether a state belongs to the chain of its node. After a restore the node may have an older chain, which then grows another way.
-//! A state that went on from there would serve values that the network has lost, and skip the calls up to its old height.
+//! Whether a state belongs to the chain of its node. After a restore the node may have an older
+//! chain, which then grows another way. A state that went on from there would serve values that the
+//! network has lost, and skip the calls up to its old height.
 
 use std::io;
 use std::path::Path;
@@ -30,13 +31,13 @@ pub(crate) enum ChainMatch {
 }
 
 impl Position {
-    pub fn new(Head { cursor, block, .. }: &Head) -> Position {
+    pub(crate) fn new(Head { cursor, block, .. }: &Head) -> Position {
         Position { after: cursor.after.clone(), height: cursor.height, block: block.clone() }
     }
 
     /// Compares this position with the node's chain. If the node is behind, this calls `on_behind`
     /// with its height and then asks the voters, which can take long.
-    pub async fn compare_with_chain(
+    pub(crate) async fn compare_with_chain(
         &self,
         log: &impl Log,
         on_behind: impl FnOnce(u64),

@@ -9,8 +9,9 @@ pub trait Program: Send + 'static {
     const NAME: &'static str;
     /// The most bytes that the keys and values of a space may have.
     const BYTES_MAX: u64;
-    /// Whether its calls cost fuel from the switch on, so that no member can hold up the others. This changes results, too. So set
-    /// it for a new name, or have all members run the new build before their network makes the switch.
+    /// Whether its calls cost fuel from the switch on, so that no member can hold up the others.
+    /// This changes results, too. So set it for a new name, or have all members run the new build
+    /// before their network makes the switch.
     const HAS_PRICES: bool = false;
     /// The fuel that each member gains per millisecond. The default is about a quarter of a PC's
     /// processor.
@@ -29,7 +30,8 @@ pub trait Program: Send + 'static {
 pub struct Call<'a> {
     /// The public key of the member that has written it, in hex.
     pub sender: &'a str,
-    /// Unix milliseconds: the later of its block's time and its sender's. A hostile sender can choose it.
+    /// Unix milliseconds: the later of its block's time and its sender's. A hostile sender can
+    /// choose it.
     pub time_ms: u64,
     /// The Unix time of the call's block. It is within the block's slot, which may be long ago.
     pub block_time_ms: u64,

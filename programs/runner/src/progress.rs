@@ -44,25 +44,25 @@ pub(crate) struct Comparison {
 
 impl SharedProgress {
     /// Runs `work` while holding the lock.
-    pub fn with<T>(&self, work: impl FnOnce(&mut Progress) -> T) -> T {
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Progress) -> T) -> T {
         work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 impl Progress {
     /// Starts to collect roots for the mark at `height`, and forgets the oldest mark if needed.
-    pub fn start_comparison(&mut self, height: u64) {
+    pub(crate) fn start_comparison(&mut self, height: u64) {
         self.comparisons.push_back(Comparison { height, ..Comparison::default() });
         if self.comparisons.len() > COMPARISONS_MAX {
             self.comparisons.pop_front();
         }
     }
 
-    pub fn comparison_at(&mut self, height: u64) -> Option<&mut Comparison> {
+    pub(crate) fn comparison_at(&mut self, height: u64) -> Option<&mut Comparison> {
         self.comparisons.iter_mut().find(|it| it.height == height)
     }
 
-    pub fn report(&self) -> Report {
+    pub(crate) fn report(&self) -> Report {
         let agreement =
             self.comparisons.iter().rev().filter(|it| it.is_root_written).find_map(|it| {
                 let own = it.own_root?;
@@ -86,7 +86,7 @@ impl Progress {
 
 impl Comparison {
     /// The weight of the voters that have written a root.
-    pub fn weight_of(&self, root: &Root, voters: &BTreeMap<String, u64>) -> u64 {
+    pub(crate) fn weight_of(&self, root: &Root, voters: &BTreeMap<String, u64>) -> u64 {
         voters.iter().filter(|(key, _)| self.roots.get(*key) == Some(root)).map(|it| it.1).sum()
     }
 }

@@ -1,10 +1,13 @@
-//! Calls that run exactly once and in order, through whichever members they are written, and however often.
+//! Calls that run exactly once and in order, through whichever members they are written, and
+//! however often.
 //!
-//! A gateway has a *range* of call numbers. The space stores the next number of each range, and runs a call only if it has that
-//! one. It also remembers the results of the last group, for a gateway that has not heard them and sends it again.
+//! A gateway has a *range* of call numbers. The space stores the next number of each range, and
+//! runs a call only if it has that one. It also remembers the results of the last group, for a
+//! gateway that has not heard them and sends it again.
 //!
-//! Any member can read the next number of a range, and could write a call with it. So a gateway signs its groups, and from the switch on
-//! a range that has seen a signature takes no group without one.
+//! Any member can read the next number of a range, and could write a call with it. So a gateway
+//! signs its groups, and from the switch on a range that has seen a signature takes no group
+//! without one.
 
 use std::collections::BTreeMap;
 
@@ -165,7 +168,8 @@ impl CallGroup {
         if older.is_some() && range.last.iter().zip(&self.calls).all(is_same) {
             return Ok(());
         }
-        // Some member has used these numbers before the range had its key. The first signature takes them back.
+        // Some member has used these numbers before the range had its key. The first signature
+        // takes them back.
         (range_key.is_none() && signer.is_some()).then_some(()).ok_or(GroupResult::Used)?;
         (range.next, range.last) = (self.first, Vec::new());
         Ok(())

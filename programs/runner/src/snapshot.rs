@@ -1,8 +1,9 @@
 //! Serialises a state: a version line, the cursor, the ranges, the rows, and after the switch the
 //! accounts. The hash of these bytes is the *root*, and a file with them is a *snapshot*.
 //!
-//! Cursor, keys and values each follow their length in four bytes, and an empty key ends a table. The root is computed from all
-//! rows each time. One that is kept up to date with each call would be cheaper, but would not show what a disk has changed.
+//! Cursor, keys and values each follow their length in four bytes, and an empty key ends a table.
+//! The root is computed from all rows each time. One that is kept up to date with each call would
+//! be cheaper, but would not show what a disk has changed.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -126,7 +127,8 @@ pub(crate) fn confirm(dir: &Path, height: u64) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Deletes the snapshots that are no longer needed. `agreed` are the heights of those that enough members hold.
+/// Deletes the snapshots that are no longer needed. `agreed` are the heights of those that enough
+/// members hold.
 ///
 /// A snapshot that we announced may become agreed at any time, so it stays until a later one is.
 pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {

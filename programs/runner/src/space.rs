@@ -15,7 +15,7 @@ use crate::database::{self, Tuning};
 use crate::error::{Error, Fault};
 use crate::executor::{Executor, Input, READS_MAX, ReplySender, spawn};
 use crate::follower::Follower;
-use crate::http::{failed, within};
+use crate::http::{unavailable, within};
 use crate::log::{Log, Report};
 use crate::machine::Reply;
 use crate::position::Position;
@@ -74,7 +74,7 @@ impl Space {
     ) -> Result<Space, Error> {
         let topic = topic(P::NAME, name).map_err(Error::Stopped)?;
         let lock = database::lock(dir)
-            .map_err(|error| failed(format_args!("{}: {error}", dir.display())))?;
+            .map_err(|error| unavailable(format_args!("{}: {error}", dir.display())))?;
         let opened = open_database(dir, &topic, P::BYTES_MAX, Tuning::default());
         let shared = SharedProgress::default();
         shared.with(|it| {
@@ -161,9 +161,9 @@ impl Space {
         self.submit(Entry::Barrier).await.map(drop)
     }
 
-    /// Returns when this member has run every call that was final anywhere before. A read after it is linearizable. It asks the
-    /// voters, and fails if too few answer. Only where the node is not connected with enough of them, although they run, does it
-    /// write a record.
+    /// Returns when this member has run every call that was final anywhere before. A read after it
+    /// is linearizable. It asks the voters, and fails if too few answer. Only where the node is not
+    /// connected with enough of them, although they run, does it write a record.
     pub async fn catch_up(&self) -> Result<(), Error> {
         match self.fresh_height().await? {
             Some(height) if self.shared.with(|it| it.caught_up_to >= Some(height)) => Ok(()),
@@ -174,7 +174,8 @@ impl Space {
         }
     }
 
-    /// Returns when the voters have shown that they could seal, and fails if too few answer. It never writes.
+    /// Returns when the voters have shown that they could seal, and fails if too few answer. It
+    /// never writes.
     pub async fn ask_quorum(&self) -> Result<(), Error> {
         self.fresh_height().await.map(drop)
     }
@@ -276,7 +277,7 @@ impl Space {
 
     async fn write(&self, entry: Entry) -> Result<Reply, Error> {
         self.check_node_caught_up()?;
-        let id = if entry.needs_switch() { getrandom::u64().map_err(failed)? } else { 0 };
+        let id = if entry.needs_switch() { getrandom::u64().map_err(unavailable)? } else { 0 };
         let (entries, mut replies) = (entry.split(id), Vec::new());
         let permit = if entries.len() > 1 { Some(self.split_lock.lock().await) } else { None };
         for entry in entries {
@@ -292,14 +293,14 @@ impl Space {
     /// Fails while the node is behind the state: a read could return values that the network has
     /// lost, and a call would be sealed but not run.
     fn check_node_caught_up(&self) -> Result<(), Error> {
-        self.shared.with(|it| it.waits_for_node.clone()).map_or(Ok(()), |why| Err(failed(why)))
+        self.shared.with(|it| it.waits_for_node.clone()).map_or(Ok(()), |why| Err(unavailable(why)))
     }
 
     /// The error for a caller whose request was dropped without a reply.
     fn stop_error(&self) -> Error {
         self.shared
             .with(|it| it.stopped.clone())
-            .map_or_else(|| failed("the key space is still starting"), Error::Stopped)
+            .map_or_else(|| unavailable("the key space is still starting"), Error::Stopped)
     }
 }
 

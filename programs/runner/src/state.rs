@@ -1,8 +1,9 @@
 //! The state of a key space as a program sees it: an ordered map of bytes, with rollback.
 //!
-//! LMDB holds the changed pages of a transaction in memory, and so does our list of the old values. One call may change a million rows,
-//! which no board could hold. So a transaction that grows too large is *spilled*: it is committed together with its old values, and
-//! marked as unfinished. A refusal takes the changes back from there, and so does the next start after a crash.
+//! LMDB holds the changed pages of a transaction in memory, and so does our list of the old values.
+//! One call may change a million rows, which no board could hold. So a transaction that grows too
+//! large is *spilled*: it is committed together with its old values, and marked as unfinished. A
+//! refusal takes the changes back from there, and so does the next start after a crash.
 
 use std::ops::Bound;
 use std::path::Path;
@@ -122,8 +123,9 @@ impl<'a> State<'a> {
         self.caller == Caller::UnmeteredCall
     }
 
-    /// Whether the state may grow, if it is full at `limit` bytes. From the switch on, members that have stored less than a quarter
-    /// of that may use a `reserve` beyond it. So one member that fills the space does not lock the others out.
+    /// Whether the state may grow, if it is full at `limit` bytes. From the switch on, members that
+    /// have stored less than a quarter of that may use a `reserve` beyond it. So one member that
+    /// fills the space does not lock the others out.
     pub fn has_room(&self, limit: u64, reserve: u64) -> bool {
         let is_modest = matches!(self.caller, Caller::Member { stored } if stored < limit / 4);
         self.bytes < limit + if is_modest { reserve } else { 0 }
@@ -139,7 +141,8 @@ impl<'a> State<'a> {
         self.meter.require(fuel)
     }
 
-    /// Does work that earlier calls have paid for, such as deleting what they have stored. It costs nothing unless the call fails.
+    /// Does work that earlier calls have paid for, such as deleting what they have stored. It costs
+    /// nothing unless the call fails.
     ///
     /// This lifts the fuel limit for the rest of the call. So do little afterwards, and nothing
     /// that the sender can make fail: after a rollback it could ask for the same work again and

@@ -19,7 +19,8 @@ const RECORDS_MAX: usize = 8;
 /// How often a write is attempted, so that it outlasts a restart of the node.
 const ATTEMPTS_MAX: u32 = 25;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// The wait for more calls takes half as long as the last request at most, and never longer than this.
+/// The wait for more calls takes half as long as the last request at most, and never longer than
+/// this.
 const LINGER_MAX: Duration = Duration::from_millis(20);
 const LINGER_STEP: Duration = Duration::from_micros(500);
 

@@ -26,7 +26,7 @@ use super::HostView;
 
 /// The Byzantine members that collude.
 #[derive(Default)]
-pub struct Coalition {
+pub(crate) struct Coalition {
     pub keys: Vec<SecretKey>,
     pub plans_forks: bool,
     shared: RefCell<CoalitionState>,
@@ -52,40 +52,50 @@ struct ForkAttack {
 }
 
 impl Coalition {
-    pub fn new(keys: Vec<SecretKey>, plans_forks: bool) -> Rc<Coalition> {
+    pub(crate) fn new(keys: Vec<SecretKey>, plans_forks: bool) -> Rc<Coalition> {
         Rc::new(Coalition { keys, plans_forks, shared: RefCell::default() })
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
     /// Stores a withheld block for the next fork attack.
-    pub fn hide(&self, block: Rc<Message>, point: Point, messages: Vec<Tx>) {
+    pub(crate) fn hide(&self, block: Rc<Message>, point: Point, messages: Vec<Tx>) {
         let mut shared = self.shared.borrow_mut();
         shared.hidden = Some((block, point));
         shared.bodies.insert(point, messages);
     }
 
     /// Whether a hidden block waits for a fork attack. Until then the coalition votes only for nil.
-    pub fn has_hidden_block(&self) -> bool {
+    pub(crate) fn has_hidden_block(&self) -> bool {
         self.shared.borrow().hidden.is_some()
     }
 
     /// The body of a block that the coalition has hidden.
-    pub fn body(&self, point: &Point) -> Option<Vec<Tx>> {
+    pub(crate) fn body(&self, point: &Point) -> Option<Vec<Tx>> {
         self.shared.borrow().bodies.get(point).cloned()
     }
 
     /// Signs a vote for `value` with every key of the coalition.
-    pub fn votes(&self, step: (u64, u32, Step), value: Option<Hash>, view: &HostView) -> Vec<Vote> {
+    pub(crate) fn votes(
+        &self,
+        step: (u64, u32, Step),
+        value: Option<Hash>,
+        view: &HostView,
+    ) -> Vec<Vote> {
         let (network, verifier) = (&view.participants.network, &view.participants.verifier);
         self.keys.iter().map(|key| Vote::sign(step, value, key, network, verifier)).collect()
     }
 
     /// Turns a member's proposal into a fork attack, if a suitable block is hidden. Returns whether
     /// it did.
-    pub fn plan_attack(&self, proposal: &Proposal, key: &SecretKey, view: &HostView) -> bool {
+    pub(crate) fn plan_attack(
+        &self,
+        proposal: &Proposal,
+        key: &SecretKey,
+        view: &HostView,
+    ) -> bool {
         let Some((block, point)) = self.shared.borrow_mut().hidden.take() else { return false };
         let index = proposal.vote.index;
         let Some(hidden) = view.oracle.get(&point.hash) else { return false };
@@ -126,13 +136,18 @@ impl Coalition {
     }
 
     /// Returns true once after each new fork attack has been planned.
-    pub fn take_new_attack(&self) -> bool {
+    pub(crate) fn take_new_attack(&self) -> bool {
         std::mem::take(&mut self.shared.borrow_mut().is_attack_new)
     }
 
     /// Returns what one member sends to its peers in the newest fork attack. `done` is the number
     /// of the last attack that it took part in, so that it acts only once.
-    pub fn send_attack(&self, peers: &[PeerId], done: &mut u64, view: &HostView) -> Vec<Effect> {
+    pub(crate) fn send_attack(
+        &self,
+        peers: &[PeerId],
+        done: &mut u64,
+        view: &HostView,
+    ) -> Vec<Effect> {
         let Some(attack) = self.shared.borrow().attack.clone() else { return Vec::new() };
         if *done >= attack.number || peers.is_empty() {
             return Vec::new();

@@ -36,7 +36,7 @@ enum Strategy {
 }
 
 /// The part of a Byzantine wrapper that tampers with votes and proposals.
-pub struct ByzantineVoter {
+pub(crate) struct ByzantineVoter {
     key: SecretKey,
     rng: Rng,
     strategies: Vec<Strategy>,
@@ -52,7 +52,7 @@ pub struct ByzantineVoter {
 
 impl ByzantineVoter {
     /// Creates a voter with one to three random strategies.
-    pub fn new(key: SecretKey, coalition: Rc<Coalition>, mut rng: Rng) -> ByzantineVoter {
+    pub(crate) fn new(key: SecretKey, coalition: Rc<Coalition>, mut rng: Rng) -> ByzantineVoter {
         const ALL: [Strategy; 6] = [
             Strategy::TwoVotes,
             Strategy::TwoValues,
@@ -72,7 +72,7 @@ impl ByzantineVoter {
 
     /// Whether a message must be kept from the node. The node would stop if it saw a signature of
     /// its key that it has not made.
-    pub fn hides(&self, message: &Message) -> bool {
+    pub(crate) fn hides(&self, message: &Message) -> bool {
         let own = self.key.public();
         matches!(message, Message::NewBlock { header, .. } if header.header.forger == own)
             || message.votes().iter().any(|vote| vote.voter == own)
@@ -80,7 +80,12 @@ impl ByzantineVoter {
 
     /// Answers a peer's votes with matching votes of the whole coalition, unless the coalition
     /// plans fork attacks.
-    pub fn echo_votes(&mut self, peer: PeerId, message: &Message, view: &HostView) -> Vec<Effect> {
+    pub(crate) fn echo_votes(
+        &mut self,
+        peer: PeerId,
+        message: &Message,
+        view: &HostView,
+    ) -> Vec<Effect> {
         let mut said = message.votes().to_vec();
         for vote in said.iter_mut().filter(|vote| vote.step == Step::Propose) {
             self.values.entry(vote.index).or_default().extend(vote.value);
@@ -104,12 +109,12 @@ impl ByzantineVoter {
     }
 
     /// Returns what this voter sends in its coalition's newest fork attack.
-    pub fn send_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
+    pub(crate) fn send_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
         self.coalition.send_attack(peers, &mut self.last_attack, view)
     }
 
     /// Replaces a consensus message of the node with those that are really sent.
-    pub fn tamper(
+    pub(crate) fn tamper(
         &mut self,
         peers: Vec<PeerId>,
         message: Rc<Message>,

@@ -16,7 +16,7 @@ use crate::host::Host;
 use crate::oracle::{CheckedBlock, Oracle};
 
 /// The blocks that a host holds whole and may follow: those on chains through its newest seal.
-pub struct HeldBlocks {
+pub(crate) struct HeldBlocks {
     /// The block of the host's newest seal.
     base: Point,
     /// The round that the newest seal has closed. `None` for genesis and for a quick seal.
@@ -29,7 +29,7 @@ pub struct HeldBlocks {
 }
 
 impl HeldBlocks {
-    pub fn new(genesis: Point) -> HeldBlocks {
+    pub(crate) fn new(genesis: Point) -> HeldBlocks {
         HeldBlocks {
             base: genesis,
             round: None,
@@ -86,7 +86,7 @@ impl HeldBlocks {
 
     /// Sets the host's newest seal, and drops the blocks that conflict with it. `is_listed` says
     /// whether its network file lists the seal with new voters.
-    pub fn set_seal(&mut self, seal: &Checkpoint, is_listed: bool, oracle: &Oracle) {
+    pub(crate) fn set_seal(&mut self, seal: &Checkpoint, is_listed: bool, oracle: &Oracle) {
         let old = std::mem::replace(self, HeldBlocks::new(seal.point()));
         self.round = Some(seal.round).filter(|_| !seal.is_quick());
         self.named = is_listed.then(|| seal.seal());
@@ -102,7 +102,7 @@ impl HeldBlocks {
 impl Checks {
     /// Records that a host has the header and body of a block. The block counts as held once all
     /// its ancestors are on disk.
-    pub fn on_block_stored(&mut self, index: usize, host: &Host, point: &Point) {
+    pub(crate) fn on_block_stored(&mut self, index: usize, host: &Host, point: &Point) {
         let mut waiting = std::mem::take(&mut self.waiting[index]);
         waiting.insert(*point);
         // A header is written to disk only after all its ancestors.
@@ -121,7 +121,7 @@ impl Checks {
     }
 
     /// Checks that a host's new best chain is valid and goes through its newest seal.
-    pub fn on_tip_changed(&mut self, time: u64, index: usize, host: &Host, tip: Point) {
+    pub(crate) fn on_tip_changed(&mut self, time: u64, index: usize, host: &Host, tip: Point) {
         self.tips[index] = tip;
         if let Err(missing) = self.add_to_oracle(&host.disk, &tip) {
             self.violation(time, Some(index), format!("block {} is not on disk", missing.hash));
@@ -154,7 +154,7 @@ impl Checks {
     }
 
     /// Reloads what a host holds after it has started, perhaps from an old backup.
-    pub fn on_started(&mut self, time: u64, index: usize, host: &Host) {
+    pub(crate) fn on_started(&mut self, time: u64, index: usize, host: &Host) {
         self.held[index] = HeldBlocks::new(self.oracle.genesis());
         self.waiting[index].clear();
         let headers = host.disk.rows(tables::Table::Headers);
@@ -164,8 +164,8 @@ impl Checks {
         self.reload_seals(time, index, host);
         let tip = self.tip_on_disk(&host.disk);
         if self.may_halt.contains(&index) {
-            // Its network file may list a checkpoint that conflicts with the chain on its disk. Then it halts at its first
-            // event, and has followed that chain no further.
+            // Its network file may list a checkpoint that conflicts with the chain on its disk.
+            // Then it halts at its first event, and has followed that chain no further.
             self.tips[index] = tip;
         } else {
             self.on_tip_changed(time, index, host, tip);
@@ -182,9 +182,15 @@ impl Checks {
         tip.unwrap_or(self.oracle.genesis())
     }
 
-    /// A block that a host holds whole and that would make a better chain than the one it follows. Blocks of slots that have
-    /// not begun by its clock do not count: it has them from a time when its clock was ahead.
-    pub fn find_better_tip(&self, index: usize, host: &Host, time: u64) -> Option<BlockHash> {
+    /// A block that a host holds whole and that would make a better chain than the one it follows.
+    /// Blocks of slots that have not begun by its clock do not count: it has them from a time when
+    /// its clock was ahead.
+    pub(crate) fn find_better_tip(
+        &self,
+        index: usize,
+        host: &Host,
+        time: u64,
+    ) -> Option<BlockHash> {
         let now = host.clock.now(time).wall;
         let tip = self.tips[index].hash;
         let weight = match self.oracle.get(&tip) {

@@ -26,7 +26,7 @@ impl Checks {
     /// If `effects` sign a prepare, records whether it matches the host's chain as it will be after
     /// these effects. This must be done in advance: the vote is guarded before the chain is
     /// written, and the host may crash in between.
-    pub fn check_prepare<'a>(
+    pub(crate) fn check_prepare<'a>(
         &mut self,
         time: u64,
         host: &Host,
@@ -69,7 +69,8 @@ impl Checks {
             let _ = after.persist(batch);
         }
         let mut tips = vec![self.tip_on_disk(&after)];
-        // Votes come before the decision of the same event, and that may cut the chain back to the sealed block.
+        // Votes come before the decision of the same event, and that may cut the chain back to the
+        // sealed block.
         if batch.is_some_and(|batch| batch.0.keys().any(|(table, _)| *table == Table::Seals)) {
             tips.push(self.tip_on_disk(&host.disk));
         }

@@ -1,5 +1,5 @@
-//! Checks of seals: one checkpoint for an index, never taken back, of the right voters and the right state
-//! (`docs/protocol.md` §10).
+//! Checks of seals: one checkpoint for an index, never taken back, of the right voters and the
+//! right state (`docs/protocol.md` §10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,11 +25,12 @@ type Instance = (bool, u64);
 
 /// What hosts have sealed.
 #[derive(Default)]
-pub struct SealTracker {
+pub(crate) struct SealTracker {
     /// Whether the Byzantine weight is enough to break agreement. Conflicting seals are then no
     /// violation, but hosts must notice them.
     pub may_break: bool,
-    /// Identities of the checkpoints that hosts hold certificates of: one at most for each instance.
+    /// Identities of the checkpoints that hosts hold certificates of: one at most for each
+    /// instance.
     certified: BTreeMap<Instance, BTreeSet<Hash>>,
     /// The blocks of all certified checkpoints.
     blocks: BTreeSet<BlockHash>,
@@ -48,46 +49,46 @@ pub struct SealTracker {
 
 impl SealTracker {
     /// Indices for which two checkpoints are certified.
-    pub fn conflicts(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn conflicts(&self) -> impl Iterator<Item = u64> {
         self.certified.iter().filter(|(_, ids)| ids.len() > 1).map(|((_, index), _)| *index)
     }
 
     /// Whether a host has had a certificate of this block.
-    pub fn is_certified(&self, block: &BlockHash) -> bool {
+    pub(crate) fn is_certified(&self, block: &BlockHash) -> bool {
         self.blocks.contains(block)
     }
 
     /// The index of the seal that a host has to decide next.
-    pub fn open_index(&self, host: usize) -> u64 {
+    pub(crate) fn open_index(&self, host: usize) -> u64 {
         let newest = self.held.get(&host).and_then(|held| held.last_key_value());
         newest.map_or(0, |(newest, _)| *newest) + 1
     }
 
     /// The highest seal index that any host has to decide next.
-    pub fn highest_open_index(&self) -> u64 {
+    pub(crate) fn highest_open_index(&self) -> u64 {
         self.held.keys().map(|host| self.open_index(*host)).max().unwrap_or(1)
     }
 
     /// Views that all decisions took together.
-    pub fn views(&self) -> u64 {
+    pub(crate) fn views(&self) -> u64 {
         self.decided.values().map(|(view, _)| u64::from(*view) + 1).sum()
     }
 
     /// The newest seal that a host has adopted.
-    pub fn adopted(&self, host: usize) -> Option<&Checkpoint> {
+    pub(crate) fn adopted(&self, host: usize) -> Option<&Checkpoint> {
         self.adopted.get(&host)
     }
 }
 
 impl Checks {
     /// The checkpoints that were ever certified for the newest index.
-    pub fn newest_certified(&self) -> Vec<Checkpoint> {
+    pub(crate) fn newest_certified(&self) -> Vec<Checkpoint> {
         let newest = self.seals.certified.last_key_value().into_iter().flat_map(|(_, ids)| ids);
         newest.filter_map(|id| Some(self.oracle.sealed(id)?.checkpoint)).collect()
     }
 
     /// Checks a batch that a host has written to its database.
-    pub fn on_persisted(&mut self, time: u64, index: usize, host: &Host, batch: &Batch) {
+    pub(crate) fn on_persisted(&mut self, time: u64, index: usize, host: &Host, batch: &Batch) {
         // Compare the batch with the seal that was adopted before it, even if it brings a newer
         // one.
         let floor = self.seals.adopted.get(&index).copied();

@@ -36,20 +36,21 @@ pub struct ByzantineVotes {
 
 /// All votes and proposals of a run.
 #[derive(Default)]
-pub struct Votes {
+pub(crate) struct Votes {
     /// The values of all validly signed votes that were sent.
     seen: BTreeMap<VotePosition, BTreeSet<Option<Hash>>>,
     /// The votes that honest hosts have written to their sign states.
     pub(super) guarded: BTreeMap<VotePosition, VoteRecord>,
     /// For each prepare of an honest host, whether it matched that host's chain when it was signed.
     pub(super) valid_prepares: BTreeMap<VotePosition, bool>,
-    /// Proposals by index, view and value: the views of the prepare quorums that they rest on, if any.
+    /// Proposals by index, view and value: the views of the prepare quorums that they rest on, if
+    /// any.
     proposed: BTreeMap<(u64, u32, Hash), BTreeSet<Option<u32>>>,
 }
 
 impl Votes {
     /// The number of views for which a proposer has signed two values.
-    pub fn doubly_proposed(&self) -> u64 {
+    pub(crate) fn doubly_proposed(&self) -> u64 {
         let proposals = self.seen.iter().filter(|((.., step), _)| *step == Step::Propose);
         proposals.filter(|(_, values)| values.len() > 1).count() as u64
     }
@@ -78,12 +79,12 @@ impl Votes {
 }
 
 impl Checks {
-    pub fn byzantine_votes(&self) -> ByzantineVotes {
+    pub(crate) fn byzantine_votes(&self) -> ByzantineVotes {
         ByzantineVotes { two_values: self.votes.doubly_proposed(), ..self.byzantine_votes }
     }
 
     /// Counts a forged or mistimed vote that a Byzantine host has sent to an honest one.
-    pub fn on_byzantine_message(&mut self, message: &Message) {
+    pub(crate) fn on_byzantine_message(&mut self, message: &Message) {
         let Message::Vote(vote) = message else { return };
         if !self.is_signed(vote) {
             self.byzantine_votes.misnamed += 1;
@@ -95,7 +96,13 @@ impl Checks {
 
     /// Checks that an honest host sends no vote with a bad signature, or for a seal that is not
     /// open yet.
-    pub fn check_forwarded_vote(&mut self, time: u64, index: usize, host: &Host, vote: &Vote) {
+    pub(crate) fn check_forwarded_vote(
+        &mut self,
+        time: u64,
+        index: usize,
+        host: &Host,
+        vote: &Vote,
+    ) {
         if !host.honest {
             return;
         }
@@ -114,13 +121,19 @@ impl Checks {
     }
 
     /// How many voters have been heard to vote in a step of a view.
-    pub fn votes_in(&self, index: u64, view: u32, step: Step) -> usize {
+    pub(crate) fn votes_in(&self, index: u64, view: u32, step: Step) -> usize {
         let of = |(_, of, at, what): &&VotePosition| (*of, *at, *what) == (index, view, step);
         self.votes.seen.keys().filter(of).count()
     }
 
     /// Checks a vote that a host has written to its sign state and is about to sign.
-    pub fn on_vote_guarded(&mut self, time: u64, index: usize, host: &Host, record: &VoteRecord) {
+    pub(crate) fn on_vote_guarded(
+        &mut self,
+        time: u64,
+        index: usize,
+        host: &Host,
+        record: &VoteRecord,
+    ) {
         if !host.honest {
             return;
         }
@@ -151,7 +164,13 @@ impl Checks {
     }
 
     /// Checks all votes in a message that a host sends.
-    pub fn on_votes_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
+    pub(crate) fn on_votes_sent(
+        &mut self,
+        time: u64,
+        index: usize,
+        hosts: &[Host],
+        message: &Message,
+    ) {
         if let Message::Proposal(proposal) = message {
             self.on_proposal_sent(time, index, hosts, proposal);
         } else if let Message::Prepared(quorum) = message {
@@ -274,7 +293,8 @@ impl Checks {
         Ok(())
     }
 
-    /// Whether more than two thirds have prepared a value in a view. The prepare of `host` counts even if nobody was there to hear it.
+    /// Whether more than two thirds have prepared a value in a view. The prepare of `host` counts
+    /// even if nobody was there to hear it.
     fn is_prepared(&self, host: &Host, index: u64, view: u32, value: Hash) -> bool {
         let own = self.votes.guarded.get(&(host.public(), index, view, Step::Prepare));
         let own = own.filter(|own| own.value == Some(value)).map(|_| host.public());
@@ -282,8 +302,9 @@ impl Checks {
         lists.iter().any(|voters| self.votes.has_prepare_quorum(index, view, value, voters, own))
     }
 
-    /// The round that a host has stored as prepared for its next seal, if the voters have really prepared it.
-    pub fn prepared_round(&self, index: usize, host: &Host) -> Option<Round> {
+    /// The round that a host has stored as prepared for its next seal, if the voters have really
+    /// prepared it.
+    pub(crate) fn prepared_round(&self, index: usize, host: &Host) -> Option<Round> {
         let Quorum { checkpoint, view, .. } = host.disk.prepared(self.seals.open_index(index))?;
         self.is_prepared(host, checkpoint.index, view, checkpoint.id()).then_some(checkpoint.round)
     }

@@ -5,7 +5,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
 
 /// The number of rounds from one beat to the next under `state`.
-pub fn beat_rounds(network: &Network, state: &SealedState) -> u64 {
+pub(crate) fn beat_rounds(network: &Network, state: &SealedState) -> u64 {
     let decided = state.later_parameters.iter().find(|setting| setting.parameter == 6);
     let six_hours = 6 * 60 * 60 * 1000 / network.clock.round_ms();
     decided.map_or(1, |setting| setting.value).min(six_hours).max(1)
@@ -13,17 +13,17 @@ pub fn beat_rounds(network: &Network, state: &SealedState) -> u64 {
 
 /// The round in which a heartbeat's secret must be revealed. Heartbeats outside beats commit to
 /// nothing.
-pub fn reveal_round(heartbeat: Round, beat_rounds: u64) -> Option<Round> {
+pub(crate) fn reveal_round(heartbeat: Round, beat_rounds: u64) -> Option<Round> {
     let mut beats = (heartbeat.0 + 2..).filter(|round| round % beat_rounds == 0);
     beats.next().filter(|_| heartbeat.0 % beat_rounds == 0).map(Round)
 }
 
-pub fn has_rules_2(state: &SealedState) -> bool {
+pub(crate) fn has_rules_2(state: &SealedState) -> bool {
     state.later_parameters.iter().any(|setting| setting.parameter == 6)
 }
 
 /// The least time between two blocks of one slot under `state`, or 0 if no pace is set.
-pub fn pace_ms(state: &SealedState) -> u64 {
+pub(crate) fn pace_ms(state: &SealedState) -> u64 {
     let decided = state.later_parameters.iter().find(|setting| setting.parameter == 7);
     decided.filter(|_| has_rules_2(state)).map_or(0, |setting| setting.value)
 }

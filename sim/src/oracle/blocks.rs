@@ -98,12 +98,12 @@ impl Oracle {
     }
 
     /// The seal that a block names; genesis names itself.
-    pub fn named_by(&self, hash: &BlockHash) -> SealRef {
+    pub(crate) fn named_by(&self, hash: &BlockHash) -> SealRef {
         self.blocks.get(hash).map_or(self.seal_0, |block| block.seal)
     }
 
     /// The seal named by the last block before a round, on the chain up to `tip`.
-    pub fn anchor(&self, tip: &BlockHash, round: Round) -> SealRef {
+    pub(crate) fn anchor(&self, tip: &BlockHash, round: Round) -> SealRef {
         self.anchor_on(tip, round, self.follows_listing.contains(tip))
     }
 
@@ -119,13 +119,13 @@ impl Oracle {
 
     /// The jurors and tests of a round on the chain of `tip`. `None` if the anchor's state is
     /// unknown.
-    pub fn draw(&mut self, tip: &BlockHash, round: Round) -> Option<Rc<Draw>> {
+    pub(crate) fn draw(&mut self, tip: &BlockHash, round: Round) -> Option<Rc<Draw>> {
         self.draw_on(tip, round, self.follows_listing.contains(tip))
     }
 
     /// Whether `message` reports a test that the chain of `tip` has not planned for its sender. No
     /// block on that chain may include it (§7). Returns false if the draw is unknown.
-    pub fn is_unplanned(&mut self, tip: &BlockHash, message: &Tx) -> bool {
+    pub(crate) fn is_unplanned(&mut self, tip: &BlockHash, message: &Tx) -> bool {
         let sender = message.sender_address(&self.network);
         let draw = self.draw(tip, message.round);
         draw.is_some_and(|draw| {

@@ -17,7 +17,7 @@ const WEEK_MS: u64 = 604_800_000;
 
 /// The part of the sealed state that members can change by voting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Decided {
+pub(crate) struct Decided {
     pub registry: Vec<Registered>,
     pub voids: BTreeSet<Address>,
     /// Values of parameters by their numbers.
@@ -25,7 +25,7 @@ pub struct Decided {
 }
 
 impl Decided {
-    pub fn at_start(registry: &[Registered], parameters: &Parameters) -> Decided {
+    pub(crate) fn at_start(registry: &[Registered], parameters: &Parameters) -> Decided {
         let values = [
             parameters.messages_max,
             parameters.activity_rounds,
@@ -39,13 +39,13 @@ impl Decided {
     }
 
     /// The registry without those who are voided.
-    pub fn registered(&self) -> Vec<Registered> {
+    pub(crate) fn registered(&self) -> Vec<Registered> {
         let counts = |hn: &&Registered| !self.voids.contains(&hn.address);
         self.registry.iter().filter(counts).copied().collect()
     }
 
     /// Takes the parameters and voided members from `state`, and the members from `registry`.
-    pub fn from_state(state: &SealedState, registry: &[Registered]) -> Decided {
+    pub(crate) fn from_state(state: &SealedState, registry: &[Registered]) -> Decided {
         let mut decided = Decided::at_start(registry, &state.parameters);
         let later = state.later_parameters.iter().map(|it| (it.parameter, it.value));
         decided.values.extend(later);
@@ -54,7 +54,7 @@ impl Decided {
     }
 
     /// The parameters with numbers below 6, and the others.
-    pub fn parameters(&self) -> (Parameters, Vec<Setting>) {
+    pub(crate) fn parameters(&self) -> (Parameters, Vec<Setting>) {
         let value = |number| u32::try_from(self.values[&number]).expect("within its bounds");
         let known = Parameters {
             messages_max: value(0),
@@ -93,7 +93,7 @@ impl Decided {
 
 /// Counts the ballots in `since`, the blocks after the seal `before`. Returns the state with the
 /// decisions carried out, and the ballots that stay open.
-pub fn count_ballots(
+pub(crate) fn count_ballots(
     network: &Network,
     present: Decided,
     before: &Sealed,
@@ -244,7 +244,7 @@ fn have_same_subject(one: &Decision, other: &Decision) -> bool {
 }
 
 /// Returns the reason if a ballot is invalid.
-pub fn ballot_error(ballot: &[Decision], network: &Network) -> Option<&'static str> {
+pub(crate) fn ballot_error(ballot: &[Decision], network: &Network) -> Option<&'static str> {
     let contradicts = |at: usize| ballot[..at].iter().any(|it| have_same_subject(it, &ballot[at]));
     let is_known = |decision: &Decision| match decision {
         Decision::Admit { weight, .. } => {

@@ -12,7 +12,7 @@ use hypernode_core::types::network::{Network, Source, TestKind};
 
 /// A planned test of one member by another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Test {
+pub(crate) struct Test {
     pub tester: Address,
     pub tested: Address,
     pub kind: TestKind,
@@ -20,7 +20,7 @@ pub struct Test {
 
 /// The jurors and tests that are drawn for a round.
 #[derive(Debug, Clone)]
-pub struct Draw {
+pub(crate) struct Draw {
     /// The juror of each slot. Empty if no member is active.
     pub jurors: Vec<Address>,
     pub tests: Vec<Vec<Test>>,
@@ -29,7 +29,7 @@ pub struct Draw {
 
 impl Draw {
     /// Everything drawn for a round from the state of its anchor.
-    pub fn new(network: &Network, state: &SealedState, round: Round) -> Draw {
+    pub(crate) fn new(network: &Network, state: &SealedState, round: Round) -> Draw {
         let jurors = jurors(network, state, round);
         let slots = (0..network.clock.slots).map(Slot);
         let of = |slot: Slot| tests(network, state, round, slot, jurors.get(slot.0 as usize));
@@ -39,14 +39,14 @@ impl Draw {
     }
 
     /// All tests of the round, in their order.
-    pub fn all_tests(&self) -> impl Iterator<Item = (TestId, &Test)> {
+    pub(crate) fn all_tests(&self) -> impl Iterator<Item = (TestId, &Test)> {
         (0..).zip(&self.tests).flat_map(|(slot, tests)| {
             (0..).map(move |index| TestId { slot: Slot(slot), index }).zip(tests)
         })
     }
 
     /// Whether `hn` is the tester or the tested member of a test.
-    pub fn takes_part(&self, hn: &Address, id: TestId) -> bool {
+    pub(crate) fn takes_part(&self, hn: &Address, id: TestId) -> bool {
         let test =
             self.tests.get(id.slot.0 as usize).and_then(|tests| tests.get(id.index as usize));
         test.is_some_and(|test| [test.tester, test.tested].contains(hn))

@@ -14,7 +14,7 @@ use super::{CheckedBlock, Sealed, blocks_after_seal};
 
 /// Computes the figures of all members on a chain. `seals` are the seals below its tip, from
 /// genesis on. `after` are the members at the tip.
-pub fn figures(
+pub(crate) fn figures(
     network: &Network,
     chain: &[&CheckedBlock],
     seals: &[&Sealed],

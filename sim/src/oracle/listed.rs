@@ -14,7 +14,7 @@ use super::{CheckedBlock, Oracle, Sealed};
 
 /// A checkpoint with new voters that is listed in network files.
 #[derive(Debug, Clone)]
-pub struct Listing {
+pub(crate) struct Listing {
     pub seal: SealRef,
     block: BlockHash,
     round: Round,
@@ -23,7 +23,7 @@ pub struct Listing {
 
 impl Listing {
     /// The round and the voters from which later states count activity, in place of genesis.
-    pub fn round_and_voters(&self) -> (Round, &[Voter]) {
+    pub(crate) fn round_and_voters(&self) -> (Round, &[Voter]) {
         (self.round, &self.voters)
     }
 }
@@ -31,7 +31,7 @@ impl Listing {
 impl Oracle {
     /// Registers a checkpoint that operators will list. Returns the checkpoint as the oracle
     /// computes it from the block and the voters, or `None` if the previous seal is unknown.
-    pub fn list(&mut self, listed: &Listed) -> Option<Checkpoint> {
+    pub(crate) fn list(&mut self, listed: &Listed) -> Option<Checkpoint> {
         let Checkpoint { index, round, block, .. } = listed.checkpoint;
         let voters = listed.voters.clone()?;
         let before = self.previous_seal(&listed.checkpoint)?.checkpoint.id();
@@ -64,7 +64,7 @@ impl Oracle {
 
     /// Whether a checkpoint has been listed. Hosts with and without it then refuse each other's
     /// chains.
-    pub fn has_listing(&self) -> bool {
+    pub(crate) fn has_listing(&self) -> bool {
         self.listed.is_some()
     }
 

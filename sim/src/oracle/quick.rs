@@ -13,12 +13,12 @@ use super::{Oracle, Sealed};
 
 impl Sealed {
     /// Whether rules 2 apply to the seal after this one.
-    pub fn has_rules_2(&self) -> bool {
+    pub(crate) fn has_rules_2(&self) -> bool {
         has_rules_2(&self.state)
     }
 
     /// Whether a pace is set after this seal, so that records are sealed at once.
-    pub fn is_paced(&self) -> bool {
+    pub(crate) fn is_paced(&self) -> bool {
         pace_ms(&self.state) > 0
     }
 }
@@ -26,7 +26,11 @@ impl Sealed {
 impl Oracle {
     /// The two valid quick seals of `block` after the seal `before`: without a time, and with the
     /// block's timestamp.
-    pub fn quick_seals(&self, block: &BlockHash, before: &Sealed) -> Option<[Checkpoint; 2]> {
+    pub(crate) fn quick_seals(
+        &self,
+        block: &BlockHash,
+        before: &Sealed,
+    ) -> Option<[Checkpoint; 2]> {
         let (last, chain) = (self.blocks.get(block)?, self.chain(block));
         let round_seal = self.round_seals_up_to(&before.checkpoint.id())?.last()?.checkpoint;
         let mut since = chain.iter().filter(|it| it.point.height > round_seal.height);
@@ -51,7 +55,7 @@ impl Oracle {
     }
 
     /// The number of valid quick seals, and of valid blocks that share their parent's slot.
-    pub fn quick_counts(&self) -> (u64, u64) {
+    pub(crate) fn quick_counts(&self) -> (u64, u64) {
         let seals = self.seals.values().filter(|seal| seal.checkpoint.is_quick());
         let blocks = self.blocks.values().filter(|it| it.is_further && it.fault.is_none());
         (seals.count() as u64, blocks.count() as u64)

@@ -12,11 +12,11 @@ use hypernode_core::types::tx::{Body, Tx};
 use super::{CheckedBlock, Oracle};
 
 /// The topic under which simulated clients write calls to a program.
-pub const CALLS: &str = "sim:calls";
+pub(crate) const CALLS: &str = "sim:calls";
 
 /// A record of a block.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ChainRecord {
+pub(crate) struct ChainRecord {
     pub sender: PublicKey,
     pub number: u64,
     /// The round of the message that carries the record.
@@ -28,7 +28,7 @@ pub struct ChainRecord {
 }
 
 /// The record that a message carries, if any.
-pub fn record_of(message: &Tx) -> Option<ChainRecord> {
+pub(crate) fn record_of(message: &Tx) -> Option<ChainRecord> {
     let Body::Record(record) = &message.body else { return None };
     Some(ChainRecord {
         is_call: record.topic == CALLS,
@@ -41,7 +41,7 @@ pub fn record_of(message: &Tx) -> Option<ChainRecord> {
 }
 
 /// Counts each member's records on a chain. Simulated networks start without records.
-pub fn writers(chain: &[&CheckedBlock]) -> Vec<Writer> {
+pub(crate) fn writers(chain: &[&CheckedBlock]) -> Vec<Writer> {
     let mut counts: BTreeMap<PublicKey, u64> = BTreeMap::new();
     for record in chain.iter().flat_map(|block| &block.records) {
         *counts.entry(record.sender).or_default() += 1;

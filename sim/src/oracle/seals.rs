@@ -18,7 +18,7 @@ use super::state::{checkpoint_of, genesis_state, state_after};
 
 /// A valid seal, with the state that it seals.
 #[derive(Debug, Clone)]
-pub struct Sealed {
+pub(crate) struct Sealed {
     pub checkpoint: Checkpoint,
     /// The checkpoint id of the previous seal. Genesis has its own id here.
     pub before: Hash,
@@ -28,7 +28,7 @@ pub struct Sealed {
 
 impl Sealed {
     /// Whether a seal of `round` may follow this one. Any round may follow genesis.
-    pub fn may_precede(&self, round: Round) -> bool {
+    pub(crate) fn may_precede(&self, round: Round) -> bool {
         let is_open = self.checkpoint.is_quick() && self.checkpoint.round == round;
         self.checkpoint.index == 0 || self.checkpoint.round < round || is_open
     }
@@ -36,7 +36,7 @@ impl Sealed {
 
 /// The result of validating a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Certified {
+pub(crate) enum Certified {
     Yes,
     /// The certificate's block or the previous seal is not known yet.
     Unknown,
@@ -52,17 +52,17 @@ pub(super) fn genesis_seal(network: &Network) -> Sealed {
 
 impl Oracle {
     /// The valid seal with this checkpoint id.
-    pub fn sealed(&self, id: &Hash) -> Option<&Sealed> {
+    pub(crate) fn sealed(&self, id: &Hash) -> Option<&Sealed> {
         self.seals.get(id)
     }
 
     /// The valid seals with this index. There is more than one only if agreement is broken.
-    pub fn seals_at(&self, index: u64) -> impl Iterator<Item = &Sealed> {
+    pub(crate) fn seals_at(&self, index: u64) -> impl Iterator<Item = &Sealed> {
         self.seals.values().filter(move |seal| seal.checkpoint.index == index)
     }
 
     /// Validates a certificate. If that is not possible yet, keeps it to try again later.
-    pub fn certify(&mut self, certificate: &Quorum) -> Certified {
+    pub(crate) fn certify(&mut self, certificate: &Quorum) -> Certified {
         let id = certificate.checkpoint.id();
         if self.seals.contains_key(&id) {
             return Certified::Yes;
@@ -99,7 +99,7 @@ impl Oracle {
 
     /// Returns the waiting certificates that turned out invalid since the last call, with the
     /// reasons.
-    pub fn take_invalid_certificates(&mut self) -> Vec<(Hash, &'static str)> {
+    pub(crate) fn take_invalid_certificates(&mut self) -> Vec<(Hash, &'static str)> {
         std::mem::take(&mut self.invalid_certificates)
     }
 
@@ -166,7 +166,7 @@ impl Oracle {
 
     /// The state that a seal of `block` after the seal `before` would have. `None` while `before`
     /// is unknown.
-    pub fn state_at(&mut self, block: &BlockHash, before: &Hash) -> Option<Rc<SealedState>> {
+    pub(crate) fn state_at(&mut self, block: &BlockHash, before: &Hash) -> Option<Rc<SealedState>> {
         let key = (*block, *before);
         if let Some(state) = self.states.get(&key) {
             return Some(state.clone());
@@ -214,14 +214,18 @@ impl Oracle {
     }
 
     /// Computes, without the cache, the checkpoint of `block` after the seal `before`.
-    pub fn compute_checkpoint(&self, block: &BlockHash, before: &Hash) -> Option<Checkpoint> {
+    pub(crate) fn compute_checkpoint(
+        &self,
+        block: &BlockHash,
+        before: &Hash,
+    ) -> Option<Checkpoint> {
         let index = self.seals.get(before)?.checkpoint.index + 1;
         let point = self.blocks.get(block)?.point;
         Some(checkpoint_of(&self.compute_state(block, before, None)?, index, point))
     }
 
     /// All valid round checkpoints of `block` after the seal `before`.
-    pub fn checkpoints_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Checkpoint> {
+    pub(crate) fn checkpoints_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Checkpoint> {
         let index = self.seals.get(before).map(|seal| seal.checkpoint.index + 1);
         let point = self.blocks.get(block).map(|block| block.point);
         let (Some(index), Some(point)) = (index, point) else { return Vec::new() };
@@ -230,7 +234,7 @@ impl Oracle {
     }
 
     /// The voters on seal `index`: one list for each valid seal that may precede it.
-    pub fn voters_of(&self, index: u64) -> Vec<&[Voter]> {
+    pub(crate) fn voters_of(&self, index: u64) -> Vec<&[Voter]> {
         let before = index.checked_sub(1).map(|before| self.seals_at(before));
         before.into_iter().flatten().map(|seal| seal.state.voters.as_slice()).collect()
     }

@@ -48,7 +48,7 @@ fn genesis_round(network: &Network) -> Round {
     Round(network.first_round.0.saturating_sub(1))
 }
 
-pub fn genesis_state(network: &Network) -> SealedState {
+pub(crate) fn genesis_state(network: &Network) -> SealedState {
     let hns: Vec<Registered> = founders(network).into_values().collect();
     state_after(network, &hns, &[], &[], None)
 }
@@ -56,7 +56,7 @@ pub fn genesis_state(network: &Network) -> SealedState {
 /// Computes the state after the last block of `chain`, which must start at height 1. `registry` is
 /// sorted by address. `seals` are the earlier seals, from genesis on. If one of them is a listed
 /// checkpoint, `listed` has its round and voters, which take the place of genesis and the founders.
-pub fn state_after(
+pub(crate) fn state_after(
     network: &Network,
     registry: &[Registered],
     chain: &[&CheckedBlock],

@@ -1,4 +1,5 @@
-//! Prebuilt chains: valid blocks made without running a network, so that hosts can start with a history.
+//! Prebuilt chains: valid blocks made without running a network, so that hosts can start with a
+//! history.
 //!
 //! May import: no other scenario.
 
@@ -20,14 +21,14 @@ use crate::participants::Participants;
 
 /// A valid chain from genesis up.
 #[derive(Default)]
-pub struct PrebuiltChain {
+pub(crate) struct PrebuiltChain {
     pub blocks: Vec<Block>,
 }
 
 impl PrebuiltChain {
     /// Returns the first `kept` blocks of this chain, followed by a block for each slot of `rounds`
     /// that `forges` selects. The first block of a round has the heartbeats of all members.
-    pub fn extend(
+    pub(crate) fn extend(
         &self,
         participants: &Participants,
         kept: usize,
@@ -55,14 +56,14 @@ impl PrebuiltChain {
         PrebuiltChain { blocks }
     }
 
-    pub fn tip(&self, participants: &Participants) -> Point {
+    pub(crate) fn tip(&self, participants: &Participants) -> Point {
         self.blocks
             .last()
             .map_or_else(|| genesis(&participants.network), |block| block.header.point())
     }
 
     /// Bytes of all headers and bodies, encoded.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let size = |block: &Block| {
             codec::encode(&block.header).len() + codec::encode(&block.messages).len()
         };
@@ -70,7 +71,7 @@ impl PrebuiltChain {
     }
 
     /// A disk with this chain, as a node that followed it would have left it.
-    pub fn disk(&self, participants: &Participants) -> Disk {
+    pub(crate) fn disk(&self, participants: &Participants) -> Disk {
         let mut batch = Batch::default();
         let mut put = |table: Table, key: Vec<u8>, value: Vec<u8>| {
             batch.0.insert((table, key), Some(value));

@@ -16,13 +16,13 @@ use crate::honest_network::{adopted, all_sealed_round, round_ms, run_while, stat
 use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
-pub fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
+pub(crate) fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
     let setting = |(parameter, value)| Setting { parameter, value };
     switched(seed, slot_seconds, &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting))
 }
 
 /// How many records are final at a host.
-pub fn final_records(world: &World, host: usize) -> usize {
+pub(crate) fn final_records(world: &World, host: usize) -> usize {
     assert_eq!(world.checks.violations, []);
     let height = world.hosts[host].node().unwrap().sealed_height();
     let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
@@ -30,7 +30,7 @@ pub fn final_records(world: &World, host: usize) -> usize {
 }
 
 /// Writes one record, and returns the milliseconds until it is final there.
-pub fn write(world: &mut World, host: usize) -> u64 {
+pub(crate) fn write(world: &mut World, host: usize) -> u64 {
     let (since, before) = (world.now, final_records(world, host));
     world.write_texts(host, world.round().unwrap(), 1);
     let until = since + 3 * round_ms(world);

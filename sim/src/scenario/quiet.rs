@@ -17,7 +17,7 @@ use crate::honest_network::{adopted, honest_network, state_of};
 use crate::participants::NetworkSpec;
 use crate::world::World;
 
-pub const NODES: usize = 5;
+pub(crate) const NODES: usize = 5;
 const BEAT: u64 = 10;
 
 /// Five members that have decided on a beat every ten rounds.
@@ -26,7 +26,7 @@ fn quiet(seed: &str) -> World {
 }
 
 /// Five members in round 12, which have voted for `settings` in round 2.
-pub fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
+pub(crate) fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
     let mut spec = NetworkSpec { record_bytes: 1 << 20, strangers: 1, ..NetworkSpec::new(NODES) };
     (spec.slots, spec.slot_seconds) = (5, slot_seconds);
     (spec.activity_rounds, spec.voting_rounds) = (1, 3);
@@ -40,7 +40,7 @@ pub fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
 }
 
 /// Runs until the middle of the second slot of `round`.
-pub fn run_to(world: &mut World, round: u64) {
+pub(crate) fn run_to(world: &mut World, round: u64) {
     world.run_until(world.start_of(round) + world.participants.network.clock.slot_ms * 3 / 2);
 }
 
@@ -51,7 +51,7 @@ fn decide(world: &mut World, value: u64) {
     });
 }
 
-pub fn health(world: &World, host: usize) -> Health {
+pub(crate) fn health(world: &World, host: usize) -> Health {
     judge(&world.status(host).unwrap()).health
 }
 
@@ -63,7 +63,7 @@ fn rounds_with_blocks(world: &World, from: u64) -> Vec<u64> {
     rounds
 }
 
-pub fn assert_sound(mut world: World) {
+pub(crate) fn assert_sound(mut world: World) {
     world.check_disks();
     assert_eq!(world.checks.violations, []);
 }

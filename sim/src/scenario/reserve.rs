@@ -1,4 +1,5 @@
-//! How members get rid of one that writes too much: their disks keep a reserve, and their votes follow its seat.
+//! How members get rid of one that writes too much: their disks keep a reserve, and their votes
+//! follow its seat.
 //!
 //! May import: `quick`, `quiet`.
 
@@ -186,7 +187,8 @@ fn vote_to_drop_a_member_follows_its_seat_to_a_new_key() {
     }
     pass(&mut world, 6);
     assert!(is_member(&world, &present) && !is_member(&world, &former));
-    // Of the four voters that are left, three are needed. The first has voted before the change of keys.
+    // Of the four voters that are left, three are needed. The first has voted before the change of
+    // keys.
     vote_out(&mut world, 1..3, present);
     pass(&mut world, 4);
     assert!(!is_member(&world, &present));

@@ -1,4 +1,5 @@
-//! What else comes with rules 2: the switch, several decisions in one seal, long records, and private networks.
+//! What else comes with rules 2: the switch, several decisions in one seal, long records, and
+//! private networks.
 //!
 //! May import: `quick`, `quiet`.
 

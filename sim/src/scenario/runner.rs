@@ -1,5 +1,5 @@
-//! Runs the scenarios of attacks: makes a network in which nothing goes wrong but the attack, notes what its hosts do, and runs
-//! it until all honest hosts have sealed the last round.
+//! Runs the scenarios of attacks: makes a network in which nothing goes wrong but the attack, notes
+//! what its hosts do, and runs it until all honest hosts have sealed the last round.
 //!
 //! May import: no other scenario.
 
@@ -31,7 +31,7 @@ const DRAWS_MAX: u32 = 200;
 
 /// What the hosts received and did during an attack.
 #[derive(Default)]
-pub struct Observations {
+pub(crate) struct Observations {
     /// The host behind each disconnect or ban for misbehaviour.
     pub charged: Vec<usize>,
     /// For each block, the hosts that have stored it.
@@ -106,24 +106,24 @@ impl Observations {
     }
 
     /// Counts the honest hosts in `set`.
-    pub fn count_honest(set: Option<&BTreeSet<usize>>, world: &World) -> u64 {
+    pub(crate) fn count_honest(set: Option<&BTreeSet<usize>>, world: &World) -> u64 {
         let hosts = set.into_iter().flatten();
         hosts.filter(|host| world.hosts[**host].honest).count() as u64
     }
 
     /// How often honest hosts have disconnected or banned a peer for misbehaviour.
-    pub fn charges(&self, world: &World) -> u64 {
+    pub(crate) fn charges(&self, world: &World) -> u64 {
         self.charged.iter().filter(|host| world.hosts[**host].honest).count() as u64
     }
 }
 
 /// A network with short slots. With as many slots as nodes, every member is a juror in each round.
-pub fn spec(nodes: usize, slots: u32) -> NetworkSpec {
+pub(crate) fn spec(nodes: usize, slots: u32) -> NetworkSpec {
     NetworkSpec { slots, slot_seconds: 20, ..NetworkSpec::new(nodes) }
 }
 
 /// The first network of the seed that suits a scenario.
-pub fn participants(
+pub(crate) fn participants(
     seed: &str,
     spec: &NetworkSpec,
     suits: impl Fn(&Participants) -> bool,
@@ -138,7 +138,7 @@ pub fn participants(
 
 /// Creates a world without faults, and the observations that it fills. All hosts but the first
 /// `absent` start shortly before round 0.
-pub fn world(
+pub(crate) fn world(
     seed: &str,
     participants: Rc<Participants>,
     absent: usize,
@@ -159,7 +159,7 @@ pub fn world(
 }
 
 /// The host that proposes in the first view of the first instance.
-pub fn first_proposer(participants: &Participants) -> usize {
+pub(crate) fn first_proposer(participants: &Participants) -> usize {
     use hypernode_core::rules::quorum::Electorate;
     let state = &participants.anchor.state;
     let electorate = Electorate::new(&state.voters);
@@ -170,7 +170,7 @@ pub fn first_proposer(participants: &Participants) -> usize {
 
 /// Runs until every honest host has sealed the last round, or a few slots longer at most, and then
 /// checks seals and disks.
-pub fn finish(world: &mut World, rounds: u64) {
+pub(crate) fn finish(world: &mut World, rounds: u64) {
     let clock = world.participants.network.clock;
     let last = Round(rounds - 1);
     world.run_until(world.start_of(rounds) - clock.slot_ms / 2);
@@ -185,7 +185,7 @@ pub fn finish(world: &mut World, rounds: u64) {
 }
 
 /// The seals of the first honest host, from genesis on.
-pub fn seals(world: &World) -> Vec<Checkpoint> {
+pub(crate) fn seals(world: &World) -> Vec<Checkpoint> {
     let honest = world.hosts.iter().position(|host| host.honest);
     let mut at = honest.and_then(|host| world.checks.seals.adopted(host)).map(Checkpoint::id);
     let mut list = Vec::new();

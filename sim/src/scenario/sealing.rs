@@ -1,5 +1,5 @@
-//! What agreement costs when nothing goes wrong: how long after the last slot of a round its certificate is there, and the
-//! bytes of votes.
+//! What agreement costs when nothing goes wrong: how long after the last slot of a round its
+//! certificate is there, and the bytes of votes.
 //!
 //! May import: no other scenario.
 
@@ -55,8 +55,8 @@ impl Sealing {
     }
 }
 
-/// What is simulated: hosts with links of `link_ms` one way and up to a fifth more, the main network's dial lists and length
-/// of a slot, no faults.
+/// What is simulated: hosts with links of `link_ms` one way and up to a fifth more, the main
+/// network's dial lists and length of a slot, no faults.
 #[derive(Debug, Clone, Copy)]
 pub struct Trial {
     pub nodes: usize,

@@ -17,7 +17,7 @@ use crate::network::other_end;
 
 /// A rule that drops the votes of one step while the connections stay open.
 #[derive(Debug, Clone)]
-pub struct Loss {
+pub(crate) struct Loss {
     pub index: u64,
     pub step: Step,
     /// For each host, whether the votes sent to it are dropped.
@@ -30,7 +30,7 @@ pub struct Loss {
 
 impl World {
     /// Cuts a host's power. It stays off until it is started again.
-    pub fn switch_off(&mut self, host: usize) {
+    pub(crate) fn switch_off(&mut self, host: usize) {
         self.trace.mark(self.now, host, "off");
         self.hosts[host].should_run = false;
         if self.hosts[host].supervisor.is_some() {
@@ -40,7 +40,7 @@ impl World {
     }
 
     /// Ends a host's process, and starts it again after `after_ms`.
-    pub fn restart(&mut self, host: usize, after_ms: u64) {
+    pub(crate) fn restart(&mut self, host: usize, after_ms: u64) {
         self.trace.mark(self.now, host, "restart");
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, false);
@@ -49,8 +49,9 @@ impl World {
         self.excuse_all_hosts();
     }
 
-    /// The operator stops a node, which says goodbye to its peers. It stays off until it is started again.
-    pub fn stop(&mut self, host: usize) {
+    /// The operator stops a node, which says goodbye to its peers. It stays off until it is started
+    /// again.
+    pub(crate) fn stop(&mut self, host: usize) {
         self.trace.mark(self.now, host, "stop");
         self.note_down(host, true);
         self.hosts[host].should_run = false;
@@ -67,7 +68,7 @@ impl World {
 
     /// Takes a host's internet connection down or up. The host keeps running, and no node is
     /// notified.
-    pub fn set_line_dead(&mut self, host: usize, is_dead: bool) {
+    pub(crate) fn set_line_dead(&mut self, host: usize, is_dead: bool) {
         if std::mem::replace(&mut self.hosts[host].is_line_dead, is_dead) == is_dead {
             return;
         }
@@ -82,13 +83,13 @@ impl World {
     }
 
     /// Sends a message from a host to all its peers, bypassing its node.
-    pub fn broadcast(&mut self, host: usize, message: Message) {
+    pub(crate) fn broadcast(&mut self, host: usize, message: Message) {
         let peers = self.ready_peers(host);
         self.inject_effects(host, vec![Effect::Send { peers, message: Rc::new(message) }]);
     }
 
     /// Gives a host a new IP address. Its old connections fall silent, and neither end is notified.
-    pub fn change_address(&mut self, host: usize, ip: IpAddr) {
+    pub(crate) fn change_address(&mut self, host: usize, ip: IpAddr) {
         self.trace.mark(self.now, host, "move");
         self.hosts[host].endpoint.ip = ip;
         for peer in self.net.connections(host) {
@@ -99,18 +100,18 @@ impl World {
         self.excuse_all_hosts();
     }
 
-    pub fn deliver_ledger_news(&mut self, host: usize, news: LedgerNews) {
+    pub(crate) fn deliver_ledger_news(&mut self, host: usize, news: LedgerNews) {
         self.deliver(host, Event::Ledger(news), 0);
     }
 
-    pub fn schedule_crash(&mut self, host: usize, crash: Crash) {
+    pub(crate) fn schedule_crash(&mut self, host: usize, crash: Crash) {
         self.hosts[host].crash = Some(crash);
         self.excuse_all_hosts();
     }
 
     /// Partitions the network. `sides` has the side of each host. If `resets` is set, connections
     /// across the partition end at once and lose their frames in flight. Otherwise they time out.
-    pub fn split(&mut self, sides: &[usize], resets: bool) {
+    pub(crate) fn split(&mut self, sides: &[usize], resets: bool) {
         self.trace.mark(self.now, 0, "split");
         let paths = paths_across(sides);
         self.cut_paths(&paths);
@@ -121,7 +122,7 @@ impl World {
     }
 
     /// Heals a partition that `split` has made.
-    pub fn rejoin(&mut self, sides: &[usize]) {
+    pub(crate) fn rejoin(&mut self, sides: &[usize]) {
         self.trace.mark(self.now, 0, "rejoin");
         self.heal_paths(&paths_across(sides));
         self.excuse_all_hosts();

@@ -8,7 +8,7 @@ use super::{Task, World};
 
 /// A partition that the first message of a voting step triggers.
 #[derive(Debug, Clone, Copy)]
-pub struct StepCut {
+pub(crate) struct StepCut {
     /// The index of the fault in the plan.
     pub fault: usize,
     step: CutTrigger,

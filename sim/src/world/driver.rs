@@ -1,5 +1,5 @@
-//! The driver of each host: events into its node, and its effects carried out, until a crash. The [`Supervisor`] says in which
-//! order, and what follows when a barrier fails.
+//! The driver of each host: events into its node, and its effects carried out, until a crash. The
+//! [`Supervisor`] says in which order, and what follows when a barrier fails.
 
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Fault as PeerFault};
@@ -218,8 +218,9 @@ impl World {
                 self.trace.ticket(index, ticket);
                 self.dial_relay(index, endpoint, ticket, is_dialler);
             }
-            // The contract lets a driver skip what it does not know. `Punch` is skipped: these routers remember no dead connection,
-            // so the dials between the listening ports get through wherever it would.
+            // The contract lets a driver skip what it does not know. `Punch` is skipped: these
+            // routers remember no dead connection, so the dials between the listening ports get
+            // through wherever it would.
             _ => {}
         }
         Ok(())

@@ -156,7 +156,7 @@ impl World {
         }
     }
 
-    pub fn step_clock(&mut self, index: usize, ms: i64) {
+    pub(crate) fn step_clock(&mut self, index: usize, ms: i64) {
         self.hosts[index].clock.step(ms);
         self.hosts[index].record_clock_step(self.now, ms);
     }

@@ -21,7 +21,7 @@ const DECODED_ONE_IN: u64 = 61;
 
 /// How a connection was established.
 #[derive(Debug, Clone, Copy)]
-pub enum Origin {
+pub(crate) enum Origin {
     /// By a dial to this endpoint, whose port is open.
     Dialled(Endpoint),
     /// By a dial from the listening port, through a hole in the router of this endpoint.
@@ -70,14 +70,16 @@ impl World {
         self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
     }
 
-    /// A dial from the listening port has timed out, unless the other side's dial has ended it before.
+    /// A dial from the listening port has timed out, unless the other side's dial has ended it
+    /// before.
     pub(super) fn punch_failed(&mut self, process: Process, endpoint: Endpoint) {
         if self.process(process.host) == process {
             self.end_punch(process.host, endpoint, self.now - DIAL_TIMEOUT_MS);
         }
     }
 
-    /// Tells a host that its dial from the listening port has failed, if it still waits for one that began by this time.
+    /// Tells a host that its dial from the listening port has failed, if it still waits for one
+    /// that began by this time.
     fn end_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
         let Host { incarnation, endpoint: own, .. } = self.hosts[host];
         if self.holes.end_dial(own, endpoint, incarnation, dialled_by) {

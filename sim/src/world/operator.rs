@@ -1,14 +1,16 @@
 //! What operators do after faults that no node can recover from alone (`docs/operate/recovery.md`).
 //!
-//! Voters sign a seal and keep its block; then the databases of all who had both are replaced by older copies. Their votes bind them
-//! to a block that nobody has any more, so this index is never sealed again. It takes a network of one or two members. The
-//! way out is a checkpoint for the index in the network file, as for voters that are gone for good. If several seals are
-//! lost, each needs a checkpoint of its own.
+//! Voters sign a seal and keep its block; then the databases of all who had both are replaced by
+//! older copies. Their votes bind them to a block that nobody has any more, so this index is never
+//! sealed again. It takes a network of one or two members. The way out is a checkpoint for the
+//! index in the network file, as for voters that are gone for good. If several seals are lost, each
+//! needs a checkpoint of its own.
 //!
-//! The same is needed when a voter has locked a checkpoint, and the only copy of the prepare quorum was in the database that it has lost.
-//! It prepares nothing else, and nobody can propose that checkpoint again. If the others are no quorum without it, each view fails.
-//! And it is needed when that database had the only copy of a certificate: a voter that has gone on to the next seal never votes on
-//! the one before again.
+//! The same is needed when a voter has locked a checkpoint, and the only copy of the prepare quorum
+//! was in the database that it has lost. It prepares nothing else, and nobody can propose that
+//! checkpoint again. If the others are no quorum without it, each view fails. And it is needed when
+//! that database had the only copy of a certificate: a voter that has gone on to the next seal
+//! never votes on the one before again.
 
 use std::rc::Rc;
 
@@ -25,13 +27,14 @@ use crate::host::Host;
 /// The voters of a listed checkpoint are the members that were heard within this many rounds before
 /// it.
 const SEEN_ROUNDS: u64 = 3;
-/// A peer may still have a lost prepare quorum in memory, or the voters may agree without it. Operators wait this many slots for that.
+/// A peer may still have a lost prepare quorum in memory, or the voters may agree without it.
+/// Operators wait this many slots for that.
 const OPERATOR_WAIT_SLOTS: u64 = 10;
 
 impl World {
     /// Lists a checkpoint if sealing is stuck because a seal or a quorum was lost. Runs again a
     /// slot later if there is no block to list yet, or if a further seal is lost.
-    pub fn recover_by_operators(&mut self) {
+    pub(crate) fn recover_by_operators(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
             let is_stuck = |host| self.has_lost_its_quorum(host) || self.has_lost_certificate(host);
             if !self.needs_one_of(is_stuck) {
@@ -56,8 +59,9 @@ impl World {
             .add(self.now + self.participants.network.clock.slot_ms, Task::RecoverByOperators);
     }
 
-    /// A node that has been sent the lost seal waits for its block, and forges nothing. If its old copy has no block above its own last
-    /// seal, there is nothing to list. So the copy is put back once more, and all others are kept away until the node has forged.
+    /// A node that has been sent the lost seal waits for its block, and forges nothing. If its old
+    /// copy has no block above its own last seal, there is nothing to list. So the copy is put back
+    /// once more, and all others are kept away until the node has forged.
     fn make_founder_forget_lost_seal(&mut self) {
         let [founder] = self.honest_hosts().collect::<Vec<_>>()[..] else { return };
         let host = &self.hosts[founder];
@@ -79,7 +83,7 @@ impl World {
     }
 
     /// Adds a checkpoint to a host's network file, and restarts the host.
-    pub fn restart_with_checkpoint(&mut self, host: usize, listed: &Listed) {
+    pub(crate) fn restart_with_checkpoint(&mut self, host: usize, listed: &Listed) {
         let present = self.hosts[host].network.as_ref().unwrap_or(&self.participants.network);
         let mut network = Network::clone(present);
         if !network.checkpoints.contains(listed) {
@@ -94,7 +98,8 @@ impl World {
         self.restart(host, 3_000);
     }
 
-    /// Whether no honest host has the block of the newest seal. Somebody may still have the seal itself, which is of no use alone.
+    /// Whether no honest host has the block of the newest seal. Somebody may still have the seal
+    /// itself, which is of no use alone.
     fn is_newest_seal_lost(&self) -> bool {
         let newest: Vec<Checkpoint> = self.checks.newest_certified();
         let has = |seal: &Checkpoint| {
@@ -104,8 +109,9 @@ impl World {
         !newest.is_empty() && !newest.iter().any(has)
     }
 
-    /// Whether a founder that seals without the others, with more than two thirds of the weight, has committed to a checkpoint,
-    /// and its database has lost that. Its key stays bound to what nobody can propose any more.
+    /// Whether a founder that seals without the others, with more than two thirds of the weight,
+    /// has committed to a checkpoint, and its database has lost that. Its key stays bound to what
+    /// nobody can propose any more.
     fn is_lone_founder_bound(&self) -> bool {
         let founders = &self.participants.network.founders;
         let total = founders.iter().map(|founder| u64::from(founder.weight)).sum();
@@ -132,8 +138,9 @@ impl World {
         !is_sealed && !quorum.as_ref().is_some_and(has_block)
     }
 
-    /// Whether a host with an old database is locked in an open instance, and no honest host has stored a prepare quorum that it could
-    /// follow. A node that loses its quorum in any other way has a fault, which operators must not hide.
+    /// Whether a host with an old database is locked in an open instance, and no honest host has
+    /// stored a prepare quorum that it could follow. A node that loses its quorum in any other way
+    /// has a fault, which operators must not hide.
     fn has_lost_its_quorum(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
         let Some(vote) = disk.signed.vote.filter(|_| disk.restores > 0) else { return false };
@@ -146,7 +153,8 @@ impl World {
         !self.hosts.iter().filter(|host| host.honest).any(can_help)
     }
 
-    /// Whether a host with an old database has voted on a seal, and no honest host has the certificate of the seal before.
+    /// Whether a host with an old database has voted on a seal, and no honest host has the
+    /// certificate of the seal before.
     fn has_lost_certificate(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
         let vote = disk.signed.vote.filter(|vote| disk.restores > 0 && vote.index > 1);
@@ -154,8 +162,9 @@ impl World {
         !self.hosts.iter().any(|host| host.honest && host.disk.get(Table::Seals, &key).is_some())
     }
 
-    /// What `hypernode network checkpoint` prints for the last round that is over. A node that waits for a lost block has forged nothing
-    /// for long: then the rounds are counted from its last block.
+    /// What `hypernode network checkpoint` prints for the last round that is over. A node that
+    /// waits for a lost block has forged nothing for long: then the rounds are counted from its
+    /// last block.
     fn checkpoint_to_list(&self) -> Option<Listed> {
         let over = Round(self.round()?.0.checked_sub(1)?);
         self.honest_hosts().find_map(|index| {

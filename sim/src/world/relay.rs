@@ -1,5 +1,5 @@
-//! Relays: a host with an open port joins two connections that show it the same ticket. The result is one connection of the
-//! network, which goes through that host.
+//! Relays: a host with an open port joins two connections that show it the same ticket. The result
+//! is one connection of the network, which goes through that host.
 
 use hypernode_core::contract::event::step::TICKET_MS;
 use hypernode_core::contract::event::{Fault, PeerId};
@@ -13,7 +13,7 @@ use crate::network::{CUT_TIMEOUT_MS, Process};
 use crate::router::Router;
 
 /// A ticket that a relay has given out.
-pub struct OpenTicket {
+pub(crate) struct OpenTicket {
     /// The relaying host and its incarnation.
     relay: Process,
     pair: [PublicKey; 2],
@@ -24,13 +24,14 @@ pub struct OpenTicket {
 
 /// A node that presents a ticket to a relay.
 #[derive(Debug, Clone, Copy)]
-pub struct TicketHolder {
+pub(crate) struct TicketHolder {
     process: Process,
     is_dialler: bool,
 }
 
 impl World {
-    /// A relay gives out a ticket for a pair of members. Their earlier ticket and their connection through it end.
+    /// A relay gives out a ticket for a pair of members. Their earlier ticket and their connection
+    /// through it end.
     pub(super) fn open_relay(&mut self, host: usize, ticket: Ticket, pair: [PublicKey; 2]) {
         let (relay, now) = (self.process(host), self.now);
         self.tickets.retain(|_, open| now < open.until && (open.relay, open.pair) != (relay, pair));
@@ -62,7 +63,8 @@ impl World {
         self.queue.add(self.now + delay, Task::ShowTicket { relay, ticket, holder });
     }
 
-    /// A ticket arrives at a relay. When it does for the second time, its holders begin their handshake.
+    /// A ticket arrives at a relay. When it does for the second time, its holders begin their
+    /// handshake.
     pub(super) fn show_ticket(&mut self, relay: usize, ticket: Ticket, holder: TicketHolder) {
         let relay = self.process(relay);
         let Some(open) = self.tickets.get_mut(&ticket) else { return };

@@ -16,8 +16,9 @@ use crate::participants::Participants;
 pub(super) const BLOCKING_REQUEST: RequestId = RequestId(u64::MAX);
 
 impl World {
-    /// A client of some host submits made-up reports on that host's tests of a round. If the client is faster than the node with its own
-    /// reports, they get into the chain. So the figures are compared for all that the two sides of a test can say.
+    /// A client of some host submits made-up reports on that host's tests of a round. If the client
+    /// is faster than the node with its own reports, they get into the chain. So the figures are
+    /// compared for all that the two sides of a test can say.
     pub(super) fn submit(&mut self, round: Round, draw: u64) {
         let mut rng = Rng::from_text(&draw.to_string());
         let host = rng.index(self.participants.nodes);
@@ -28,8 +29,9 @@ impl World {
         });
     }
 
-    /// A client submits reports on the tests of its host in a round. `say` gives the outcome and the time of each, or leaves it out.
-    pub fn submit_reports(
+    /// A client submits reports on the tests of its host in a round. `say` gives the outcome and
+    /// the time of each, or leaves it out.
+    pub(crate) fn submit_reports(
         &mut self,
         host: usize,
         round: Round,
@@ -54,17 +56,18 @@ impl World {
     }
 
     /// The operator of a host votes on a decision, or takes a vote back.
-    pub fn vote(&mut self, host: usize, round: Round, decision: Decision, is_for: bool) {
+    pub(crate) fn vote(&mut self, host: usize, round: Round, decision: Decision, is_for: bool) {
         self.request(host, round, Request::Vote { decision, is_for });
     }
 
     /// The operator of a host votes for a value of a parameter.
-    pub fn vote_on_setting(&mut self, host: usize, round: Round, setting: Setting) {
+    pub(crate) fn vote_on_setting(&mut self, host: usize, round: Round, setting: Setting) {
         self.vote(host, round, Decision::Set(setting), true);
     }
 
-    /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and on the name.
-    pub fn vote_on_a_name(&mut self, host: usize, round: Round, draw: u64) {
+    /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and
+    /// on the name.
+    pub(crate) fn vote_on_a_name(&mut self, host: usize, round: Round, draw: u64) {
         let founders = &self.participants.network.founders;
         let about = usize::try_from(round.0).expect("few rounds") % founders.len();
         let member = self.participants.network.address_of(&founders[about].public_key);
@@ -75,12 +78,12 @@ impl World {
     }
 
     /// Writes `count` records with distinct texts through a host.
-    pub fn write_texts(&mut self, host: usize, round: Round, count: usize) {
+    pub(crate) fn write_texts(&mut self, host: usize, round: Round, count: usize) {
         (0..count).for_each(|_| self.write_padded(host, round, 0));
     }
 
     /// Writes one record through a host, with its text padded to `bytes`.
-    pub fn write_padded(&mut self, host: usize, round: Round, bytes: usize) {
+    pub(crate) fn write_padded(&mut self, host: usize, round: Round, bytes: usize) {
         let id = RequestId(self.request_rounds.len() as u64);
         let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
         self.texts.insert(id, content.clone());

@@ -21,7 +21,7 @@ const CUT_OFF_REASONS: [&str; 2] = ["no_peers", "few_peers"];
 impl World {
     /// Starts a watch client for each member. Their alerts are checked from `checked_from` on. Call
     /// this before any host runs.
-    pub fn watch_members(&mut self, checked_from: u64) {
+    pub(crate) fn watch_members(&mut self, checked_from: u64) {
         let nodes = self.participants.nodes;
         self.alarms = Alarms::new(nodes, checked_from);
         self.clients = (0..nodes).map(|_| WatchClient::default()).collect();
@@ -31,8 +31,9 @@ impl World {
         }
     }
 
-    /// The relay of the connection between two hosts, or `Some(None)` if it is direct. Nothing if they are not connected.
-    pub fn route(&self, from: usize, to: usize) -> Option<Option<usize>> {
+    /// The relay of the connection between two hosts, or `Some(None)` if it is direct. Nothing if
+    /// they are not connected.
+    pub(crate) fn route(&self, from: usize, to: usize) -> Option<Option<usize>> {
         let ready = self.ready_peers(from);
         let peers = self.net.between(from, to).into_iter().filter(|peer| ready.contains(peer));
         peers.map(|peer| self.net.relay(peer).map(|relay| relay.host)).min()

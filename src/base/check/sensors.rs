@@ -1,7 +1,7 @@
 //! Reads the temperature and the state of the power supply from sysfs.
 //!
-//! Many boards cannot tell one or the other. A missing line would look like "all is well", so a board gets a note instead. A PC gets
-//! none: nobody expects it to report its power supply.
+//! Many boards cannot tell one or the other. A missing line would look like "all is well", so a
+//! board gets a note instead. A PC gets none: nobody expects it to report its power supply.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ const POWER_ACTION: &str =
     "use the power supply made for the board: databases break when power is short";
 
 /// Checks temperature and power supply. `sys` is where sysfs is mounted.
-pub fn check(sys: &Path) -> Vec<Finding> {
+pub(crate) fn check(sys: &Path) -> Vec<Finding> {
     // A device tree describes a board. PCs and servers have ACPI.
     let is_board = sys.join("firmware/devicetree/base/model").exists();
     let note = |subject, message: &str, action: &str| {
@@ -56,7 +56,8 @@ fn temperature(sys: &Path) -> Option<Finding> {
     })
 }
 
-/// The alarm of the driver raspberrypi-hwmon, which covers the last two seconds. Debian builds its kernels without that driver.
+/// The alarm of the driver raspberrypi-hwmon, which covers the last two seconds. Debian builds its
+/// kernels without that driver.
 fn voltage_alarm(sys: &Path) -> Option<Finding> {
     let mut monitors = entries(sys.join("class/hwmon"));
     let monitor = monitors.find(|it| read(it, "name").as_deref() == Some("rpi_volt"))?;
@@ -67,8 +68,9 @@ fn voltage_alarm(sys: &Path) -> Option<Finding> {
     }
 }
 
-/// The bits of a Raspberry Pi's firmware: 0 if the voltage is too low now, 16 if it has been. Only Raspberry Pi's own kernels show
-/// them. Those that also have the alarm call this file deprecated, and log a kernel warning when it is read.
+/// The bits of a Raspberry Pi's firmware: 0 if the voltage is too low now, 16 if it has been. Only
+/// Raspberry Pi's own kernels show them. Those that also have the alarm call this file deprecated,
+/// and log a kernel warning when it is read.
 fn firmware_voltage(sys: &Path) -> Option<Finding> {
     let mut devices = entries(sys.join("bus/platform/drivers/raspberrypi-firmware"));
     let text = devices.find_map(|device| read(&device, "get_throttled"))?;

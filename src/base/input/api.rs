@@ -1,4 +1,5 @@
-//! Asking a running node, over its Unix socket or its HTTP port: which one, and what its answers mean for a command.
+//! Asking a running node, over its Unix socket or its HTTP port: which one, and what its answers
+//! mean for a command.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ pub(crate) const TOKEN: &str = "HYPERNODE_TOKEN";
 
 /// A command's client for the API of one node.
 #[derive(Debug)]
-pub struct Api {
+pub(crate) struct Api {
     /// The path of the node's socket. For a remote node it holds the URL, which only messages use.
     socket: PathBuf,
     remote: Option<Remote>,
@@ -51,15 +52,15 @@ struct Reason {
 
 impl Api {
     /// The node of `--api SOCKET`, of `--config FILE`, or the installed one.
-    pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Api, Failure> {
+    pub(crate) fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Api, Failure> {
         if let (Some(url), None) =
             (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
         {
             let remote = remote("--api", url, variable(TOKEN))?;
             let socket = format!("http://{}", remote.host).into();
-            return Ok(Api { socket, remote: Some(remote), time: client::TIME });
+            return Ok(Api { socket, remote: Some(remote), time: client::DEFAULT_TIMEOUT });
         }
-        let local = |socket| Api { socket, remote: None, time: client::TIME };
+        let local = |socket| Api { socket, remote: None, time: client::DEFAULT_TIMEOUT };
         match (api, config) {
             (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
             (Some(socket), None) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
@@ -76,18 +77,18 @@ impl Api {
     }
 
     /// Sends a GET, and returns the JSON text of the answer without a line end.
-    pub fn text(&self, path: &str) -> Result<String, Failure> {
+    pub(crate) fn text(&self, path: &str) -> Result<String, Failure> {
         self.ask(path, None, None)
     }
 
     /// Sends a body as JSON. The result is the JSON text of the answer, without a line end.
-    pub fn post<T: Serialize>(&self, path: &str, body: &T) -> Result<String, Failure> {
+    pub(crate) fn post<T: Serialize>(&self, path: &str, body: &T) -> Result<String, Failure> {
         self.post_once(path, None, body)
     }
 
     /// Like [`Api::post`], with an idempotency key: the node carries out requests with the same key
     /// only once.
-    pub fn post_once<T: Serialize>(
+    pub(crate) fn post_once<T: Serialize>(
         &self,
         path: &str,
         key: Option<&str>,
@@ -110,12 +111,12 @@ impl Api {
     }
 
     /// Sends a GET, and parses the answer.
-    pub fn value<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+    pub(crate) fn value<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         parse(&self.text(path)?)
     }
 
     /// The status of the node. Fails with the node's reasons if its storage has failed.
-    pub fn status(&self) -> Result<Status, Failure> {
+    pub(crate) fn status(&self) -> Result<Status, Failure> {
         let StatusDocument { status, verdict, .. } = self.value("/v1/status")?;
         status.ok_or_else(|| {
             let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
@@ -124,7 +125,7 @@ impl Api {
     }
 
     /// Why no seal can be expected at present, if the node says so.
-    pub fn why_no_seal(&self) -> Option<String> {
+    pub(crate) fn why_no_seal(&self) -> Option<String> {
         let StatusDocument { verdict, .. } = self.value("/v1/status").ok()?;
         health::why_no_seal(&verdict).map(str::to_owned)
     }
@@ -138,8 +139,8 @@ impl Api {
     }
 
     /// Has the node read its configuration and its network file again.
-    pub fn reload(&self) -> Result<(), Failure> {
-        let process = client::process_of(&self.socket).map_err(|error| self.unreachable(&error))?;
+    pub(crate) fn reload(&self) -> Result<(), Failure> {
+        let process = client::server_pid(&self.socket).map_err(|error| self.unreachable(&error))?;
         kill_process(process, Signal::HUP).map_err(|error| {
             Failure::new(
                 Exit::Permission,
@@ -152,12 +153,12 @@ impl Api {
     }
 
     /// The version of the program that the node runs.
-    pub fn version(&self) -> Result<String, Failure> {
+    pub(crate) fn version(&self) -> Result<String, Failure> {
         self.value("/v1/status").map(|StatusDocument { version, .. }| version)
     }
 
     /// The block of the best chain at a height; nothing above its tip.
-    pub fn point_at(&self, height: Height) -> Result<Option<Point>, Failure> {
+    pub(crate) fn point_at(&self, height: Height) -> Result<Option<Point>, Failure> {
         let path = format!("/v1/headers?start={height}&count=1");
         let answer: HeadersDocument = self.value(&path)?;
         let hash = answer.headers.first().and_then(|header| header.hash);
@@ -165,7 +166,7 @@ impl Api {
     }
 
     /// Prints the answer as it is, which is the JSON form of most commands.
-    pub fn print(&self, path: &str, out: &mut Output) -> Outcome {
+    pub(crate) fn print(&self, path: &str, out: &mut Output) -> Outcome {
         out.line(self.text(path)?)?;
         Ok(Exit::Done)
     }
@@ -260,7 +261,7 @@ fn answer_text(answer: Answer) -> Result<String, Failure> {
 }
 
 /// Parses the JSON text of a node's answer.
-pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
+pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
     serde_json::from_str(text).map_err(|error| malformed().because(&error))
 }
 

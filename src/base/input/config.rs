@@ -1,6 +1,7 @@
 //! Configuration of a node: raw texts in, checked values out. Every error names its source.
 //!
-//! Relative paths count from the directory of the configuration file, so that a directory can be moved as a whole.
+//! Relative paths count from the directory of the configuration file, so that a directory can be
+//! moved as a whole.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -58,7 +59,8 @@ pub struct Config {
     pub listen: Endpoint,
     /// Where other nodes listen, for a node that knows nobody yet.
     pub peers: Vec<HostPort>,
-    /// The name or address under which other members should dial this node, if the operator has configured one.
+    /// The name or address under which other members should dial this node, if the operator has
+    /// configured one.
     pub public: Option<HostPort>,
     pub discovery: DiscoveryOptions,
     /// Where the owner wants to be told when the node is away.
@@ -136,8 +138,8 @@ impl NodeSettings {
     }
 }
 
-/// The texts that `--config` and the environment give. Without `--config` the file of an installed node counts, if there
-/// is one, and otherwise that in the present directory.
+/// The texts that `--config` and the environment give. Without `--config` the file of an installed
+/// node counts, if there is one, and otherwise that in the present directory.
 #[derive(Debug)]
 pub struct Layers {
     pub raw: Raw,

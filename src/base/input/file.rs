@@ -11,12 +11,12 @@ use crate::shell::disk::draft::Draft;
 use crate::shell::disk::{directory, file_permissions, text_encoding};
 
 /// Reads a text file of at most `most` bytes. `what` names the file in error messages.
-pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     read_as(path, most, what, text_encoding::decode)
 }
 
 /// Like [`read`], but accepts any encoding. It is for files in which only ASCII matters.
-pub fn read_leniently(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+pub(crate) fn read_leniently(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     read_as(path, most, what, |bytes| Ok(text_encoding::decode_leniently(&bytes)))
 }
 
@@ -53,7 +53,7 @@ fn bytes(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Whether a file exists. Lacking the permission to find out is an error.
-pub fn exists(path: &Path) -> Result<bool, Failure> {
+pub(crate) fn exists(path: &Path) -> Result<bool, Failure> {
     path.try_exists().map_err(|error| {
         let message = format!("{} cannot be looked for", path.display());
         io_failure("file", message, &error)
@@ -61,12 +61,12 @@ pub fn exists(path: &Path) -> Result<bool, Failure> {
 }
 
 /// Reads at most `most` bytes of text from standard input.
-pub fn read_stdin(most: u64) -> Result<String, Failure> {
+pub(crate) fn read_stdin(most: u64) -> Result<String, Failure> {
     text_encoding::decode(read_stdin_bytes(most)?).map_err(|error| unreadable_input(&error))
 }
 
 /// Reads standard input, and fails if it has more than `most` bytes.
-pub fn read_stdin_bytes(most: u64) -> Result<Vec<u8>, Failure> {
+pub(crate) fn read_stdin_bytes(most: u64) -> Result<Vec<u8>, Failure> {
     let bytes = bytes(io::stdin(), most + 1).map_err(|error| unreadable_input(&error))?;
     if bytes.len() as u64 > most {
         let message = format!("standard input has more than {most} bytes");
@@ -84,7 +84,7 @@ fn unreadable_input(error: &io::Error) -> Failure {
 }
 
 /// Fails now if a new file of this name could not be made later.
-pub fn check_creatable(path: &Path, what: &str) -> Result<(), Failure> {
+pub(crate) fn check_creatable(path: &Path, what: &str) -> Result<(), Failure> {
     let is_free = match std::fs::symlink_metadata(path) {
         Ok(_) => Err(ErrorKind::AlreadyExists.into()),
         Err(error) if error.kind() == ErrorKind::NotFound && path.file_name().is_some() => Ok(()),
@@ -99,9 +99,9 @@ pub fn check_creatable(path: &Path, what: &str) -> Result<(), Failure> {
 }
 
 /// Atomically replaces a file's contents. Owner and mode are kept, and a symlink is followed.
-pub fn rewrite(path: &Path, text: &str) -> Result<(), Failure> {
+pub(crate) fn rewrite(path: &Path, text: &str) -> Result<(), Failure> {
     let written = std::fs::canonicalize(path).and_then(|path| {
-        let mut draft = Draft::like(&path, &path)?;
+        let mut draft = Draft::with_permissions_of(&path, &path)?;
         draft.file().write_all(text.as_bytes())?;
         draft.replace(&path)
     });
@@ -109,7 +109,7 @@ pub fn rewrite(path: &Path, text: &str) -> Result<(), Failure> {
 }
 
 /// Creates a file and syncs it. Fails if it exists, and leaves no file behind if writing fails.
-pub fn create(path: &Path, text: &str, mode: u32, what: &str) -> Result<(), Failure> {
+pub(crate) fn create(path: &Path, text: &str, mode: u32, what: &str) -> Result<(), Failure> {
     let open = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
     let mut file = open.map_err(|error| create_failure(path, what, &error))?;
     file_permissions::give(&file, path);
@@ -122,7 +122,7 @@ pub fn create(path: &Path, text: &str, mode: u32, what: &str) -> Result<(), Fail
 }
 
 /// Atomically creates or replaces a file.
-pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure> {
+pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure> {
     let written = directory::replace(path, |file| {
         file.write_all(bytes)?;
         file.set_permissions(Permissions::from_mode(mode))
@@ -148,7 +148,7 @@ fn create_failure(path: &Path, what: &str, error: &io::Error) -> Failure {
 
 /// Converts an IO error into a failure. A full or read-only disk and a lack of permission have
 /// their own codes. Other errors get `code`.
-pub fn io_failure(code: &'static str, message: String, error: &io::Error) -> Failure {
+pub(crate) fn io_failure(code: &'static str, message: String, error: &io::Error) -> Failure {
     let failure = match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::ReadOnlyFilesystem => {
             Failure::new(Exit::Storage, "storage", message)
@@ -164,12 +164,12 @@ pub fn io_failure(code: &'static str, message: String, error: &io::Error) -> Fai
 }
 
 /// The failure for a file that could not be written.
-pub fn unwritable(path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn unwritable(path: &Path, error: &io::Error) -> Failure {
     io_failure("file", format!("{} cannot be written", path.display()), error)
 }
 
 /// Appends a dot and `suffix` to a path, keeping any extension that it has.
-pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".{suffix}"));
     name.into()

@@ -6,7 +6,7 @@ use hypernode_core::types::name::{NAME_MAX, Name};
 use crate::base::failure::Failure;
 
 /// Parses a member's name, ignoring case. The error suggests a valid spelling if there is one.
-pub fn parse_name(text: &str) -> Result<Name, String> {
+pub(crate) fn parse_name(text: &str) -> Result<Name, String> {
     let text = text.trim().to_lowercase();
     Name::parse(&text).map_err(|error| {
         let odd = text.chars().find(|it| !it.is_ascii_alphanumeric() && *it != '-');
@@ -33,16 +33,16 @@ pub fn parse_name(text: &str) -> Result<Name, String> {
 }
 
 /// The name of this machine. `option` is how the user could give another one.
-pub fn from_hostname(option: &str) -> Result<Name, Failure> {
+pub(crate) fn from_hostname(option: &str) -> Result<Name, Failure> {
     let system = rustix::system::uname();
     name_of(&system.nodename().to_string_lossy()).ok_or_else(|| {
         Failure::usage(format!("this machine has no name that fits: give one with {option} NAME"))
     })
 }
 
-/// The name of this machine with the start of its key. Most boards have the name that came with the image, and members need
-/// different ones.
-pub fn with_key_suffix(key: &PublicKey, option: &str) -> Result<Name, Failure> {
+/// The name of this machine with the start of its key. Most boards have the name that came with the
+/// image, and members need different ones.
+pub(crate) fn with_key_suffix(key: &PublicKey, option: &str) -> Result<Name, Failure> {
     let name = from_hostname(option)?.to_string();
     let start = name.get(..NAME_MAX - 5).unwrap_or(&name).trim_end_matches('-');
     let PublicKey([first, second, ..]) = key;

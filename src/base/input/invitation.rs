@@ -1,8 +1,9 @@
 //! Finds the line of text with which a friend joins a network.
 //!
-//! People send it through chats, which break long lines, and read it from photos. So it is one word of small letters and digits with a
-//! checksum (bech32m, BIP 350), which finds it in a text also if it is in pieces. With IPv4 addresses it has at most 300 characters, which fit
-//! into a message everywhere. Each IPv6 address or name makes it about 20 longer.
+//! People send it through chats, which break long lines, and read it from photos. So it is one word
+//! of small letters and digits with a checksum (bech32m, BIP 350), which finds it in a text also if
+//! it is in pieces. With IPv4 addresses it has at most 300 characters, which fit into a message
+//! everywhere. Each IPv6 address or name makes it about 20 longer.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -17,7 +18,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::disk::text_encoding;
 
-pub use crate::shell::http::document::{ENDPOINTS_MAX, Invitation, one_time_key};
+pub(crate) use crate::shell::http::document::{ENDPOINTS_MAX, Invitation, one_time_key};
 
 /// The longest text in which an invitation is looked for, in bytes.
 const TEXT_MAX: u64 = 1024 * 1024;
@@ -54,7 +55,8 @@ impl Invitation {
     }
 }
 
-/// The word in a text that begins with `hn1` and has its checksum. It may be in pieces, and end wherever one of them ends.
+/// The word in a text that begins with `hn1` and has its checksum. It may be in pieces, and end
+/// wherever one of them ends.
 fn find(text: &str) -> Result<String, &'static str> {
     let (mut found, mut error) = (BTreeSet::new(), "it does not begin with hn1");
     for (start, _) in text.match_indices("hn1").take(STARTS_MAX) {

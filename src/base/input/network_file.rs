@@ -1,4 +1,5 @@
-//! The network that `--network` means: `main` and `test` are compiled in, everything else is a file.
+//! The network that `--network` means: `main` and `test` are compiled in, everything else is a
+//! file.
 
 use std::path::Path;
 
@@ -9,10 +10,10 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// The largest network file in bytes. 4,096 founders and 400 sets of parameters take 1 MiB.
-pub const FILE_MAX: u64 = 2 * 1024 * 1024;
+pub(crate) const FILE_MAX: u64 = 2 * 1024 * 1024;
 
 /// A network by its name or its file.
-pub fn load(choice: &str) -> Result<Network, Failure> {
+pub(crate) fn load(choice: &str) -> Result<Network, Failure> {
     match choice {
         "main" => Ok(Network::main()),
         "test" => Ok(Network::test()),
@@ -36,7 +37,7 @@ pub(crate) fn read(path: &Path) -> Result<String, Failure> {
 }
 
 /// Parses the text of a network file, and explains syntax errors in plain words.
-pub fn parse(text: &str) -> Result<Network, NetworkError> {
+pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
             let line = line.map(|line| toml_text::first_fault(text, line));

@@ -1,4 +1,5 @@
-//! A devnet and a node name themselves in the environment of their children, which then never outlive them.
+//! A devnet and a node name themselves in the environment of their children, which then never
+//! outlive them.
 
 use std::process::Command;
 
@@ -10,13 +11,13 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// Passes our process id to a child, so that the child exits when we do.
-pub fn tie_child(command: &mut Command) {
+pub(crate) fn tie_child(command: &mut Command) {
     command.env("HYPERNODE_LIVES_WITH", std::process::id().to_string());
 }
 
 /// Has the kernel kill this process when its parent exits, if the parent asked for that. The parent
 /// is checked after the signal is set up, so that an earlier exit is not missed.
-pub fn exit_with_parent(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn exit_with_parent(layers: &Layers) -> Result<(), Failure> {
     let Some(Setting { text, source: Source::Environment(name) }) =
         layers.raw.setting(Key::LivesWith)
     else {

@@ -17,7 +17,7 @@ use crate::shell::disk::key_file;
 const MODE: u32 = 0o600;
 
 /// Bytes from the randomness of the system.
-pub fn random<const N: usize>() -> Result<[u8; N], Failure> {
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], Failure> {
     crate::shell::host::random::bytes().map_err(|error| {
         let message = format!("the system gives no randomness: {error}");
         Failure::new(Exit::Failed, "randomness", message)
@@ -30,12 +30,12 @@ pub(crate) fn generate() -> Result<SecretKey, Failure> {
 }
 
 /// Writes a key to a new file.
-pub fn create(path: &Path, key: &SecretKey) -> Result<(), Failure> {
+pub(crate) fn create(path: &Path, key: &SecretKey) -> Result<(), Failure> {
     file::create(path, &key.to_pem(), MODE, "key file")
 }
 
 /// Reads a key file that nobody else can read.
-pub fn read(path: &Path) -> Result<SecretKey, Failure> {
+pub(crate) fn read(path: &Path) -> Result<SecretKey, Failure> {
     key_file::read_key(path).map_err(|error| {
         let exit = Exit::from_code(error.exit_code());
         Failure::new(exit, error.code(), error.to_string()).action(error.action())
@@ -44,7 +44,7 @@ pub fn read(path: &Path) -> Result<SecretKey, Failure> {
 
 /// Sets mode 0600 on a regular file before a key is written to it. `> key.pem` creates a
 /// world-readable file, which a node would refuse.
-pub fn keep_private(to: impl AsFd) {
+pub(crate) fn keep_private(to: impl AsFd) {
     let is_wide = fstat(&to).is_ok_and(|found| {
         FileType::from_raw_mode(found.st_mode) == FileType::RegularFile
             && found.st_mode & 0o077 != 0
@@ -60,7 +60,7 @@ pub fn keep_private(to: impl AsFd) {
 }
 
 /// Parses a PEM key. `what` names the input in the error message.
-pub fn parse(text: &str, what: &str) -> Result<SecretKey, Failure> {
+pub(crate) fn parse(text: &str, what: &str) -> Result<SecretKey, Failure> {
     SecretKey::from_pem(text).map_err(|error| {
         let message = format!("{what} holds no key");
         Failure::new(Exit::Configuration, "key_format", message)

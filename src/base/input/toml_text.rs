@@ -1,8 +1,9 @@
 //! TOML files as people save them, and their mistakes in plain words.
 //!
-//! The configuration, the network file, the settings of updates and the file on a card are typed by hand, and pasted from mails and web
-//! pages. What has one meaning is taken. For the rest the parser has words like "invalid escape sequence", so we look at the line
-//! ourselves. Lines keep their numbers, and no message repeats a value: it may be a password.
+//! The configuration, the network file, the settings of updates and the file on a card are typed by
+//! hand, and pasted from mails and web pages. What has one meaning is taken. For the rest the
+//! parser has words like "invalid escape sequence", so we look at the line ourselves. Lines keep
+//! their numbers, and no message repeats a value: it may be a password.
 
 use std::path::Path;
 
@@ -14,7 +15,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// The error message for a value in which a backslash has become a control character.
-pub const BACKSLASH: &str = "between double quotes a backslash begins a code such as \\n: put this value in single quotes, '…'";
+pub(crate) const BACKSLASH: &str = "between double quotes a backslash begins a code such as \\n: put this value in single quotes, '…'";
 const CURLY_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '«', '»'];
 /// The most characters of a parser's message.
 const MESSAGE_MAX: usize = 300;
@@ -29,7 +30,7 @@ enum Region {
 }
 
 /// Reads the text of a TOML file of at most `most` bytes. `what` names the file in error messages.
-pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     let text = file::read_leniently(path, most, what)?;
     let refused = |why: String| {
         let message = format!("{what} {} {why}", path.display());
@@ -49,9 +50,9 @@ pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     Ok(if DeTable::parse(&text).is_ok() { text } else { with_plain_spaces(&text) })
 }
 
-/// Puts right what a word processor or a mail does to values: curly quotes around one, and line breaks in an invitation or a key. It is
-/// for files whose writer sees no error message.
-pub fn repair(text: &str) -> String {
+/// Puts right what a word processor or a mail does to values: curly quotes around one, and line
+/// breaks in an invitation or a key. It is for files whose writer sees no error message.
+pub(crate) fn repair(text: &str) -> String {
     if DeTable::parse(text).is_ok() {
         return text.to_owned();
     }
@@ -70,13 +71,13 @@ pub fn repair(text: &str) -> String {
 }
 
 /// The line number of a byte offset. An offset at the end of the text belongs to the last line.
-pub fn line_of(text: &str, at: usize) -> usize {
+pub(crate) fn line_of(text: &str, at: usize) -> usize {
     let before = text.as_bytes().get(..at).unwrap_or_default();
     (before.iter().filter(|byte| **byte == b'\n').count() + 1).min(text.lines().count().max(1))
 }
 
 /// An error of the parser as `line 3: what is wrong`.
-pub fn describe(text: &str, error: &toml::de::Error) -> String {
+pub(crate) fn describe(text: &str, error: &toml::de::Error) -> String {
     match error.span().filter(|span| span.end > 0).map(|span| line_of(text, span.start)) {
         Some(line) => {
             let line = first_fault(text, line);
@@ -88,21 +89,21 @@ pub fn describe(text: &str, error: &toml::de::Error) -> String {
 
 /// The line to report for a parse error in `line`. It is an earlier one if a quote was left open
 /// there.
-pub fn first_fault(text: &str, line: usize) -> usize {
+pub(crate) fn first_fault(text: &str, line: usize) -> usize {
     let has_long_texts = text.contains("\"\"\"") || text.contains("'''");
     let open = text.lines().take(line).position(has_open_quote).filter(|_| !has_long_texts);
     open.map_or(line, |at| at + 1)
 }
 
 /// Explains the parser's `message` about a line in plain words.
-pub fn explain(text: &str, line: usize, message: &str) -> String {
+pub(crate) fn explain(text: &str, line: usize, message: &str) -> String {
     let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
     let cause = DeTable::parse(text).is_err().then(|| guess_cause(line, message)).flatten();
     cause.map_or_else(|| plain_words(message), str::to_owned)
 }
 
 /// Whether a line has a backslash that makes a tab, a line end or the like of the next letter.
-pub fn has_control_code(line: &str) -> bool {
+pub(crate) fn has_control_code(line: &str) -> bool {
     let text: String =
         regions(line).filter(|it| it.1 == Region::Text('"')).map(|it| it.0).collect();
     let text = text.replace(r"\\", "");
@@ -110,7 +111,7 @@ pub fn has_control_code(line: &str) -> bool {
 }
 
 /// A message about a key or a type, in the words of people who do not program.
-pub fn plain_words(message: &str) -> String {
+pub(crate) fn plain_words(message: &str) -> String {
     let message = message.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "\"");
     let wanted = message.strip_prefix("invalid type").and_then(|it| it.rsplit_once(", expected "));
     let message = match wanted.map(|(_, wanted)| wanted) {

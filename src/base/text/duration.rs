@@ -6,10 +6,10 @@ use humantime::DurationError;
 
 use super::number::whole;
 
-pub use hypernode_core::types::clock::words;
+pub(crate) use hypernode_core::types::clock::words;
 
 /// A duration from its text: numbers with their units, such as `10 s`, `2min` or `1h30m`.
-pub fn parse(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     // In small letters, so that 5M are minutes and not months.
     let parsed = humantime::parse_duration(&text.to_lowercase());
@@ -25,7 +25,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats a duration like [`words`], but in milliseconds below ten seconds: `1850 ms`.
-pub fn precise(ms: u64) -> String {
+pub(crate) fn precise(ms: u64) -> String {
     if ms < 10_000 { format!("{ms} ms") } else { words(ms) }
 }
 

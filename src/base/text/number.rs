@@ -1,7 +1,8 @@
-//! Whole numbers from arguments and files, strictly: digits and nothing else (`u16::parse` takes `+6969`).
+//! Whole numbers from arguments and files, strictly: digits and nothing else (`u16::parse` takes
+//! `+6969`).
 
 /// Parses an unsigned decimal integer.
-pub fn whole(text: &str) -> Result<u64, String> {
+pub(crate) fn whole(text: &str) -> Result<u64, String> {
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(format!("{text:?} is not a whole number"));
     }
@@ -9,15 +10,16 @@ pub fn whole(text: &str) -> Result<u64, String> {
 }
 
 /// Parses an integer of at least 1.
-pub fn positive(text: &str) -> Result<u64, String> {
+pub(crate) fn positive(text: &str) -> Result<u64, String> {
     match whole(text)? {
         0 => Err("expected at least 1".to_owned()),
         number => Ok(number),
     }
 }
 
-/// A size in bytes, such as `512MiB`, `1 GB` or `1.5g`. All units count in steps of 1,024, as they do for memory.
-pub fn size(text: &str) -> Option<u64> {
+/// A size in bytes, such as `512MiB`, `1 GB` or `1.5g`. All units count in steps of 1,024, as they
+/// do for memory.
+pub(crate) fn size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(|it: char| it.is_ascii_alphabetic())?);
     let unit: u64 = match unit {
@@ -44,13 +46,13 @@ pub(crate) fn bytes(bytes: u64) -> String {
 }
 
 /// A number of things in words: `1 message`, `2 messages`.
-pub fn count(number: u64, noun: &str) -> String {
+pub(crate) fn count(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{number} {noun}{plural}")
 }
 
 /// Parses Unix seconds with up to three decimals, and returns milliseconds.
-pub fn unix_ms(text: &str) -> Result<u64, String> {
+pub(crate) fn unix_ms(text: &str) -> Result<u64, String> {
     let (seconds, decimals) = text.split_once('.').unwrap_or((text, "0"));
     let error = || format!("{text:?} is not a unix time in seconds");
     if decimals.is_empty() || decimals.len() > 3 {

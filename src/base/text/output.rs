@@ -1,4 +1,5 @@
-//! Standard output of a command. A closed pipe (`| head`) ends the command quietly, a full disk loudly; nothing panics.
+//! Standard output of a command. A closed pipe (`| head`) ends the command quietly, a full disk
+//! loudly; nothing panics.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, StdoutLock, Write};
@@ -22,7 +23,7 @@ const WIDE_COLUMNS: usize = 120;
 const ADDRESS_SHOWN: usize = 8;
 
 /// How long to wait for a blocked pipe or terminal before a message is dropped.
-pub const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Buffered standard output. Messages for people go to standard error, through [`note`].
 pub struct Output {
@@ -99,7 +100,8 @@ impl Output {
         self.writer.write_all(code.as_bytes()).map_err(|error| write_failure(&error))
     }
 
-    /// The one JSON object of a command: `"schema": "hypernode.<command>/1"`, then the fields of `body`.
+    /// The one JSON object of a command: `"schema": "hypernode.<command>/1"`, then the fields of
+    /// `body`.
     pub fn json<T: Serialize>(&mut self, command: &str, body: &T) -> Result<(), Failure> {
         let document = Document { schema: format!("hypernode.{command}/1"), body };
         let text = serde_json::to_string(&document).expect("our output types are plain data");
@@ -112,13 +114,13 @@ impl Output {
 }
 
 /// The first characters of an address, which tell it from others on a screen.
-pub fn shortened(address: &str) -> String {
+pub(crate) fn shortened(address: &str) -> String {
     format!("{}…", address.chars().take(ADDRESS_SHOWN).collect::<String>())
 }
 
 /// Writes a line to standard error. The line is dropped if writing fails or stays blocked, so that
 /// the process can always exit.
-pub fn note(text: impl Display) {
+pub(crate) fn note(text: impl Display) {
     if has_room(io::stderr(), BLOCKED_WRITE_TIMEOUT) {
         let _ = writeln!(
             io::stderr(),
@@ -129,12 +131,12 @@ pub fn note(text: impl Display) {
 }
 
 /// Formats a path with control characters escaped, since file names are untrusted.
-pub fn shown(path: &Path) -> String {
+pub(crate) fn shown(path: &Path) -> String {
     plain(&path.to_string_lossy()).into_owned()
 }
 
 /// A path as one word of a command that people copy into a shell.
-pub fn shell_quote(path: impl AsRef<Path>) -> String {
+pub(crate) fn shell_quote(path: impl AsRef<Path>) -> String {
     let path = shown(path.as_ref());
     match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
         true => path,
@@ -166,7 +168,7 @@ fn write_failure(error: &io::Error) -> Failure {
 }
 
 /// Begins the log of a command that runs as a service.
-pub fn start_log(level: log::LevelFilter) -> Result<(), Failure> {
+pub(crate) fn start_log(level: log::LevelFilter) -> Result<(), Failure> {
     logging::start(level).map_err(|error| {
         Failure::new(Exit::Failed, "log", "the log cannot be started")
             .because(&error)

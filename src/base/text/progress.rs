@@ -6,7 +6,7 @@ use std::io::{IsTerminal, Write, stderr};
 use hypernode_core::types::text::plain;
 
 /// A progress line, which is erased when dropped.
-pub struct Progress {
+pub(crate) struct Progress {
     is_terminal: bool,
     is_shown: bool,
 }
@@ -17,7 +17,7 @@ impl Progress {
     }
 
     /// Overwrites the line with `text`.
-    pub fn show(&mut self, text: impl Display) {
+    pub(crate) fn show(&mut self, text: impl Display) {
         if self.is_terminal {
             self.is_shown = true;
             // An error on standard error cannot be reported anywhere.

@@ -10,7 +10,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Prints what `render` returns, once a second. An error in the first call ends the command. Later
 /// errors are only shown, since the node may be restarting.
-pub fn repeat(
+pub(crate) fn repeat(
     out: &mut Output,
     json: bool,
     mut render: impl FnMut(&Output) -> Result<String, Failure>,

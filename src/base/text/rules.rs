@@ -6,7 +6,7 @@ use hypernode_core::types::clock::words;
 
 /// Describes the rules in force, or which members the upgrade to rules 2 waits for. `beats_ms` is
 /// the time between beats, if the network is quiet.
-pub fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
+pub(crate) fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
     let Some(upgrade) = &rules.upgrade else {
         let parts = [
             rules.pace_ms.map(|_| "records are sealed at once".to_owned()),
@@ -37,7 +37,7 @@ pub fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
 }
 
 /// Describes what the switch to the rules of version 0.3 waits for. `None` after the switch.
-pub fn describe_switch(switch: &SwitchStatus) -> Option<String> {
+pub(crate) fn describe_switch(switch: &SwitchStatus) -> Option<String> {
     let step = match (switch.voted, switch.waits_for_count) {
         (true, _) => "this node is for them".to_owned(),
         (false, 0) => "the nodes vote for them a day after the last member's update, unless their owners have said no".to_owned(),

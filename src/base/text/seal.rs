@@ -5,7 +5,7 @@ use hypernode_core::contract::status::OpenSeal;
 use super::duration::words;
 
 /// Describes a late seal: how much weight has voted, and how long the vote has been open.
-pub fn describe_late(open: &OpenSeal) -> String {
+pub(crate) fn describe_late(open: &OpenSeal) -> String {
     format!("{}; {}", turnout(open), view_and_age(open))
 }
 
@@ -22,7 +22,7 @@ fn view_and_age(open: &OpenSeal) -> String {
 }
 
 /// Lists `names` as the missing voters, and counts any others. `None` if all have voted.
-pub fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
+pub(crate) fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
     let named = u32::try_from(names.len()).unwrap_or(u32::MAX);
     let more = match open.missing_count.saturating_sub(named) {
         0 => String::new(),
@@ -33,7 +33,7 @@ pub fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
 
 /// Describes a late seal and its missing voters in one line. The line may be truncated, so the
 /// details come last.
-pub fn describe_late_with_names(open: &OpenSeal, names: &[String]) -> String {
+pub(crate) fn describe_late_with_names(open: &OpenSeal, names: &[String]) -> String {
     match missing(open, names) {
         Some(missing) => format!("{}, {missing}; {}", turnout(open), view_and_age(open)),
         None => describe_late(open),

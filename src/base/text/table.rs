@@ -4,7 +4,7 @@ use hypernode_core::types::text::plain;
 
 /// A table: a head and rows. The last column takes what space it needs.
 #[derive(Debug)]
-pub struct Table {
+pub(crate) struct Table {
     rows: Vec<Vec<String>>,
     /// For each column, whether it is right-aligned. Every row has this many cells.
     right_aligned: Vec<bool>,
@@ -12,26 +12,26 @@ pub struct Table {
 
 impl Table {
     /// Creates a table with these headings. A leading `>` right-aligns the column.
-    pub fn new(heads: &[&str]) -> Table {
+    pub(crate) fn new(heads: &[&str]) -> Table {
         let right_aligned = heads.iter().map(|head| head.starts_with('>')).collect();
         let heads = heads.iter().map(|head| head.trim_start_matches('>').to_owned()).collect();
         Table { rows: vec![heads], right_aligned }
     }
 
     /// Adds a row, with as many cells as there are heads.
-    pub fn row(&mut self, cells: Vec<String>) {
+    pub(crate) fn row(&mut self, cells: Vec<String>) {
         debug_assert_eq!(cells.len(), self.right_aligned.len(), "one cell for each head");
         self.rows.push(cells.iter().map(|cell| plain(cell).into_owned()).collect());
     }
 
     /// Renders the table, without a final newline.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         self.text_within(usize::MAX)
     }
 
     /// Renders the table for a terminal that is `room` columns wide. If it does not fit, empty
     /// columns are left out and rows wrap between cells.
-    pub fn text_within(&self, room: usize) -> String {
+    pub(crate) fn text_within(&self, room: usize) -> String {
         let width_of = |column: usize| self.rows.iter().map(|row| width(&row[column])).max();
         let widths: Vec<usize> = (0..self.right_aligned.len()).filter_map(width_of).collect();
         let fits = widths.iter().map(|width| width + 2).sum::<usize>() <= room.saturating_add(2);

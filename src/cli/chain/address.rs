@@ -1,4 +1,5 @@
-//! `address`: the address of a public key on a network, what is wrong with an address, or what a node's chain says of one.
+//! `address`: the address of a public key on a network, what is wrong with an address, or what a
+//! node's chain says of one.
 
 use std::path::PathBuf;
 
@@ -18,10 +19,11 @@ use crate::base::text::output::{Output, note};
 use crate::base::text::table::Table;
 use crate::shell::http::document::AccountDocument;
 
-/// Show what a node's chain says of an address; or, with --network, print the address of a public key or check one.
+/// Show what a node's chain says of an address; or, with --network, print the address of a public
+/// key or check one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "address")]
-pub struct Address {
+pub(crate) struct Address {
     /// configuration of the node that is asked
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -46,7 +48,8 @@ pub struct Address {
     #[argh(switch)]
     pub json: bool,
 
-    /// address or name of a member; with --network a public key in hex: 32 bytes, or 64 of the Python network
+    /// address or name of a member; with --network a public key in hex: 32 bytes, or 64 of the
+    /// Python network
     #[argh(positional)]
     pub subject: Option<String>,
 }
@@ -59,7 +62,7 @@ struct Report {
 
 impl Address {
     /// Asks a node about an address. With `--network`, derives or validates an address offline.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let Some(network) = &self.network else { return self.ask(out) };
         let network = network_file::load(network)?;
         let (address, verdict) = match (&self.subject, &self.check) {

@@ -18,7 +18,7 @@ use crate::shell::http::document::{
 /// Show a block of the best chain.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "block")]
-pub struct Block {
+pub(crate) struct Block {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -39,7 +39,7 @@ pub struct Block {
 /// List blocks of the best chain with what they hold, the newest by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "blocks")]
-pub struct Blocks {
+pub(crate) struct Blocks {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -64,7 +64,7 @@ pub struct Blocks {
 /// List headers of the best chain, the newest by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "headers")]
-pub struct Headers {
+pub(crate) struct Headers {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -87,7 +87,7 @@ pub struct Headers {
 }
 
 impl Block {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = format!("/v1/blocks/{}", self.height);
         if self.json {
@@ -112,7 +112,7 @@ impl Block {
 
 impl Blocks {
     /// Prints the blocks, oldest first.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = list_path("/v1/blocks", self.height, self.count);
         if self.json {
@@ -151,7 +151,7 @@ fn list_path(path: &str, start: Option<u64>, count: Option<u64>) -> String {
 
 impl Headers {
     /// Prints the headers, oldest first.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = list_path("/v1/headers", self.start, self.count);
         if self.json {

@@ -15,7 +15,7 @@ use crate::shell::host::clock::SystemClock;
 /// Print the round and slot of a network, now or at another time.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "clock")]
-pub struct Clock {
+pub(crate) struct Clock {
     /// main, test, or the path of a network file
     #[argh(option)]
     pub network: String,
@@ -42,7 +42,7 @@ struct Report {
 
 impl Clock {
     /// Prints round and slot. Fails for a time before the network's origin.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let network = network_file::load(&self.network)?;
         let clock = network.clock;
         let time = self.at.map_or_else(|| SystemClock::start().now().wall, Timestamp);

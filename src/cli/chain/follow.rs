@@ -25,7 +25,7 @@ const REMEMBERED: usize = 1_024;
 /// Print one JSON line for each block of the best chain as it comes, until Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "follow")]
-pub struct Follow {
+pub(crate) struct Follow {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -56,7 +56,7 @@ struct Printed {
 
 impl Follow {
     /// Prints until it is stopped, or its reader has gone.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let next = match self.from {
             Some(from) => Height(from),

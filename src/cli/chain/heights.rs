@@ -17,10 +17,11 @@ use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::PeersDocument;
 
-/// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on one chain.
+/// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on
+/// one chain.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "heights")]
-pub struct Heights {
+pub(crate) struct Heights {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -72,7 +73,7 @@ enum Place {
 }
 
 impl Heights {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let peers: PeersDocument = api.value("/v1/peers")?;
         // Our tip is fetched after the peers', so that a block that arrives in between is not taken

@@ -15,7 +15,7 @@ use crate::shell::http::document::MempoolDocument;
 /// List the messages that wait for a block.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "mempool")]
-pub struct Mempool {
+pub(crate) struct Mempool {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -30,7 +30,7 @@ pub struct Mempool {
 }
 
 impl Mempool {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.json {
             return api.print("/v1/mempool", out);

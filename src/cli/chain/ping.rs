@@ -28,10 +28,11 @@ const COUNT_DEFAULT: u64 = 5;
 /// More would look like a flood to the node.
 const COUNT_MAX: u64 = 20;
 
-/// Speak the peer protocol with a node: its version, who it is, the time there and back, and its clock.
+/// Speak the peer protocol with a node: its version, who it is, the time there and back, and its
+/// clock.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "ping")]
-pub struct Ping {
+pub(crate) struct Ping {
     /// configuration that names the network; without it that of the installed node, or main
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -76,7 +77,7 @@ struct Replies {
 }
 
 impl Ping {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let count = self.count.unwrap_or(COUNT_DEFAULT);
         if count > COUNT_MAX {
             let message = format!("--count is 1 to {COUNT_MAX}");
@@ -133,7 +134,8 @@ fn now() -> Instant {
 }
 
 impl Replies {
-    /// Takes in a message. Returns whether it answers a ping. Other things that a node says to its peers are ignored.
+    /// Takes in a message. Returns whether it answers a ping. Other things that a node says to its
+    /// peers are ignored.
     fn receive(&mut self, message: &Message, wall: u64, elapsed: Duration) -> bool {
         if let Message::Tip(tip) = message {
             self.tip = Some(*tip);

@@ -16,10 +16,11 @@ use crate::shell::http::document::{
     JudgedRound, JudgedSlot, SlotDocument, SlotOutcome, StatusDocument,
 };
 
-/// Show a round, the present one by default: the juror of each slot, its block, and why ours were missed.
+/// Show a round, the present one by default: the juror of each slot, its block, and why ours were
+/// missed.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "round")]
-pub struct Round {
+pub(crate) struct Round {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -38,7 +39,7 @@ pub struct Round {
 }
 
 impl Round {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = match self.round {
             Some(round) => format!("/v1/round?round={round}"),

@@ -15,10 +15,11 @@ use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::{SealDocument, VoterDocument};
 
-/// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next one.
+/// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next
+/// one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "seal")]
-pub struct Seal {
+pub(crate) struct Seal {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -37,7 +38,7 @@ pub struct Seal {
 }
 
 impl Seal {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = match self.index {
             Some(index) => format!("/v1/seals/{index}"),

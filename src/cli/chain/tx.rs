@@ -25,7 +25,7 @@ const STEP_BLOCKS: u64 = 4_096;
 /// Show a message by its id: what it says, and the block that holds it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "tx")]
-pub struct Tx {
+pub(crate) struct Tx {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -38,7 +38,8 @@ pub struct Tx {
     #[argh(option, from_str_fn(whole))]
     pub from: Option<u64>,
 
-    /// show when this node accepted it, announced it, saw it in a block, lost it in a fork and sealed it
+    /// show when this node accepted it, announced it, saw it in a block, lost it in a fork and
+    /// sealed it
     #[argh(switch)]
     pub trace: bool,
 
@@ -58,7 +59,7 @@ struct Traced {
 }
 
 impl Tx {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         if self.trace && self.from.is_some() {
             return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
         }

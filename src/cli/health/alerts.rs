@@ -1,17 +1,18 @@
-//! Whether anybody would tell the owner when something is wrong, in the words of `status` and `check`.
+//! Whether anybody would tell the owner when something is wrong, in the words of `status` and
+//! `check`.
 
 use hypernode_core::contract::status::{AlertStatus, Status};
 
 use crate::base::text::date;
 
 /// The command that enables alerts on a board.
-pub const START_WATCH: &str = "`sudo systemctl enable --now hypernode-watch`";
+pub(crate) const START_WATCH: &str = "`sudo systemctl enable --now hypernode-watch`";
 /// A node picks its watchers within this time after its start.
 const PICK_MS: u64 = 90_000;
 
 /// How serious a statement about alerts is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Severity {
+pub(crate) enum Severity {
     Good,
     /// Alerts are limited, but the owner may intend that.
     Note,
@@ -20,11 +21,11 @@ pub enum Severity {
 }
 
 /// A statement about alerts: its severity, its text, and an optional advice.
-pub type Statement = (Severity, String, Option<&'static str>);
+pub(crate) type Statement = (Severity, String, Option<&'static str>);
 
 /// Describes which alerts the owner would get. The list is empty if the node is too old to report
 /// that.
-pub fn describe(status: &Status) -> Vec<Statement> {
+pub(crate) fn describe(status: &Status) -> Vec<Statement> {
     let Some(alerts) = &status.alerts else { return Vec::new() };
     let mut describe = Vec::new();
     match &alerts.contact {

@@ -18,10 +18,11 @@ use crate::shell::http::document::StatusDocument;
 mod machine;
 mod node;
 
-/// Look at all that a node needs: configuration, key, disk, memory, clock, port, ledger, and the node itself.
+/// Look at all that a node needs: configuration, key, disk, memory, clock, port, ledger, and the
+/// node itself.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub struct Check {
+pub(crate) struct Check {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -40,7 +41,7 @@ struct Answer {
 
 impl Check {
     /// Prints what it finds; the exit code says how bad the worst is.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let findings = self.run_checks();
         let level = findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Good);
         if self.json {

@@ -28,7 +28,7 @@ const WAIT_SLOTS_MAX: u64 = 2;
 /// Show the slots of a node: which it will forge, which it forged, which it missed and why.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "duties")]
-pub struct Duties {
+pub(crate) struct Duties {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -37,7 +37,8 @@ pub struct Duties {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// first wait, two slots at most, until the node can be restarted without missing a slot of its own or a vote
+    /// first wait, two slots at most, until the node can be restarted without missing a slot of its
+    /// own or a vote
     #[argh(switch)]
     pub wait: bool,
 
@@ -80,7 +81,7 @@ struct Answer {
 }
 
 impl Duties {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let schedule = match self.wait {
             true => wait_for_gap(&api)?,
@@ -139,8 +140,8 @@ fn wait_for_gap(api: &Api) -> Result<Schedule, Failure> {
     Ok(schedule)
 }
 
-/// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the time to start again. While the
-/// network `is_idle`, only beats have either.
+/// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the
+/// time to start again. While the network `is_idle`, only beats have either.
 fn is_busy(rounds: &[JudgedRound], now: Timestamp, is_idle: bool) -> bool {
     rounds.iter().filter(|round| !is_idle || is_beat(round)).any(|round| {
         let is_near = |time: Timestamp| time.since(now) <= slot_ms(round) / 2;
@@ -170,7 +171,8 @@ fn upcoming_slots(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
     ours.map(move |slot| ToCome { round, slot: slot.slot, starts_at: slot.starts_at, beat })
 }
 
-/// Our slots of a round that needed a block and passed without the node, which has no record of them.
+/// Our slots of a round that needed a block and passed without the node, which has no record of
+/// them.
 fn missed_while_stopped(document: &JudgedRound) -> impl Iterator<Item = Duty> {
     let slots = document.all_slots().map(|slot| &slot.facts);
     let missed = slots.filter(|slot| slot.why == Some(MissReason::NotRunning));
@@ -183,7 +185,7 @@ fn missed_while_stopped(document: &JudgedRound) -> impl Iterator<Item = Duty> {
 }
 
 /// What became of a slot of ours.
-pub fn line(duty: &Duty, style: Style) -> String {
+pub(crate) fn line(duty: &Duty, style: Style) -> String {
     let Duty { round, slot, forged, missed } = duty;
     let outcome = match (forged, missed) {
         (Some(hash), _) => style.good(format_args!("forged {}", hash.0.short())),

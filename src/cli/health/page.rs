@@ -20,10 +20,11 @@ const LINKS_MAX: usize = 32;
 /// The light border around a QR code, in its squares.
 const BORDER: i32 = 2;
 
-/// Print a link that logs a browser in to the node's page, and its QR code for a phone. Whoever has the link can write, vote and invite.
+/// Print a link that logs a browser in to the node's page, and its QR code for a phone. Whoever has
+/// the link can write, vote and invite.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "page")]
-pub struct Page {
+pub(crate) struct Page {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -36,7 +37,8 @@ pub struct Page {
     #[argh(switch)]
     pub read_only: bool,
 
-    /// where the browser finds the page, such as https://node.example.org behind a proxy; that name must be in http_names
+    /// where the browser finds the page, such as https://node.example.org behind a proxy; that name
+    /// must be in http_names
     #[argh(option)]
     pub url: Option<String>,
 
@@ -55,7 +57,7 @@ struct Report {
 
 impl Page {
     /// Makes a token, and prints the link with it.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let store = TokenStore::choose(self.api.as_deref(), self.config.as_deref())?;
         let is_url =
             |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
@@ -122,7 +124,8 @@ impl Page {
     }
 }
 
-/// A QR code as text, two squares in each character. The ink is the light part, as most terminals are dark.
+/// A QR code as text, two squares in each character. The ink is the light part, as most terminals
+/// are dark.
 fn qr_lines(code: &QrCode) -> Vec<String> {
     let all = -BORDER..code.size() + BORDER;
     let sign = |x, y| match (code.get_module(x, y), code.get_module(x, y + 1)) {

@@ -22,7 +22,7 @@ const WIDE_COLUMNS: Range<usize> = 4..6;
 /// List the connections of a node, and why others ended.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "peers")]
-pub struct Peers {
+pub(crate) struct Peers {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -37,7 +37,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.json {
             return api.print("/v1/peers", out);

@@ -24,7 +24,7 @@ use crate::shell::http::document::StatusDocument;
 /// Run a recording through the core again, check its effects, and show the status at its end.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "replay")]
-pub struct Replay {
+pub(crate) struct Replay {
     /// stop after the event with this number
     #[argh(option, from_str_fn(positive))]
     pub until_event: Option<u64>,
@@ -44,7 +44,7 @@ pub struct Replay {
 
 impl Replay {
     /// Fails at the first event whose effects differ.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let (mut replay, mut progress) = (recording::Replay::default(), Progress::new());
         let mut has_stopped = false;
         let ran = replay.run(&self.recording, |number, at| {

@@ -25,11 +25,11 @@ use crate::base::text::seal::{describe_late, missing};
 use crate::base::text::style::Style;
 use crate::shell::http::document::StatusDocument;
 
-pub mod beside;
+pub(crate) mod beside;
 mod history;
 mod ledger;
-pub mod reach;
-pub mod storage;
+pub(crate) mod reach;
+pub(crate) mod storage;
 
 /// Duties shown; more do not fit on one screen.
 const DUTIES_SHOWN: usize = 6;
@@ -44,7 +44,7 @@ const TEXT_WIDTH: usize = 70;
 /// Show how a node is: chain, seals, slots forged and missed, peers, clock.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
-pub struct Status {
+pub(crate) struct Status {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -72,7 +72,7 @@ pub struct Status {
 
 impl Status {
     /// Prints the status once, or each second with `--watch`.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.history || self.last.is_some() {
             if self.watch {
@@ -307,7 +307,8 @@ fn paint(health: Health, text: &str, style: Style) -> String {
     }
 }
 
-/// Who this node is. Other commands and other people ask for the address, so it is shown beside the name.
+/// Who this node is. Other commands and other people ask for the address, so it is shown beside the
+/// name.
 fn node(report: &Report, style: Style) -> String {
     let Report { name, address, network, .. } = report;
     match name {

@@ -8,21 +8,21 @@ use hypernode_core::types::clock::Timestamp;
 use time::{Date, Duration, OffsetDateTime};
 
 /// The advice to the owner of a machine whose updates end soon.
-pub const ACTION: &str =
+pub(crate) const ACTION: &str =
     "upgrade the system, or move the node to a new card as the manual says under \"Moving a node\"";
 /// How long before the end of support the warning appears.
 const NOTICE: Duration = Duration::days(365);
 
 /// A system such as `Debian 13`, and its last day in the form 2028-08-09.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Support {
+pub(crate) struct Support {
     system: String,
     until: String,
 }
 
 impl Support {
     /// The end of support for this machine's system, if it is known.
-    pub fn of_machine() -> Option<Support> {
+    pub(crate) fn of_machine() -> Option<Support> {
         let system = fs::read_to_string("/etc/os-release").ok()?;
         let id = value(&system, "ID")?;
         let releases = fs::read_to_string(format!("/usr/share/distro-info/{id}.csv")).ok()?;
@@ -43,7 +43,7 @@ impl Support {
     }
 
     /// Whether support ends within a year, or has ended.
-    pub fn ends_soon(&self, now: Timestamp) -> bool {
+    pub(crate) fn ends_soon(&self, now: Timestamp) -> bool {
         let seconds = i64::try_from(now.0 / 1000).unwrap_or(i64::MAX);
         let today =
             OffsetDateTime::from_unix_timestamp(seconds).map_or(Date::MAX, |now| now.date());
@@ -51,7 +51,7 @@ impl Support {
         self.until <= today.saturating_add(NOTICE).to_string()
     }
 
-    pub fn sentence(&self) -> String {
+    pub(crate) fn sentence(&self) -> String {
         format!("the last security updates of {} come on {}", self.system, self.until)
     }
 }

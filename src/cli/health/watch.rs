@@ -23,11 +23,11 @@ const LAST_SECOND: u64 = 253_402_300_799;
 /// How many times `--test` polls before it gives up.
 const TEST_POLLS: u32 = 40;
 
-/// Say what an owner should know, as it happens: members that are away or back, missed slots, late seals, open decisions, a full
-/// disk, a wrong clock, updates.
+/// Say what an owner should know, as it happens: members that are away or back, missed slots, late
+/// seals, open decisions, a full disk, a wrong clock, updates.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "watch")]
-pub struct Watch {
+pub(crate) struct Watch {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -36,11 +36,13 @@ pub struct Watch {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// program that sends each message. It finds the message in HN_EVENT, HN_MEMBER, HN_TIME and HN_TEXT, and where it goes in HN_TO
+    /// program that sends each message. It finds the message in HN_EVENT, HN_MEMBER, HN_TIME and
+    /// HN_TEXT, and where it goes in HN_TO
     #[argh(option)]
     pub on_change: Option<PathBuf>,
 
-    /// the program also answers `PROGRAM --check`: whether it can send to what HN_TO begins with, mailto: or https://, and with HN_CONNECT=1 whether it reaches that server now
+    /// the program also answers `PROGRAM --check`: whether it can send to what HN_TO begins with,
+    /// mailto: or https://, and with HN_CONNECT=1 whether it reaches that server now
     #[argh(switch)]
     pub check_program: bool,
 
@@ -63,7 +65,7 @@ pub struct Watch {
 
 impl Watch {
     /// Watches until it is stopped. With `--test` or `--mute` it does only that.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));

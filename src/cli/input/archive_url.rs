@@ -4,8 +4,8 @@ use std::path::Path;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::shell::archive::object_store::ObjectStore;
 use crate::shell::archive::objects::HEAD;
-use crate::shell::archive::place::Place;
 use crate::shell::archive::s3::Bucket;
 
 const REGION: &str = "us-east-1";
@@ -15,7 +15,7 @@ const REGION: &str = "us-east-1";
     clippy::disallowed_methods,
     reason = "a secret must not stand on a command line, where all users see it"
 )]
-pub fn parse(url: &str, endpoint: Option<String>) -> Result<Place, Failure> {
+pub(crate) fn parse(url: &str, endpoint: Option<String>) -> Result<ObjectStore, Failure> {
     read(url, endpoint, &|name| std::env::var(name).ok())
 }
 
@@ -23,14 +23,15 @@ fn read(
     url: &str,
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
-) -> Result<Place, Failure> {
+) -> Result<ObjectStore, Failure> {
     let wrong = || Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX");
-    // Release 0.2.0 took blanks and a CR around a directory's name for a part of it. Such an archive stays in use.
+    // Release 0.2.0 took blanks and a CR around a directory's name for a part of it. Such an
+    // archive stays in use.
     let has_head = |dir: &str| Path::new(dir).join(HEAD).is_file();
     let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
     let (scheme, rest) = url.split_once("://").unwrap_or(("file", url));
     match scheme.to_ascii_lowercase().as_str() {
-        "s3" => bucket(rest, endpoint, environment).map(Place::S3),
+        "s3" => bucket(rest, endpoint, environment).map(ObjectStore::S3),
         // A mistyped `s3:/bucket` must not be taken for a local directory.
         "file" if rest.trim().is_empty() || rest.to_ascii_lowercase().starts_with("s3:") => {
             Err(wrong())
@@ -41,7 +42,7 @@ fn read(
         "file" if endpoint.is_some() => {
             Err(wrong().action("with --endpoint, write s3:// before the bucket"))
         }
-        "file" => Ok(Place::Directory(rest.into())),
+        "file" => Ok(ObjectStore::Directory(rest.into())),
         "http" | "https" => Err(wrong().action("the address of the server goes to --endpoint")),
         _ => Err(wrong()),
     }
@@ -118,8 +119,8 @@ mod tests {
     fn seen(url: &str, endpoint: Option<&str>) -> Option<String> {
         let environment = |name: &str| name.contains("KEY").then(|| "k".to_owned());
         Some(match read(url, endpoint.map(str::to_owned), &environment).ok()? {
-            Place::Directory(dir) => dir.display().to_string(),
-            Place::S3(it) => {
+            ObjectStore::Directory(dir) => dir.display().to_string(),
+            ObjectStore::S3(it) => {
                 format!("{} {} {}", it.endpoint.unwrap_or_default(), it.name, it.prefix)
             }
         })

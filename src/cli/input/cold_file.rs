@@ -1,4 +1,5 @@
-//! The file of a cold key. It also holds all else that a new board needs, because the old card may be gone.
+//! The file of a cold key. It also holds all else that a new board needs, because the old card may
+//! be gone.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ const FILE_KIND: &str = "cold key file";
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// The contents of a cold key file.
-pub struct ColdFile {
+pub(crate) struct ColdFile {
     pub key: SecretKey,
     /// The addresses that members had when the file was created.
     pub peers: Vec<HostPort>,
@@ -35,7 +36,11 @@ struct Fields {
 
 impl ColdFile {
     /// Generates a cold key and writes it to a new file.
-    pub fn create(path: &Path, network: &Network, known: &[HostPort]) -> Result<ColdFile, Failure> {
+    pub(crate) fn create(
+        path: &Path,
+        network: &Network,
+        known: &[HostPort],
+    ) -> Result<ColdFile, Failure> {
         let mut peers: Vec<HostPort> = Vec::new();
         for host in known {
             if peers.len() < PEERS_MAX && !peers.contains(host) {
@@ -59,7 +64,7 @@ impl ColdFile {
 
     /// Reads a cold key file. Permissions are not checked, since a USB stick has none. Errors never
     /// quote the contents.
-    pub fn read(path: &Path) -> Result<ColdFile, Failure> {
+    pub(crate) fn read(path: &Path) -> Result<ColdFile, Failure> {
         let wrong = |why: &str| {
             let message = format!("{} is no {FILE_KIND}: {why}", path.display());
             Failure::new(Exit::Configuration, "key_format", message)
@@ -77,7 +82,7 @@ impl ColdFile {
 }
 
 /// The error for a member whose cold keys have signed the maximum number of orders.
-pub fn too_many_orders() -> Failure {
+pub(crate) fn too_many_orders() -> Failure {
     let message =
         format!("the cold keys of this member have signed {ORDERS_MAX} orders, which is the limit");
     Failure::new(Exit::Failed, "too_many", message)

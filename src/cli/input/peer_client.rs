@@ -24,12 +24,13 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// The most addresses of one name that are tried.
 const ENDPOINTS_MAX: usize = 4;
 /// The advice if a node times out or closes the connection.
-pub const RETRY_ADVICE: &str = "try again later; whoever runs it finds the reason in its log";
+pub(crate) const RETRY_ADVICE: &str =
+    "try again later; whoever runs it finds the reason in its log";
 /// The advice if this machine has no route to a node.
-pub const NO_ROUTE: &str = "check this machine's internet connection; if it has only IPv4 or only IPv6, turn to a member that has the same";
+pub(crate) const NO_ROUTE: &str = "check this machine's internet connection; if it has only IPv4 or only IPv6, turn to a member that has the same";
 
 /// A connection to a node whose `hello` has arrived.
-pub struct PeerClient<'a> {
+pub(crate) struct PeerClient<'a> {
     tcp: &'a mut Tcp,
     peer: PeerId,
     /// The host as the user wrote it, for error messages.
@@ -38,8 +39,9 @@ pub struct PeerClient<'a> {
     pub hello: Hello,
 }
 
-/// Connects with a node of a network, and talks with it. The addresses of a name are tried one after the other.
-pub fn with_peer<T>(
+/// Connects with a node of a network, and talks with it. The addresses of a name are tried one
+/// after the other.
+pub(crate) fn with_peer<T>(
     network_id: Hash,
     host: &HostPort,
     talk: impl AsyncFn(&mut PeerClient) -> Result<T, Failure>,
@@ -122,12 +124,12 @@ async fn exchange_hello<'a>(
 }
 
 impl PeerClient<'_> {
-    pub fn send(&mut self, message: &Message) {
+    pub(crate) fn send(&mut self, message: &Message) {
         self.tcp.send(&[self.peer], message);
     }
 
     /// Waits for the node's next message. A `Bye` or a closed connection is an error.
-    pub async fn receive(&mut self) -> Result<Rc<Message>, Failure> {
+    pub(crate) async fn receive(&mut self) -> Result<Rc<Message>, Failure> {
         loop {
             match self.tcp.next().await {
                 Event::Received { message, .. } => {

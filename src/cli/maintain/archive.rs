@@ -1,4 +1,5 @@
-//! `archive push|restore`: a copy of the chain that grows, in a directory or in S3-compatible storage.
+//! `archive push|restore`: a copy of the chain that grows, in a directory or in S3-compatible
+//! storage.
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -15,8 +16,8 @@ use crate::base::text::output::{Output, note};
 use crate::base::text::progress::Progress;
 use crate::cli::input::archive_url;
 use crate::shell::archive::disks;
+use crate::shell::archive::object_store::ObjectStore;
 use crate::shell::archive::objects::{self, Pushed};
-use crate::shell::archive::place::Place;
 use crate::shell::archive::state::ArchiveState;
 use crate::shell::host::clock::SystemClock;
 
@@ -26,24 +27,24 @@ const OBJECT_KIB_MAX: u64 = 64 * 1024;
 /// Keep a copy of the chain in a directory or in S3-compatible storage, or fill a node from it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "archive")]
-pub struct Archive {
+pub(crate) struct Archive {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     Push(Push),
     Check(Check),
     Restore(Restore),
 }
 
-/// Add what is new since the last push. The node may run. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and takes AWS_REGION and
-/// AWS_SESSION_TOKEN.
+/// Add what is new since the last push. The node may run. S3 needs AWS_ACCESS_KEY_ID and
+/// AWS_SECRET_ACCESS_KEY, and takes AWS_REGION and AWS_SESSION_TOKEN.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "push")]
-pub struct Push {
+pub(crate) struct Push {
     /// a directory, or s3://BUCKET/PREFIX
     #[argh(positional)]
     pub url: String,
@@ -65,10 +66,11 @@ pub struct Push {
     pub json: bool,
 }
 
-/// Read all of an archive, and compare it with its digests; exit code 65 when it is damaged. Nothing is written.
+/// Read all of an archive, and compare it with its digests; exit code 65 when it is damaged.
+/// Nothing is written.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub struct Check {
+pub(crate) struct Check {
     /// a directory, or s3://BUCKET/PREFIX
     #[argh(positional)]
     pub url: String,
@@ -86,11 +88,11 @@ pub struct Check {
     pub json: bool,
 }
 
-/// Check an archive against the network's seals, and make it the database of a stopped node; exit code 65 when it is damaged or of another
-/// network.
+/// Check an archive against the network's seals, and make it the database of a stopped node; exit
+/// code 65 when it is damaged or of another network.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restore")]
-pub struct Restore {
+pub(crate) struct Restore {
     /// a directory, or s3://BUCKET/PREFIX
     #[argh(positional)]
     pub url: String,
@@ -114,7 +116,7 @@ pub struct Restore {
 
 impl Archive {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match self.action {
             Action::Push(Push { json, .. })
             | Action::Check(Check { json, .. })
@@ -122,7 +124,7 @@ impl Archive {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Push(push) => push.run(out),
             Action::Check(check) => check.run(out),
@@ -195,10 +197,15 @@ impl Push {
     }
 }
 
-fn push(node: &Node, url: &str, place: &Place, segment_bytes: usize) -> Result<Pushed, Failure> {
+fn push(
+    node: &Node,
+    url: &str,
+    place: &ObjectStore,
+    segment_bytes: usize,
+) -> Result<Pushed, Failure> {
     let data_dir = &node.config.data_dir;
     let pushed = node.copy(url, |source| {
-        if let Place::Directory(dir) = place {
+        if let ObjectStore::Directory(dir) = place {
             disks::check_archive(data_dir, dir)?;
             warn_if_unwritten("the archive's mount point", disks::remember(data_dir, dir));
         }

@@ -47,8 +47,8 @@ pub struct Show {
     pub json: bool,
 }
 
-/// Say all that is wrong with a configuration, where, and what to do; exit code 78 when something is. Keys, ledgers and
-/// directories need not exist yet.
+/// Say all that is wrong with a configuration, where, and what to do; exit code 78 when something
+/// is. Keys, ledgers and directories need not exist yet.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
 pub struct Check {

@@ -30,14 +30,14 @@ use crate::shell::driver::RunError;
 /// Show what is in the database of a stopped node, check it, export, import or migrate it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "db")]
-pub struct Db {
+pub(crate) struct Db {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     Stat(Stat),
     Check(Check),
     Export(Export),
@@ -45,11 +45,11 @@ pub enum Action {
     Migrate(Migrate),
 }
 
-/// Show tables with entries and bytes, the size of the database, height and sealed height. The node is stopped; ask a
-/// running one with `hypernode status`.
+/// Show tables with entries and bytes, the size of the database, height and sealed height. The node
+/// is stopped; ask a running one with `hypernode status`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "stat")]
-pub struct Stat {
+pub(crate) struct Stat {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -63,11 +63,11 @@ pub struct Stat {
     pub json: bool,
 }
 
-/// Check every page and every record, and the links of chain and seals; exit code 65 when something is damaged. Nothing
-/// is written. The node is stopped.
+/// Check every page and every record, and the links of chain and seals; exit code 65 when something
+/// is damaged. Nothing is written. The node is stopped.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub struct Check {
+pub(crate) struct Check {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -81,11 +81,11 @@ pub struct Check {
     pub json: bool,
 }
 
-/// Write the database into one compressed file that 32-bit and 64-bit machines can import. The node may run. The file holds no key and
-/// no sign state.
+/// Write the database into one compressed file that 32-bit and 64-bit machines can import. The node
+/// may run. The file holds no key and no sign state.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "export")]
-pub struct Export {
+pub(crate) struct Export {
     /// a new file; standard output otherwise
     #[argh(positional)]
     pub file: Option<PathBuf>,
@@ -94,7 +94,8 @@ pub struct Export {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// add what only this node knows: records that wait, open votes and invitations, addresses and contacts of members
+    /// add what only this node knows: records that wait, open votes and invitations, addresses and
+    /// contacts of members
     #[argh(switch)]
     pub private: bool,
 
@@ -103,11 +104,11 @@ pub struct Export {
     pub json: bool,
 }
 
-/// Check an export against the network's seals, and make it the database of a stopped node; exit code 65 when it is damaged or of another
-/// network.
+/// Check an export against the network's seals, and make it the database of a stopped node; exit
+/// code 65 when it is damaged or of another network.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "import")]
-pub struct Import {
+pub(crate) struct Import {
     /// what `db export` has written; standard input otherwise
     #[argh(positional)]
     pub file: Option<PathBuf>,
@@ -187,7 +188,7 @@ struct InspectedDb {
 
 impl Db {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::Stat(Stat { json, .. }) | Action::Check(Check { json, .. }) => *json,
             Action::Export(Export { json, .. }) | Action::Import(Import { json, .. }) => *json,
@@ -195,7 +196,7 @@ impl Db {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Export(export) => export.run(out),
             Action::Import(import) => import.run(out),

@@ -12,10 +12,11 @@ use crate::services::first_boot::{Preseed, join};
 /// The file that Raspberry Pi Imager writes.
 const FILE: &str = "/boot/firmware/rpi-preseed.toml";
 
-/// Set a board up from the file that Raspberry Pi Imager writes on a card: name, user, SSH key, wifi, and the network to join.
+/// Set a board up from the file that Raspberry Pi Imager writes on a card: name, user, SSH key,
+/// wifi, and the network to join.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "first-boot")]
-pub struct FirstBoot {
+pub(crate) struct FirstBoot {
     /// the file; /boot/firmware/rpi-preseed.toml by default
     #[argh(option, default = "FILE.into()")]
     pub file: PathBuf,
@@ -30,7 +31,7 @@ pub struct FirstBoot {
 }
 
 impl FirstBoot {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         if self.join {
             return join::run(&self.file, |text| out.text(text));
         }

@@ -21,14 +21,14 @@ use crate::shell::http::document::{Document, Evidence, HaltDocument};
 /// Show why a node has halted, or let it go on.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "halt")]
-pub struct Halt {
+pub(crate) struct Halt {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     Show(Show),
     Clear(Clear),
 }
@@ -36,7 +36,7 @@ pub enum Action {
 /// Show why a node has halted, with the evidence. It may run or not.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
-pub struct Show {
+pub(crate) struct Show {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -50,10 +50,11 @@ pub struct Show {
     pub json: bool,
 }
 
-/// Let a stopped node go on when it starts again. It halts again if what it halted for is still there.
+/// Let a stopped node go on when it starts again. It halts again if what it halted for is still
+/// there.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "clear")]
-pub struct Clear {
+pub(crate) struct Clear {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -65,13 +66,13 @@ pub struct Clear {
 
 impl Halt {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::Show(Show { json, .. }) | Action::Clear(Clear { json, .. }) => *json,
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Show(show) => show.run(out),
             Action::Clear(clear) => clear.run(out),

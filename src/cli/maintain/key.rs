@@ -23,14 +23,14 @@ const INPUT_MAX: u64 = 4096;
 /// Make, show, export or import the key of a node, or make a cold key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "key")]
-pub struct Key {
+pub(crate) struct Key {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     New(New),
     Show(Show),
     Export(Export),
@@ -41,7 +41,7 @@ pub enum Action {
 /// Make a new key file, readable by its owner only; one that exists is never overwritten.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
-pub struct New {
+pub(crate) struct New {
     /// configuration that names the key file; ignored when FILE is given
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -58,7 +58,7 @@ pub struct New {
 /// Print the public key of a key file and its addresses.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
-pub struct Show {
+pub(crate) struct Show {
     /// main, test, or the path of a network file: print this address only
     #[argh(option)]
     pub network: Option<String>,
@@ -79,7 +79,7 @@ pub struct Show {
 /// Write the secret key to standard output, as PKCS#8 PEM.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "export")]
-pub struct Export {
+pub(crate) struct Export {
     /// yes, print the secret: whoever reads it can sign as this node
     #[argh(switch)]
     pub secret: bool,
@@ -96,7 +96,7 @@ pub struct Export {
 /// Read a secret key (PKCS#8 PEM) from standard input into a new key file.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "import")]
-pub struct Import {
+pub(crate) struct Import {
     /// configuration that names the key file; ignored when FILE is given
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -125,7 +125,7 @@ struct NetworkAddress {
 
 impl Key {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::New(New { json, .. })
             | Action::Show(Show { json, .. })
@@ -135,7 +135,7 @@ impl Key {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::New(New { config, json, file }) => {
                 let file = choose(file, config.as_deref())?;

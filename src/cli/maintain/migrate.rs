@@ -15,11 +15,12 @@ use crate::cli::command_line::CommandLine;
 use crate::services::migrate::chain::{self, Export};
 use crate::services::migrate::{Report, find_old_file, migrate, network};
 
-/// Carry a stopped node over from the early version with database format 1. The key stays, the old chain is written
-/// out as JSON lines, and all founders get the same new network. Nothing is deleted.
+/// Carry a stopped node over from the early version with database format 1. The key stays, the old
+/// chain is written out as JSON lines, and all founders get the same new network. Nothing is
+/// deleted.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "migrate")]
-pub struct Migrate {
+pub(crate) struct Migrate {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -30,7 +31,7 @@ pub struct Migrate {
 }
 
 impl Migrate {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let layers = Layers::read(self.config.as_deref())?;
         if layers.raw.files().is_empty() && layers.raw.setting(Key::Network).is_none() {
             return Err(Failure::new(Exit::Missing, "file_missing", "there is no configuration")
@@ -64,7 +65,7 @@ fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
 
 /// Fails with the advice to migrate if the command would use files of format 1. Without this check
 /// it would report them as damaged.
-pub fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
+pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
     let command = line.command();
     // The `--config` of `update` is another file.
     if matches!(command[..], ["db", "migrate"] | ["update", ..]) {

@@ -77,8 +77,8 @@ pub struct Export {
     pub config: Option<PathBuf>,
 }
 
-/// Take an export into the sign state of a stopped node, whichever of the two signed later. You say with it that nothing
-/// was signed after the export, and that no other node has this key.
+/// Take an export into the sign state of a stopped node, whichever of the two signed later. You say
+/// with it that nothing was signed after the export, and that no other node has this key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "import")]
 pub struct Import {
@@ -95,8 +95,8 @@ pub struct Import {
     pub file: Option<PathBuf>,
 }
 
-/// Let a stopped node, when it runs again, listen for two full rounds before it signs. An idle network must come to its next
-/// beat first. You say with it that no other node has this key.
+/// Let a stopped node, when it runs again, listen for two full rounds before it signs. An idle
+/// network must come to its next beat first. You say with it that no other node has this key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "wait")]
 pub struct Wait {
@@ -188,15 +188,17 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
     finish(out, json, &guard, &config, key)
 }
 
-/// An import never takes anything back, and a key never signs before its last signature. So a made-up signature far ahead would
-/// silence the key for good.
+/// An import never takes anything back, and a key never signs before its last signature. So a
+/// made-up signature far ahead would silence the key for good.
 fn refuse_far_signatures(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
     let now = SystemClock::start().now().wall;
-    // The network file does not say which rules hold. At the quickest pace of rules 2, each millisecond has a block and its seal.
-    // Each round adds a round seal, and one more round is allowed because clocks differ.
+    // The network file does not say which rules hold. At the quickest pace of rules 2, each
+    // millisecond has a block and its seal. Each round adds a round seal, and one more round is
+    // allowed because clocks differ.
     let rounds = network.clock.at(now).map_or(0, |(round, _)| round.0 + 1) + 1;
     let seals_max = rounds.saturating_mul(network.clock.round_ms() + 1);
-    // A key whose clock was ahead has signed far slots, too. But its sign state knows that the slots before them are free.
+    // A key whose clock was ahead has signed far slots, too. But its sign state knows that the
+    // slots before them are free.
     let is_taken = |ms| network.clock.at(now.plus(ms)).is_some_and(|at| !state.is_free(at.0, at.1));
     let why = match state.vote {
         Some(VoteRecord { index, .. }) if index > seals_max => format!(
@@ -285,7 +287,8 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Outcome
     Ok(Exit::Done)
 }
 
-/// An export takes the lock, and may write. `show` does neither, so it rescues the sign state from a disk that cannot be written.
+/// An export takes the lock, and may write. `show` does neither, so it rescues the sign state from
+/// a disk that cannot be written.
 fn export_failure(error: SignStateError) -> Failure {
     match &error {
         SignStateError::Io { source, .. } if !file_permissions::is_denied(source) => sign_state_failure(error).action(

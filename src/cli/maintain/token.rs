@@ -17,29 +17,30 @@ use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::{NewToken, TokenOrder, TokensDocument};
 
 /// What to do about a node without an HTTP port.
-pub const NO_PORT: &str =
+pub(crate) const NO_PORT: &str =
     "set http in the configuration, such as http = \"home:8080\", and restart the node";
 
 /// Make, list or revoke the tokens with which programs use the node's HTTP port.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "token")]
-pub struct Token {
+pub(crate) struct Token {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     New(New),
     List(List),
     Revoke(Revoke),
 }
 
-/// Make a token and print it, this once. Send it as `Authorization: Bearer TOKEN`, or set HYPERNODE_TOKEN for commands.
+/// Make a token and print it, this once. Send it as `Authorization: Bearer TOKEN`, or set
+/// HYPERNODE_TOKEN for commands.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
-pub struct New {
+pub(crate) struct New {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -68,7 +69,7 @@ pub struct New {
 /// List the tokens by name.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
-pub struct List {
+pub(crate) struct List {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -85,7 +86,7 @@ pub struct List {
 /// End a token at once.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "revoke")]
-pub struct Revoke {
+pub(crate) struct Revoke {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -104,7 +105,7 @@ pub struct Revoke {
 }
 
 /// Access to a node's tokens: through its API, or directly in their file.
-pub enum TokenStore {
+pub(crate) enum TokenStore {
     Node(Api),
     /// The token file, which is used while the node is stopped.
     File(Tokens, Box<Layers>),
@@ -112,14 +113,14 @@ pub enum TokenStore {
 
 impl Token {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         let (Action::New(New { json, .. })
         | Action::List(List { json, .. })
         | Action::Revoke(Revoke { json, .. })) = &self.action;
         *json
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let (Action::New(New { api, config, json, .. })
         | Action::List(List { api, config, json })
         | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
@@ -160,18 +161,18 @@ impl Token {
 
 impl TokenStore {
     /// Uses the API if the node is running, and the file otherwise.
-    pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<TokenStore, Failure> {
+    pub(crate) fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<TokenStore, Failure> {
         let node = Api::choose(api, config)?;
         node.require_local()?;
         if api.is_none() && node.version().is_err_and(|failure| failure.is("not_running")) {
             let layers = Layers::read(config)?;
-            return Ok(TokenStore::File(Tokens::of(&layers.data_dir()), Box::new(layers)));
+            return Ok(TokenStore::File(Tokens::in_dir(&layers.data_dir()), Box::new(layers)));
         }
         Ok(TokenStore::Node(node))
     }
 
     /// All tokens, and the port.
-    pub fn list(&self) -> Result<TokensDocument, Failure> {
+    pub(crate) fn list(&self) -> Result<TokensDocument, Failure> {
         match self {
             TokenStore::Node(api) => api.value("/v1/tokens"),
             TokenStore::File(tokens, layers) => {
@@ -182,7 +183,12 @@ impl TokenStore {
     }
 
     /// Creates a token, and returns it with its secret.
-    pub fn add(&self, name: &str, write: bool, write_data: bool) -> Result<NewToken, Failure> {
+    pub(crate) fn add(
+        &self,
+        name: &str,
+        write: bool,
+        write_data: bool,
+    ) -> Result<NewToken, Failure> {
         let name = name.to_owned();
         match self {
             TokenStore::Node(api) => {
@@ -200,7 +206,7 @@ impl TokenStore {
         }
     }
 
-    pub fn revoke(&self, name: &str) -> Result<(), Failure> {
+    pub(crate) fn revoke(&self, name: &str) -> Result<(), Failure> {
         match self {
             TokenStore::Node(api) => {
                 api.post("/v1/tokens", &TokenOrder::Revoke { name: name.to_owned() }).map(drop)

@@ -19,7 +19,7 @@ use crate::base::input::file;
 use crate::base::text::output::{Output, note, shown};
 use crate::base::text::progress::Progress;
 use crate::shell::archive::error::ArchiveError;
-use crate::shell::archive::loader::{Loaded, Target};
+use crate::shell::archive::loader::{ImportOutcome, Target};
 use crate::shell::archive::s3;
 use crate::shell::archive::source::Source;
 use crate::shell::disk::sign_state_file::SignStateFile;
@@ -30,14 +30,14 @@ use crate::shell::host::clock::SystemClock;
 use crate::shell::http::client;
 
 /// The node whose database is copied or restored.
-pub struct Node {
+pub(crate) struct Node {
     pub config: Config,
     keep: Keep,
 }
 
 /// The result of an import or a restore.
 #[derive(Serialize)]
-pub struct Filled {
+pub(crate) struct Filled {
     seal: u64,
     height: Height,
     /// Below this height the database has only blocks with records.
@@ -52,14 +52,14 @@ pub struct Filled {
 
 impl Node {
     /// The node of `--config`, or the installed one.
-    pub fn read(config: Option<&Path>) -> Result<Node, Failure> {
+    pub(crate) fn read(config: Option<&Path>) -> Result<Node, Failure> {
         let layers = Layers::read(config)?;
         Ok(Node { config: layers.validate()?, keep: layers.keep()? })
     }
 
     /// Gives `work` a read-only view of the database, whether or not the node runs. `place` names
     /// the export or archive in error messages.
-    pub fn copy<T>(
+    pub(crate) fn copy<T>(
         &self,
         place: &str,
         work: impl FnOnce((Snapshot, &Source<'_>)) -> Result<T, ArchiveError>,
@@ -96,7 +96,7 @@ impl Node {
     }
 
     /// The node's public key, if it has a key file yet.
-    pub fn key(&self) -> Result<Option<PublicKey>, Failure> {
+    pub(crate) fn key(&self) -> Result<Option<PublicKey>, Failure> {
         if !file::exists(&self.config.key)? {
             return Ok(None);
         }
@@ -108,11 +108,14 @@ impl Node {
 
     /// Gives the node a new database, which `load` fills. `source` names the export or archive in
     /// error messages.
-    pub fn fill(
+    pub(crate) fn fill(
         &self,
         source: &str,
         may_replace: bool,
-        load: impl FnOnce(&Target<'_>, &mut dyn FnMut(Height, Height)) -> Result<Loaded, ArchiveError>,
+        load: impl FnOnce(
+            &Target<'_>,
+            &mut dyn FnMut(Height, Height),
+        ) -> Result<ImportOutcome, ArchiveError>,
     ) -> Result<Filled, Failure> {
         let Config { network, data_dir, sign_dir, bounds, .. } = &self.config;
         mount::check(sign_dir, data_dir).map_err(|error| {
@@ -128,7 +131,7 @@ impl Node {
             now: SystemClock::start().now(),
         };
         let loaded = load(&target, &mut progress("checked"));
-        let Loaded { sealed, first_height, replaced, replaced_states, missing_snapshots } =
+        let ImportOutcome { sealed, first_height, replaced, replaced_states, missing_snapshots } =
             loaded.map_err(|error| failure(source, error))?;
         let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
         let voted_on = vote.map(|vote| vote.index).filter(|index| *index > sealed.index + 1);
@@ -145,7 +148,7 @@ impl Node {
 }
 
 impl Filled {
-    pub fn print(&self, schema: &str, json: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn print(&self, schema: &str, json: bool, out: &mut Output) -> Outcome {
         if json {
             return out.json(schema, self).map(|()| Exit::Done);
         }
@@ -188,11 +191,11 @@ impl Filled {
 }
 
 /// The end of the advice on how to make a copy that has all snapshots.
-pub const SNAPSHOT_ADVICE: &str =
+pub(crate) const SNAPSHOT_ADVICE: &str =
     "while the node runs and reaches the other members, or at a member that runs the program";
 
 /// The rest of a sentence about a copy that lacks the snapshots of these topics.
-pub fn describe_missing_snapshots(topics: &[String]) -> String {
+pub(crate) fn describe_missing_snapshots(topics: &[String]) -> String {
     format!(
         "is not whole: {} cannot be rebuilt from it, because old calls were pruned and the newest snapshot is missing",
         topics.join(", ")
@@ -200,7 +203,7 @@ pub fn describe_missing_snapshots(topics: &[String]) -> String {
 }
 
 /// Returns a callback that shows progress as a percentage of the blocks.
-pub fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
+pub(crate) fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
     let (mut line, mut shown) = (Progress::new(), None);
     move |at: Height, end: Height| {
         let percent = at.0.min(end.0).saturating_mul(100) / end.0.max(1);
@@ -211,7 +214,7 @@ pub fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
 }
 
 /// Converts an archive error into a failure with advice. `place` names the export or archive.
-pub fn failure(place: &str, error: ArchiveError) -> Failure {
+pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
     let refused = |code, why: String, action| refusal(place, code, &why, action);
     match error {
         ArchiveError::Store(error) => store_failure(error),

@@ -39,7 +39,8 @@ pub enum Action {
     Resume(Resume),
 }
 
-/// Say which version runs, whether a newer one waits or is on trial, and which one did not work here.
+/// Say which version runs, whether a newer one waits or is on trial, and which one did not work
+/// here.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 pub struct Status {
@@ -69,8 +70,8 @@ pub struct Check {
     pub json: bool,
 }
 
-/// Download a newer version for this machine, if its publishers have signed it. The directory is a release then, too: other
-/// machines can take it from there.
+/// Download a newer version for this machine, if its publishers have signed it. The directory is a
+/// release then, too: other machines can take it from there.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "download")]
 pub struct Download {
@@ -91,7 +92,8 @@ pub struct Download {
     pub json: bool,
 }
 
-/// Install a newer version. If the node is not healthy with it within half an hour, the version from before comes back.
+/// Install a newer version. If the node is not healthy with it within half an hour, the version
+/// from before comes back.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "apply")]
 pub struct Apply {
@@ -103,7 +105,8 @@ pub struct Apply {
     #[argh(option)]
     pub source: Option<Source>,
 
-    /// only if the settings allow it and it is this node's turn among the members: what the timer does
+    /// only if the settings allow it and it is this node's turn among the members: what the timer
+    /// does
     #[argh(switch)]
     pub unattended: bool,
 }

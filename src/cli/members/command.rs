@@ -19,10 +19,11 @@ mod list;
 mod vote;
 mod work;
 
-/// List the members of the network and what they are deciding; show the last 30 days of one of them; or vote.
+/// List the members of the network and what they are deciding; show the last 30 days of one of
+/// them; or vote.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "members")]
-pub struct Members {
+pub(crate) struct Members {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -54,7 +55,7 @@ pub struct Members {
 /// What to vote for.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Vote {
+pub(crate) enum Vote {
     Admit(Admit),
     Decline(Decline),
     Drop(Drop),
@@ -67,11 +68,12 @@ pub enum Vote {
     Upgrade(Upgrade),
 }
 
-/// Vote for new members. Those who have asked to join are admitted by their names: members admit anna ben. With a public key
-/// after the name anybody can be admitted, also under the name of a member that has lost its key.
+/// Vote for new members. Those who have asked to join are admitted by their names: members admit
+/// anna ben. With a public key after the name anybody can be admitted, also under the name of a
+/// member that has lost its key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "admit")]
-pub struct Admit {
+pub(crate) struct Admit {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -85,10 +87,11 @@ pub struct Admit {
     pub who: Vec<String>,
 }
 
-/// Stop showing a request to join. If this node has made its invitation, the request ends for all members.
+/// Stop showing a request to join. If this node has made its invitation, the request ends for all
+/// members.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "decline")]
-pub struct Decline {
+pub(crate) struct Decline {
     /// name or public key of who has asked
     #[argh(positional)]
     pub name: String,
@@ -97,7 +100,7 @@ pub struct Decline {
 /// Ask the members to drop this node. Keep it running until `status` says that it is no member.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "leave")]
-pub struct Leave {
+pub(crate) struct Leave {
     /// stay after all
     #[argh(switch)]
     pub no: bool,
@@ -106,7 +109,7 @@ pub struct Leave {
 /// Vote for somebody to be no member any more.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "drop")]
-pub struct Drop {
+pub(crate) struct Drop {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -119,7 +122,7 @@ pub struct Drop {
 /// Vote for another name of a member.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rename")]
-pub struct Rename {
+pub(crate) struct Rename {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -133,10 +136,11 @@ pub struct Rename {
     pub name: Name,
 }
 
-/// Vote for another value of a parameter, such as messages_max=900. `members --json` shows the present ones.
+/// Vote for another value of a parameter, such as messages_max=900. `members --json` shows the
+/// present ones.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "parameter")]
-pub struct SetParameter {
+pub(crate) struct SetParameter {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -146,10 +150,11 @@ pub struct SetParameter {
     pub setting: String,
 }
 
-/// Where a PoW ledger says who is registered: vote for a member not to count as registered any more.
+/// Where a PoW ledger says who is registered: vote for a member not to count as registered any
+/// more.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "void")]
-pub struct Void {
+pub(crate) struct Void {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -162,7 +167,7 @@ pub struct Void {
 /// Vote for a voided member to count as registered again.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "unvoid")]
-pub struct Unvoid {
+pub(crate) struct Unvoid {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -172,12 +177,14 @@ pub struct Unvoid {
     pub member: String,
 }
 
-/// Vote for rules 2: writes are final in about a second, texts may have 60 KiB, an idle network forges only every half hour, and only
-/// members can read. With a PoW ledger only the way of sealing changes. There is no way back once more than two thirds have voted.
-/// Under rules 2 it votes for the rules of version 0.3 now, which nodes otherwise do by themselves a day after all are updated.
+/// Vote for rules 2: writes are final in about a second, texts may have 60 KiB, an idle network
+/// forges only every half hour, and only members can read. With a PoW ledger only the way of
+/// sealing changes. There is no way back once more than two thirds have voted. Under rules 2 it
+/// votes for the rules of version 0.3 now, which nodes otherwise do by themselves a day after all
+/// are updated.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "upgrade")]
-pub struct Upgrade {
+pub(crate) struct Upgrade {
     /// take the vote back
     #[argh(switch)]
     pub no: bool,
@@ -188,7 +195,7 @@ pub struct Upgrade {
 
 impl Members {
     /// Lists the members, or casts a vote.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.hosts {
             if self.watch || self.json || self.member.is_some() || self.vote.is_some() {

@@ -22,7 +22,7 @@ const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,c
 /// List when members were out in the last 90 days, and whether each was off, stopped or cut off.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "outages")]
-pub struct Outages {
+pub(crate) struct Outages {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -50,14 +50,14 @@ pub struct Outages {
 
 /// Where the list begins, in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Since {
+pub(crate) enum Since {
     UnixTime(u64),
     Ago(u64),
 }
 
 impl Outages {
     /// Prints the outages, the newest first.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         if self.csv && self.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
         }
@@ -203,8 +203,8 @@ fn csv(answer: &OutagesDocument) -> String {
     std::iter::once(CSV_HEAD.to_owned()).chain(lines).collect()
 }
 
-/// Members choose their own names, and a spreadsheet runs a cell as a formula if it begins with `=`, `+`, `-` or `@`. An apostrophe
-/// in front makes it text.
+/// Members choose their own names, and a spreadsheet runs a cell as a formula if it begins with
+/// `=`, `+`, `-` or `@`. An apostrophe in front makes it text.
 fn csv_cell(text: String) -> String {
     let is_safe = text.chars().next().is_none_or(char::is_alphanumeric);
     let text = if is_safe { text } else { format!("'{text}") };

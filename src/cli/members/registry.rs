@@ -1,4 +1,5 @@
-//! `registry explain|list|feed|register|colors`: what a PoW ledger says of masternodes (`docs/protocol.md` §5).
+//! `registry explain|list|feed|register|colors`: what a PoW ledger says of masternodes
+//! (`docs/protocol.md` §5).
 
 use std::path::{Path, PathBuf};
 
@@ -31,14 +32,14 @@ mod replay;
 /// Show what a PoW ledger says of members: who is registered, and why not.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "registry")]
-pub struct Registry {
+pub(crate) struct Registry {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     Explain(Explain),
     List(List),
     Feed(Feed),
@@ -59,7 +60,7 @@ struct RegisteredRow {
 
 impl Registry {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::Explain(Explain { json, .. })
             | Action::List(List { json, .. })
@@ -69,7 +70,7 @@ impl Registry {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Explain(explain) => explain.run(out),
             Action::List(list) => list.run(out),
@@ -93,7 +94,8 @@ impl RegisteredRow {
     }
 }
 
-/// The ledger to read, and the network whose rules count. A ledger from the node's configuration comes with that node's network.
+/// The ledger to read, and the network whose rules count. A ledger from the node's configuration
+/// comes with that node's network.
 fn ledger_and_network(
     ledger: Option<&Path>,
     network: Option<&str>,

@@ -1,4 +1,5 @@
-//! `rewards`: shares a sum among the masternodes, by their weight and by the rounds in which they were there.
+//! `rewards`: shares a sum among the masternodes, by their weight and by the rounds in which they
+//! were there.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -26,10 +27,11 @@ const DEFAULT_AMOUNT: u64 = 100 * 10_u64.pow(8);
 
 const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
 
-/// Share a sum among the members: by weight, and by the rounds in which each was there. All nodes compute the same amounts.
+/// Share a sum among the members: by weight, and by the rounds in which each was there. All nodes
+/// compute the same amounts.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rewards")]
-pub struct Rewards {
+pub(crate) struct Rewards {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -61,7 +63,7 @@ pub struct Rewards {
 
 /// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PeriodBound {
+pub(crate) enum PeriodBound {
     Round(u64),
     /// The start and the exclusive end of a day. For a point in time the two are equal.
     Time(u64, u64),
@@ -88,7 +90,7 @@ struct Reward {
 }
 
 impl Rewards {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let is_reversed = match (self.from, self.to) {
             (PeriodBound::Round(from), PeriodBound::Round(to)) => from > to,
             (PeriodBound::Time(since, _), PeriodBound::Time(_, until)) => since >= until,
@@ -161,7 +163,8 @@ impl Rewards {
     }
 }
 
-/// Why a period has no figures: it has no seal of its own, or the network is quiet and the period has no beat.
+/// Why a period has no figures: it has no seal of its own, or the network is quiet and the period
+/// has no beat.
 fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> Failure {
     let code = if is_sealed_together { "sealed_together" } else { "nobody" };
     if is_quiet {
@@ -220,8 +223,8 @@ fn parse_bound(text: &str) -> Result<PeriodBound, String> {
     Ok(PeriodBound::Time(since, until))
 }
 
-/// Splits a sum in these proportions so that the parts add up to it exactly. What is left over after rounding down goes, one unit each, to
-/// those who lost most by it.
+/// Splits a sum in these proportions so that the parts add up to it exactly. What is left over
+/// after rounding down goes, one unit each, to those who lost most by it.
 fn split(total: u64, shares: &[u64]) -> Vec<u64> {
     let all: u128 = shares.iter().map(|share| u128::from(*share)).sum();
     if all == 0 {

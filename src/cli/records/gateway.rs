@@ -7,7 +7,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_etcd::{Access, Listeners, Service};
 use hypernode_gateway::{Error, Options, Server};
 
-use super::kv::serve::{id, listen, space_name};
+use super::kv::serve::{etcd_id, listen, space_name};
 use crate::base::exit::Exit;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::input::api::{self, TOKEN};
@@ -19,11 +19,13 @@ use crate::shell::http::api::DEFAULT_SPACE;
 /// The environment variable with the token that clients on other machines must show.
 const CLIENT_TOKEN: &str = "HYPERNODE_GATEWAY_TOKEN";
 
-/// Serve the key-value store on a machine that is no member, until SIGTERM or Ctrl-C. Each write happens exactly once and in order, through any member that answers.
+/// Serve the key-value store on a machine that is no member, until SIGTERM or Ctrl-C. Each write
+/// happens exactly once and in order, through any member that answers.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "gateway")]
-pub struct Gateway {
-    /// HTTP ports of members: http://HOST:PORT, separated by commas. HYPERNODE_TOKEN holds a token of each that may write data, in the same order
+pub(crate) struct Gateway {
+    /// HTTP ports of members: http://HOST:PORT, separated by commas. HYPERNODE_TOKEN holds a token
+    /// of each that may write data, in the same order
     #[argh(option)]
     nodes: String,
 
@@ -31,7 +33,8 @@ pub struct Gateway {
     #[argh(option, default = "\"hypernode-gateway\".into()")]
     dir: PathBuf,
 
-    /// address and port to listen on; 127.0.0.1:2379 otherwise. Other machines must show the token in HYPERNODE_GATEWAY_TOKEN
+    /// address and port to listen on; 127.0.0.1:2379 otherwise. Other machines must show the token
+    /// in HYPERNODE_GATEWAY_TOKEN
     #[argh(option, default = "\"on\".to_owned()")]
     listen: String,
 
@@ -39,14 +42,15 @@ pub struct Gateway {
     #[argh(option, default = "DEFAULT_SPACE.to_owned()", from_str_fn(space_name))]
     space: String,
 
-    /// servers of a real etcd that give out the range and get the epochs: http://HOST:PORT, separated by commas
+    /// servers of a real etcd that give out the range and get the epochs: http://HOST:PORT,
+    /// separated by commas
     #[argh(option)]
     coordinator: Option<String>,
 }
 
 impl Gateway {
     /// Runs the gateway until it fails or is killed. Neither loses a write that it has accepted.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let at = value::etcd(&self.listen).ok().flatten();
         let at =
             at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
@@ -94,7 +98,7 @@ impl Gateway {
             _ if client.is_loopback() => Access::Write,
             Some(_) | None => Access::None,
         };
-        let (cluster_id, member_id) = (id(&self.space), id(&at.to_string()));
+        let (cluster_id, member_id) = (etcd_id(&self.space), etcd_id(&at.to_string()));
         let service = Service {
             space: Box::new(gateway),
             guard: Box::new(guard),
@@ -133,7 +137,7 @@ fn servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>
     let server = |(at, url): (usize, &String)| {
         let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
         api::remote(option, &url, tokens.get(at).cloned())
-            .map(|it| Server::Tcp(it.place(), it.token))
+            .map(|it| Server::Tcp(it.host_and_port(), it.token))
     };
     urls.iter().enumerate().map(server).collect()
 }

@@ -15,7 +15,7 @@ use crate::base::failure::{Failure, Outcome};
 use crate::base::input::file;
 use crate::base::text::number::{count, positive, whole};
 use crate::base::text::output::{Output, note};
-use client::{Client, bytes_of};
+use client::{Client, field_bytes};
 use serve::space_name;
 
 mod client;
@@ -30,7 +30,7 @@ const _: () = assert!(VALUE_BYTES_MAX + 2_000 < CALL_BYTES_MAX);
 /// Read and write the key-value store that all members share.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "kv")]
-pub struct Kv {
+pub(crate) struct Kv {
     #[argh(subcommand)]
     action: Action,
 }
@@ -49,7 +49,7 @@ enum Action {
 /// Print the value of a key. Into a file or a pipe it is written byte for byte.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "get")]
-pub struct Get {
+pub(crate) struct Get {
     /// configuration of the node
     #[argh(option)]
     config: Option<PathBuf>,
@@ -82,7 +82,7 @@ pub struct Get {
 /// List keys with their values, in the order of the keys.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
-pub struct List {
+pub(crate) struct List {
     /// configuration of the node
     #[argh(option)]
     config: Option<PathBuf>,
@@ -115,7 +115,7 @@ pub struct List {
 /// Print each change of some keys, until Ctrl-C. It goes on when the node is back from a restart.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "watch")]
-pub struct Watch {
+pub(crate) struct Watch {
     /// configuration of the node
     #[argh(option)]
     config: Option<PathBuf>,
@@ -144,7 +144,7 @@ pub struct Watch {
 /// Give a key a value, and wait until that is final.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "put")]
-pub struct Put {
+pub(crate) struct Put {
     /// configuration of the node
     #[argh(option)]
     config: Option<PathBuf>,
@@ -177,7 +177,7 @@ pub struct Put {
 /// Delete a key, and wait until that is final.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "delete")]
-pub struct Delete {
+pub(crate) struct Delete {
     /// configuration of the node
     #[argh(option)]
     config: Option<PathBuf>,
@@ -209,7 +209,7 @@ pub struct Delete {
 
 impl Kv {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::Get(get) => get.json,
             Action::Put(put) => put.json,
@@ -220,7 +220,7 @@ impl Kv {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Get(get) => get.run(out),
             Action::Put(put) => put.run(out),
@@ -242,7 +242,7 @@ impl Get {
             return Err(Failure::new(Exit::Failed, "no_key", message)
                 .action("`hypernode kv list` shows the keys"));
         };
-        match bytes_of(key, "value") {
+        match field_bytes(key, "value") {
             _ if self.json => out.json("key", key)?,
             value if out.is_terminal() => {
                 out.line(String::from_utf8(value).unwrap_or_else(|_| shown(key, "value")))?
@@ -339,7 +339,7 @@ fn revision_options(revision: Option<u64>, is_stale: bool) -> [(&'static str, Op
 /// A key or a value on one line.
 fn shown(object: &Value, name: &str) -> String {
     object[name].as_str().map_or_else(
-        || bytes_of(object, name).escape_ascii().to_string(),
+        || field_bytes(object, name).escape_ascii().to_string(),
         |text| plain(text).into_owned(),
     )
 }

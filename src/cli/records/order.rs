@@ -14,7 +14,8 @@ use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
 /// The longest time between two polls of the node.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A record is normally sealed within this time. What the node's health says before then is no reason to worry the writer.
+/// A record is normally sealed within this time. What the node's health says before then is no
+/// reason to worry the writer.
 const USUAL_WAIT: Duration = Duration::from_secs(3);
 /// How long a write is retried when the node may have accepted it without answering.
 const ANSWER_MS: u64 = 30_000;
@@ -22,7 +23,7 @@ const ANSWER_MS: u64 = 30_000;
 const RESTART_MS: u64 = 5 * 60_000;
 
 /// A record to write, and the idempotency key that makes retries safe.
-pub struct WriteRequest<'a> {
+pub(crate) struct WriteRequest<'a> {
     pub api: &'a Api,
     pub new: &'a NewRecord,
     pub key: &'a str,
@@ -30,7 +31,7 @@ pub struct WriteRequest<'a> {
 
 impl WriteRequest<'_> {
     /// Returns when the record is on the node's disk.
-    pub fn submit(&self) -> Result<RecordDocument, Failure> {
+    pub(crate) fn submit(&self) -> Result<RecordDocument, Failure> {
         let clock = SystemClock::start();
         let mut answer = self.post();
         if !answer.as_ref().is_err_and(|failure| failure.is("unreachable")) {
@@ -49,7 +50,10 @@ impl WriteRequest<'_> {
     }
 
     /// Waits until a seal covers the record. If that takes long, prints the reason once.
-    pub fn wait_for_seal(&self, mut record: RecordDocument) -> Result<RecordDocument, Failure> {
+    pub(crate) fn wait_for_seal(
+        &self,
+        mut record: RecordDocument,
+    ) -> Result<RecordDocument, Failure> {
         let (clock, mut last_answer) = (SystemClock::start(), 0);
         let (mut said_gone, mut said_stuck) = (false, false);
         while !record.sealed {
@@ -126,7 +130,8 @@ fn is_temporary(failure: &Failure) -> bool {
 }
 
 impl RecordDocument {
-    /// Fails if this is not what was to be written. That is so when somebody asks for a number that is taken.
+    /// Fails if this is not what was to be written. That is so when somebody asks for a number that
+    /// is taken.
     pub fn check(&self, wanted: &NewRecord) -> Result<(), Failure> {
         if (&self.topic, &self.content) == (&wanted.topic, &wanted.content) {
             return Ok(());

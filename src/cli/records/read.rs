@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::records::filter::is_of_programs;
+use hypernode_core::records::filter::is_program_topic;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic_of_rules_2;
@@ -24,10 +24,12 @@ use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage}
 /// The time between two polls for new blocks.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Show what members have written: time, who, number, topic, text. By default the newest 100 records, and all of the last 1000 blocks. Records of programs, such as cold keys and the calls of the store, are shown only with --topic, --prefix or --json.
+/// Show what members have written: time, who, number, topic, text. By default the newest 100
+/// records, and all of the last 1000 blocks. Records of programs, such as cold keys and the calls
+/// of the store, are shown only with --topic, --prefix or --json.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "read")]
-pub struct Read {
+pub(crate) struct Read {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -56,7 +58,8 @@ pub struct Read {
     #[argh(option, from_str_fn(positive))]
     pub last: Option<u64>,
 
-    /// go on with what is sealed from now on, until Ctrl-C. Only sealed records are shown then, since others can still change their order
+    /// go on with what is sealed from now on, until Ctrl-C. Only sealed records are shown then,
+    /// since others can still change their order
     #[argh(switch)]
     pub follow: bool,
 
@@ -104,7 +107,7 @@ fn no_records(api: &Api) -> &'static str {
 }
 
 impl Read {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
             if !text.as_deref().is_none_or(is_topic_of_rules_2) {
@@ -172,11 +175,12 @@ impl Read {
                 let skip = heights.iter().skip(count).filter(|it| **it == first).count();
                 Cursor { skip, ..Cursor::at(first) }
             }
-            None => Cursor::at(first.min(RecordsDocument::recent(tip))),
+            None => Cursor::at(first.min(RecordsDocument::first_recent_height(tip))),
         })
     }
 
-    /// The heights of the records below a height, the newest first: at least `count`, if there are so many. And the highest block read.
+    /// The heights of the records below a height, the newest first: at least `count`, if there are
+    /// so many. And the highest block read.
     fn newest(
         &self,
         api: &Api,
@@ -208,7 +212,7 @@ impl Read {
                 let mut page = self.fetch(api, &path)?;
                 let records = page.document.records.drain(..);
                 let (hidden, shown): (Vec<_>, _) =
-                    records.partition(|it| is_of_programs(&it.topic));
+                    records.partition(|it| is_program_topic(&it.topic));
                 page.document.records = shown;
                 page.hidden_topics = Some(hidden.into_iter().map(|it| it.topic).collect());
                 Ok(page)

@@ -1,4 +1,5 @@
-//! `stamp`: has the hash of a file written into the chain, and makes a proof that the file existed then.
+//! `stamp`: has the hash of a file written into the chain, and makes a proof that the file existed
+//! then.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -25,15 +26,16 @@ use crate::base::text::progress::Progress;
 use crate::shell::http::document::{NewRecord, ProofDocument};
 
 /// The topic of records that hold a file's hash.
-pub const TOPIC: &str = "stamp";
+pub(crate) const TOPIC: &str = "stamp";
 /// How much of a file is read between two reports of progress.
 const PROGRESS_MIB: u64 = 16;
 
-/// Make a proof that a file exists now: its hash is written into the chain, the file itself goes nowhere. Others check the proof with
-/// `hypernode verify`, or with verify.py, which needs no hypernode.
+/// Make a proof that a file exists now: its hash is written into the chain, the file itself goes
+/// nowhere. Others check the proof with `hypernode verify`, or with verify.py, which needs no
+/// hypernode.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "stamp")]
-pub struct Stamp {
+pub(crate) struct Stamp {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -46,11 +48,13 @@ pub struct Stamp {
     #[argh(option)]
     pub out: Option<PathBuf>,
 
-    /// tie this proof to the newest seal, in place. Do so now and then: a proof is as good as the keys that signed its seal
+    /// tie this proof to the newest seal, in place. Do so now and then: a proof is as good as the
+    /// keys that signed its seal
     #[argh(option)]
     pub renew: Option<PathBuf>,
 
-    /// write short lines, for a proof that goes into the text of a mail. Release 0.1.0 cannot read those
+    /// write short lines, for a proof that goes into the text of a mail. Release 0.1.0 cannot read
+    /// those
     #[argh(switch)]
     pub wrap: bool,
 
@@ -74,7 +78,7 @@ struct Stamped<'a> {
 
 impl Stamp {
     /// Makes or renews the proof.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let (proof, path) = match (&self.file, &self.renew) {
             (Some(file), None) => self.make(&api, file)?,
@@ -201,7 +205,7 @@ fn no_proof(what: &str, error: &ProofError) -> Failure {
 }
 
 /// Where the proof of a file is by default.
-pub fn default_proof_path(file: &Path) -> PathBuf {
+pub(crate) fn default_proof_path(file: &Path) -> PathBuf {
     file::with_suffix(file, "proof")
 }
 
@@ -217,7 +221,7 @@ fn hash_file(path: &Path, hasher: &mut Blake2b<U32>) -> io::Result<()> {
 }
 
 /// Hashes a file, and returns the record that stamps it.
-pub fn file_record(path: &Path) -> Result<NewRecord, Failure> {
+pub(crate) fn file_record(path: &Path) -> Result<NewRecord, Failure> {
     let mut hasher = Blake2b::<U32>::new();
     hash_file(path, &mut hasher).map_err(|error| {
         let message = format!("{} cannot be read", path.display());

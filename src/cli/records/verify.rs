@@ -18,10 +18,11 @@ use crate::base::input::network_file;
 use crate::base::text::date;
 use crate::base::text::output::{Output, shown};
 
-/// Check a proof that a file existed. No node is needed, only the network file: it says who has founded the network.
+/// Check a proof that a file existed. No node is needed, only the network file: it says who has
+/// founded the network.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "verify")]
-pub struct Verify {
+pub(crate) struct Verify {
     /// main, test, or the path of a network file, from somebody whom you trust
     #[argh(option)]
     pub network: String,
@@ -52,15 +53,17 @@ struct Verified {
     seal_id: Hash,
     /// When the round of the covering seal began.
     sealed_round_began: Timestamp,
-    /// The time for which its voters vouch, within a slot; null unless it is a quick seal that has one.
+    /// The time for which its voters vouch, within a slot; null unless it is a quick seal that has
+    /// one.
     vouched: Option<Timestamp>,
-    /// How many voters have signed the seal, and how many there were. Null if the network file lists the seal.
+    /// How many voters have signed the seal, and how many there were. Null if the network file
+    /// lists the seal.
     signed: Option<usize>,
     voters: Option<usize>,
 }
 
 impl Verify {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let network = network_file::load(&self.network)?;
         let path = self.proof.clone().unwrap_or_else(|| stamp::default_proof_path(&self.file));
         let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {

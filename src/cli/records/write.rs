@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::records::filter::is_of_programs;
+use hypernode_core::records::filter::is_program_topic;
 use hypernode_core::types::hex;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
 
@@ -22,10 +22,11 @@ use crate::shell::http::document::NewRecord;
 /// the record.
 const INPUT_MAX: u64 = 4 * LONG_CONTENT_MAX as u64 + 6;
 
-/// Write a text into the chain: all members have it, in one order, and nobody can change it any more.
+/// Write a text into the chain: all members have it, in one order, and nobody can change it any
+/// more.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "write")]
-pub struct Write {
+pub(crate) struct Write {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -34,12 +35,13 @@ pub struct Write {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// what it is about, so that others can read only this: at most 32 letters, digits and . - _ / and under rules 2 :
+    /// what it is about, so that others can read only this: at most 32 letters, digits and . - _ /
+    /// and under rules 2 :
     #[argh(option, default = "String::new()")]
     pub topic: String,
 
-    /// number that the record is to have. If this node has written one with it, nothing more is written: so a script can repeat
-    /// the command
+    /// number that the record is to have. If this node has written one with it, nothing more is
+    /// written: so a script can repeat the command
     #[argh(option, from_str_fn(positive))]
     pub number: Option<u64>,
 
@@ -57,7 +59,7 @@ pub struct Write {
 }
 
 impl Write {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let content = if self.text.is_empty() { from_input()? } else { self.text.join(" ") };
         let new = NewRecord { topic: self.topic, content, number: self.number };
@@ -68,7 +70,7 @@ impl Write {
             record = order.wait_for_seal(record)?;
         }
         let number = record.number;
-        if is_of_programs(&new.topic) && !self.json {
+        if is_program_topic(&new.topic) && !self.json {
             let topic = &new.topic;
             note(format_args!(
                 "such topics are for programs: `hypernode read` shows it only with --topic {topic}"

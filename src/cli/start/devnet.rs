@@ -23,10 +23,11 @@ const NODES_MAX: u64 = 254;
 /// The longest slot that a network file allows, in seconds.
 const SLOT_SECONDS_MAX: u64 = 86_400;
 
-/// Run a private network of real nodes on this machine and watch it, until Ctrl-C or for some rounds.
+/// Run a private network of real nodes on this machine and watch it, until Ctrl-C or for some
+/// rounds.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "devnet")]
-pub struct Devnet {
+pub(crate) struct Devnet {
     /// number of nodes; 5 otherwise
     #[argh(option, from_str_fn(positive))]
     pub nodes: Option<u64>,
@@ -39,7 +40,8 @@ pub struct Devnet {
     #[argh(option, from_str_fn(positive))]
     pub slots: Option<u64>,
 
-    /// register the nodes on a PoW ledger of their own, ledger.db in the directory, and mine two blocks a slot on it
+    /// register the nodes on a PoW ledger of their own, ledger.db in the directory, and mine two
+    /// blocks a slot on it
     #[argh(switch)]
     pub ledger: bool,
 
@@ -73,7 +75,7 @@ pub struct Devnet {
 }
 
 impl Devnet {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let options = self.network_options()?;
         let directory = Directory::open(&self.dir)?;
         let kept = self.keep && directory.contains(NETWORK_FILE);

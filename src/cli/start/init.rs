@@ -17,20 +17,22 @@ use crate::base::input::config::value::parse_contact;
 use crate::base::input::{config, network_file};
 use crate::base::text::output::Output;
 
-/// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a key that is there
-/// already is used.
+/// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a
+/// key that is there already is used.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "init")]
-pub struct Init {
+pub(crate) struct Init {
     /// main, test, or the path of a network file
     #[argh(option)]
     pub network: String,
 
-    /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
+    /// where you are told when this node fails: a mail address, or a page such as
+    /// https://ntfy.sh/a-long-name
     #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
-    /// everything in this one directory; otherwise where an installed node has it (/etc/hypernode, /var/lib/hypernode …)
+    /// everything in this one directory; otherwise where an installed node has it (/etc/hypernode,
+    /// /var/lib/hypernode …)
     #[argh(option)]
     pub dir: Option<PathBuf>,
 
@@ -53,8 +55,9 @@ struct Report {
 }
 
 impl Init {
-    /// Makes everything that is missing, the configuration last: a node whose configuration exists is complete.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    /// Makes everything that is missing, the configuration last: a node whose configuration exists
+    /// is complete.
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let network = network_file::load(&self.network)?;
         let node = NewNode::begin(self.dir.as_deref())?;
         let founder = network.founders.iter().find(|it| it.public_key == node.public_key);

@@ -20,10 +20,11 @@ use crate::shell::http::document::{
     EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
 };
 
-/// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It works once, for a week.
+/// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It
+/// works once, for a week.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "invite")]
-pub struct Invite {
+pub(crate) struct Invite {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -32,11 +33,13 @@ pub struct Invite {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// where your friend reaches this node, such as anna.example.org:6969 or 203.0.113.1:6969, if the node does not know it itself
+    /// where your friend reaches this node, such as anna.example.org:6969 or 203.0.113.1:6969, if
+    /// the node does not know it itself
     #[argh(option, from_str_fn(HostPort::typed))]
     pub address: Option<HostPort>,
 
-    /// take back the invitation that follows, or else all that this node has made and that have led to no member
+    /// take back the invitation that follows, or else all that this node has made and that have led
+    /// to no member
     #[argh(switch)]
     pub revoke: bool,
 
@@ -51,7 +54,7 @@ pub struct Invite {
 
 impl Invite {
     /// Prints an invitation, or revokes some.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         match (self.revoke, self.invitation.is_empty()) {
             (true, _) => self.revoke(&api, out),

@@ -1,8 +1,8 @@
 //! `join`: makes a node for the network of a friend, and asks its members to admit it.
 //!
-//! What comes from outside is believed only as far as the invitation proves it. The definition of the network must have the id
-//! that the invitation names. The seal that it names is listed as a checkpoint in our network file, so the node refuses every chain
-//! that does not contain it.
+//! What comes from outside is believed only as far as the invitation proves it. The definition of
+//! the network must have the id that the invitation names. The seal that it names is listed as a
+//! checkpoint in our network file, so the node refuses every chain that does not contain it.
 
 use std::path::{Path, PathBuf};
 
@@ -34,15 +34,18 @@ use crate::base::text::output::{Output, note, shown};
 use crate::cli::input::cold_file::{ColdFile, too_many_orders};
 use crate::cli::input::peer_client::{NO_ROUTE, PeerClient, with_peer};
 
-/// Join the network of a friend who has sent you an invitation. The members then admit you with one command.
+/// Join the network of a friend who has sent you an invitation. The members then admit you with one
+/// command.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "join")]
-pub struct Join {
-    /// how the others call you, such as anna; by default the name of this machine with a part of the key
+pub(crate) struct Join {
+    /// how the others call you, such as anna; by default the name of this machine with a part of
+    /// the key
     #[argh(option, from_str_fn(parse_name))]
     pub name: Option<Name>,
 
-    /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
+    /// where you are told when this node fails: a mail address, or a page such as
+    /// https://ntfy.sh/a-long-name
     #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
@@ -54,11 +57,13 @@ pub struct Join {
     #[argh(option, from_str_fn(endpoint))]
     pub listen: Option<Endpoint>,
 
-    /// instead of an invitation: the file that `hypernode key cold` has made. This board takes the place of your old one
+    /// instead of an invitation: the file that `hypernode key cold` has made. This board takes the
+    /// place of your old one
     #[argh(option)]
     pub cold_key: Option<PathBuf>,
 
-    /// with --cold-key: where a member is, such as anna.example.org:6969, if none is where the file says
+    /// with --cold-key: where a member is, such as anna.example.org:6969, if none is where the file
+    /// says
     #[argh(option, from_str_fn(HostPort::typed))]
     pub peer: Option<HostPort>,
 
@@ -92,7 +97,8 @@ struct Report<'a> {
 
 /// A member's verified answer to our request to join.
 struct JoinAnswer {
-    /// The name under which the members see our request, and whether a member has it already. `None` if we are a member.
+    /// The name under which the members see our request, and whether a member has it already.
+    /// `None` if we are a member.
     standing: Option<(Name, bool)>,
     /// The network, with the invitation's seal listed as a checkpoint.
     network: Network,
@@ -100,7 +106,7 @@ struct JoinAnswer {
 
 impl Join {
     /// Creates the node and asks to join. If the node exists, only the request is repeated.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let node = match &self.cold_key {
             Some(path) => self.with_cold_key(path, out)?,
             None => self.with_invitation(out)?,
@@ -253,8 +259,8 @@ fn print(
     out.line("`hypernode status` says who has answered, and when you are in.")
 }
 
-/// Asks the members that the invitation names, one after the other, until one gives a good answer: a single one may lie, or be
-/// behind.
+/// Asks the members that the invitation names, one after the other, until one gives a good answer:
+/// a single one may lie, or be behind.
 fn ask_members(
     invitation: &Invitation,
     applicant: PublicKey,
@@ -287,7 +293,8 @@ fn ask_members(
     Err(Failure::new(Exit::Unreachable, "unreachable", all.join("; ")).action(action))
 }
 
-/// Checks that the node knows the seal of the invitation, and only then asks to join: the invitation works only once.
+/// Checks that the node knows the seal of the invitation, and only then asks to join: the
+/// invitation works only once.
 async fn request_join(
     client: &mut PeerClient<'_>,
     invitation: &Invitation,
@@ -371,7 +378,8 @@ fn network_of(
     Network::parse(&network.to_toml()).map_err(|error| other().because(&error))
 }
 
-/// The name under which our request stands, and whether a member has it already. `None` if we are a member.
+/// The name under which our request stands, and whether a member has it already. `None` if we are a
+/// member.
 fn check(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
     let exit = if matches!(verdict, JoinVerdict::Full) { Exit::Later } else { Exit::Failed };
     let (code, why, action) = match verdict {

@@ -1,4 +1,5 @@
-//! Starts a node that was just made: as the installed service if it is the one of this machine, otherwise here.
+//! Starts a node that was just made: as the installed service if it is the one of this machine,
+//! otherwise here.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,7 +18,7 @@ const UNITS: [&str; 3] = [
 ];
 
 /// The command that starts this node, for people.
-pub fn command(config: &Path) -> String {
+pub(crate) fn command(config: &Path) -> String {
     match is_service(config) {
         true => "sudo systemctl start hypernode".to_owned(),
         false => format!("hypernode run --config {}", shell_quote(config)),
@@ -25,7 +26,7 @@ pub fn command(config: &Path) -> String {
 }
 
 /// Starts the node. Without a service it runs until somebody ends it, and only then this returns.
-pub fn start(config: &Path, out: &mut Output) -> Outcome {
+pub(crate) fn start(config: &Path, out: &mut Output) -> Outcome {
     if !is_service(config) {
         out.flush()?;
         note("the node runs here, until Ctrl-C; give other commands in another terminal");

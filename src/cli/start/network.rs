@@ -26,14 +26,14 @@ mod review;
 /// Make a network, show one, or check the file of one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "network")]
-pub struct Network {
+pub(crate) struct Network {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     New(New),
     Show(Show),
     Check(Check),
@@ -43,7 +43,7 @@ pub enum Action {
 /// Show the parameters and founders of a network.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
-pub struct Show {
+pub(crate) struct Show {
     /// main, test, or the path of a network file
     #[argh(option)]
     pub network: String,
@@ -56,7 +56,7 @@ pub struct Show {
 /// Check a network file: errors, and what is allowed but hardly meant, each with its line.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
-pub struct Check {
+pub(crate) struct Check {
     /// print one JSON object
     #[argh(switch)]
     pub json: bool,
@@ -66,11 +66,11 @@ pub struct Check {
     pub file: PathBuf,
 }
 
-/// Print a checkpoint for the network file, with new voters: the way out when more than a third of the weight is gone
-/// for good. A running node computes it from its chain.
+/// Print a checkpoint for the network file, with new voters: the way out when more than a third of
+/// the weight is gone for good. A running node computes it from its chain.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "checkpoint")]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -142,7 +142,7 @@ struct Verdict {
 
 impl Network {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::New(New { json, .. })
             | Action::Show(Show { json, .. })
@@ -151,7 +151,7 @@ impl Network {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::New(new) => new.run(out),
             Action::Show(show) => show.run(out),

@@ -1,7 +1,7 @@
 //! Makes the files of a node: key, directories, configuration.
 //!
-//! The configuration comes last. So a node whose configuration exists is complete, and whoever is interrupted gives the same
-//! command again. Nothing that existed before is deleted.
+//! The configuration comes last. So a node whose configuration exists is complete, and whoever is
+//! interrupted gives the same command again. Nothing that existed before is deleted.
 
 use std::fmt::Write;
 use std::io::ErrorKind;
@@ -21,12 +21,13 @@ use crate::base::text::output::{Output, note, shown};
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
-/// A file beside the sign state, from the making of a key until its node is complete. It holds the public key. Without it, a command
-/// that is given again would take the key for one that may have signed, and the node would first listen for up to half an hour.
+/// A file beside the sign state, from the making of a key until its node is complete. It holds the
+/// public key. Without it, a command that is given again would take the key for one that may have
+/// signed, and the node would first listen for up to half an hour.
 const UNUSED_KEY: &str = "unused-key";
 
 /// A node with a key and directories, and without a configuration so far.
-pub struct NewNode {
+pub(crate) struct NewNode {
     pub config: PathBuf,
     pub key: PathBuf,
     data_dir: PathBuf,
@@ -41,7 +42,7 @@ pub struct NewNode {
 
 impl NewNode {
     /// Like `prepare`, but fails if the node already has a configuration.
-    pub fn begin(dir: Option<&Path>) -> Result<NewNode, Failure> {
+    pub(crate) fn begin(dir: Option<&Path>) -> Result<NewNode, Failure> {
         let node = NewNode::prepare(dir)?;
         if node.is_complete {
             let message = format!("{} exists already", node.config.display());
@@ -53,7 +54,7 @@ impl NewNode {
     }
 
     /// Makes key and directories, all in `dir`, or where an installed node has them.
-    pub fn prepare(dir: Option<&Path>) -> Result<NewNode, Failure> {
+    pub(crate) fn prepare(dir: Option<&Path>) -> Result<NewNode, Failure> {
         let place = |name: &str, installed: &str| match dir {
             Some(dir) => absolute(&dir.join(name)),
             None => Ok(PathBuf::from(installed)),
@@ -99,9 +100,9 @@ impl NewNode {
         Ok(node)
     }
 
-    /// Writes the file of a network beside the configuration. Without a configuration no node uses a file that is there already, so it
-    /// is moved aside.
-    pub fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
+    /// Writes the file of a network beside the configuration. Without a configuration no node uses
+    /// a file that is there already, so it is moved aside.
+    pub(crate) fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
         let path = directory::folder_of(&self.config).join("network.toml");
         if file::exists(&path)? {
             let aside =
@@ -115,8 +116,9 @@ impl NewNode {
         Ok(path)
     }
 
-    /// Writes the configuration, and with it the node is complete. `choice` is how the configuration names the network.
-    pub fn finish(
+    /// Writes the configuration, and with it the node is complete. `choice` is how the
+    /// configuration names the network.
+    pub(crate) fn finish(
         &self,
         network: &Network,
         choice: &str,
@@ -149,7 +151,7 @@ impl NewNode {
     }
 
     /// Warns the owner of a new node that no alerts are sent without a contact.
-    pub fn advise_contact(
+    pub(crate) fn advise_contact(
         &self,
         contact: Option<&Contact>,
         out: &mut Output,
@@ -197,12 +199,12 @@ impl NewNode {
 }
 
 /// The endpoint for listening on `port` at all addresses of the machine.
-pub fn all_addresses(port: u16) -> Endpoint {
+pub(crate) fn all_addresses(port: u16) -> Endpoint {
     Endpoint { ip: Family::V6.unspecified(), port }
 }
 
 /// A path that does not depend on the current directory.
-pub fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+pub(crate) fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(|error| {
         Failure::new(Exit::Failed, "directory", format!("{} cannot be resolved", path.display()))
             .because(&error)

@@ -17,7 +17,7 @@ use crate::base::input::parent;
 use crate::base::text::number::size;
 use crate::base::text::output::{shown, start_log};
 use crate::shell::disk::file_permissions;
-use crate::shell::driver::{self, Extras, Fresh, Reload, RunOptions};
+use crate::shell::driver::{self, ExtraOptions, Fresh, Reload, RunOptions};
 use crate::shell::engine::recording::Recorder;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
@@ -27,7 +27,7 @@ const RECORD_BYTES: u64 = 256 * 1024 * 1024;
 /// Run the node, until SIGTERM or Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug, Default)]
 #[argh(subcommand, name = "run")]
-pub struct Run {
+pub(crate) struct Run {
     /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -46,7 +46,7 @@ pub struct Run {
 }
 
 impl Run {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let layers = self.layers()?;
         parent::exit_with_parent(&layers)?;
         let settings = load_settings(&layers)?;
@@ -54,7 +54,8 @@ impl Run {
         start_log(config.log)?;
         levels.apply();
         let store = Some((store_command(&layers, *etcd, config.log), etcd.is_some()));
-        let extras = Extras { port: http.clone(), keep: *keep, store, recorder: self.recorder()? };
+        let extras =
+            ExtraOptions { port: http.clone(), keep: *keep, store, recorder: self.recorder()? };
         driver::run_with((options(config.clone()), extras), self.reload(settings))
             .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         Ok(Exit::Done)

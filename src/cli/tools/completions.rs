@@ -1,4 +1,5 @@
-//! `completions SHELL`: what a shell needs to complete our commands and their options, made of the same tables as the help.
+//! `completions SHELL`: what a shell needs to complete our commands and their options, made of the
+//! same tables as the help.
 
 use std::str::FromStr;
 
@@ -13,10 +14,11 @@ mod bash;
 mod fish;
 mod zsh;
 
-/// Print completions for a shell: bash, zsh or fish. For bash: `source <(hypernode completions bash)`.
+/// Print completions for a shell: bash, zsh or fish. For bash:
+/// `source <(hypernode completions bash)`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "completions")]
-pub struct Completions {
+pub(crate) struct Completions {
     /// bash, zsh or fish
     #[argh(positional)]
     pub shell: Shell,
@@ -24,7 +26,7 @@ pub struct Completions {
 
 /// A shell for which completions can be generated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shell {
+pub(crate) enum Shell {
     Bash,
     Zsh,
     Fish,
@@ -44,7 +46,7 @@ impl FromStr for Shell {
 }
 
 impl Completions {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let entries = tree::entries();
         out.text(match self.shell {
             Shell::Bash => bash::script(&entries),

@@ -3,13 +3,13 @@
 use std::fmt::Write;
 
 /// Commands that serve one purpose.
-pub struct Group {
+pub(crate) struct Group {
     pub title: &'static str,
     /// Each command's name and its summary of at most 46 characters.
     pub commands: &'static [(&'static str, &'static str)],
 }
 
-pub const GROUPS: [Group; 7] = [
+pub(crate) const GROUPS: [Group; 7] = [
     Group {
         title: "Get started",
         commands: &[
@@ -97,7 +97,7 @@ pub const GROUPS: [Group; 7] = [
 ];
 
 /// A row for each command, with the title of its group before the first.
-pub fn overview() -> String {
+pub(crate) fn overview() -> String {
     let mut text = String::new();
     for group in GROUPS {
         let mut title = group.title;
@@ -110,7 +110,7 @@ pub fn overview() -> String {
 }
 
 /// What `hypernode --help` prints.
-pub fn text() -> String {
+pub(crate) fn text() -> String {
     format!(
         "Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]\n\
          A masternode for small boards. Try `hypernode devnet`, or `<command> --help`.\n\

@@ -1,4 +1,5 @@
-//! `man [COMMAND]`: the manual in roff, made of the same tables as the help. For `man -l -`, and for packages.
+//! `man [COMMAND]`: the manual in roff, made of the same tables as the help. For `man -l -`, and
+//! for packages.
 
 use argh::{ArgsInfo, FromArgs};
 
@@ -16,7 +17,7 @@ mod roff;
 /// Print the manual in roff, or the page of one command. To read it: `hypernode man | man -l -`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "man")]
-pub struct Man {
+pub(crate) struct Man {
     /// the command; all of them otherwise
     #[argh(positional)]
     pub command: Option<String>,
@@ -46,7 +47,7 @@ const EXAMPLES: [(&str, &str); 6] = [
 ];
 
 impl Man {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let entries = tree::entries();
         let page = match self.command.as_deref() {
             None => main_page(&entries),

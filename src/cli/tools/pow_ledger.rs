@@ -1,4 +1,5 @@
-//! `pow-ledger new|mine|pay|register|unregister|rollback`: a PoW ledger for private networks, without a PoW node.
+//! `pow-ledger new|mine|pay|register|unregister|rollback`: a PoW ledger for private networks,
+//! without a PoW node.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,17 +21,18 @@ use crate::shell::host::clock::SystemClock;
 /// The most blocks that one command may mine.
 const BLOCKS_MAX: u64 = 100_000;
 
-/// Write a PoW ledger for a private network, without a PoW node: `devnet --ledger` makes one and mines on it.
+/// Write a PoW ledger for a private network, without a PoW node: `devnet --ledger` makes one and
+/// mines on it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "pow-ledger")]
-pub struct PowLedger {
+pub(crate) struct PowLedger {
     #[argh(subcommand)]
     pub action: Action,
 }
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     New(New),
     Mine(Mine),
     Pay(Pay),
@@ -42,7 +44,7 @@ pub enum Action {
 /// Make a new ledger with one block.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
-pub struct New {
+pub(crate) struct New {
     /// unix time of its block; now otherwise
     #[argh(option, from_str_fn(unix_ms))]
     pub at: Option<u64>,
@@ -59,7 +61,7 @@ pub struct New {
 /// Mine blocks; what waits goes into the first of them.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "mine")]
-pub struct Mine {
+pub(crate) struct Mine {
     /// how many; 1 otherwise
     #[argh(option, from_str_fn(positive), default = "1")]
     pub blocks: u64,
@@ -88,7 +90,7 @@ pub struct Mine {
 /// Pay coins; those of the faucet cost nothing.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "pay")]
-pub struct Pay {
+pub(crate) struct Pay {
     /// who pays; a faucet without end otherwise
     #[argh(option, default = "\"faucet\".to_owned()")]
     pub from: String,
@@ -113,7 +115,7 @@ pub struct Pay {
 /// Register a member: whatever is given is sent, right or wrong.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "register")]
-pub struct Register {
+pub(crate) struct Register {
     /// who sends it and holds the collateral
     #[argh(option)]
     pub owner: String,
@@ -134,7 +136,7 @@ pub struct Register {
 /// Unregister a member, as its owner or as the controller.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "unregister")]
-pub struct Unregister {
+pub(crate) struct Unregister {
     /// who sends it
     #[argh(option)]
     pub sender: String,
@@ -155,7 +157,7 @@ pub struct Unregister {
 /// Take the newest blocks away, as when another chain wins.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rollback")]
-pub struct Rollback {
+pub(crate) struct Rollback {
     /// how many
     #[argh(option, from_str_fn(positive))]
     pub blocks: u64,
@@ -178,7 +180,7 @@ struct Report {
 
 impl PowLedger {
     /// Whether `--json` was given, so that errors are printed as JSON too.
-    pub fn json(&self) -> bool {
+    pub(crate) fn json(&self) -> bool {
         match &self.action {
             Action::New(New { json, .. })
             | Action::Mine(Mine { json, .. })
@@ -189,7 +191,7 @@ impl PowLedger {
         }
     }
 
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::New(new) => new.run(out),
             Action::Mine(mine) => mine.run(out),
@@ -259,7 +261,7 @@ fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) 
 }
 
 impl Pay {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let amount =
             units_of_decimal(&self.amount).filter(|units| *units >= 0).ok_or_else(|| {
                 let message =
@@ -274,14 +276,14 @@ impl Pay {
 }
 
 impl Register {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let sent = registry_transaction(self.owner, OrderKind::Register, self.data);
         send(&self.file, &sent, self.json, out)
     }
 }
 
 impl Unregister {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let sent = registry_transaction(self.sender, OrderKind::Unregister, self.data);
         send(&self.file, &sent, self.json, out)
     }

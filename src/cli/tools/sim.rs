@@ -21,17 +21,18 @@ const SHRINK_RUNS_MAX: u128 = 200;
 /// Simulate a network in virtual time, with faults; the same seed gives the same run.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "sim")]
-pub struct Sim {
+pub(crate) struct Sim {
     /// any text; 1 otherwise
     #[argh(option, default = "\"1\".to_owned()")]
     pub seed: String,
 
-    /// let the seed decide what is not given of the following three: 1 to 25 members, 4 to 40 rounds, few to many faults
+    /// let the seed decide what is not given of the following three: 1 to 25 members, 4 to 40
+    /// rounds, few to many faults
     #[argh(switch)]
     pub drawn: bool,
 
-    /// simulate 2 to 9 members in homes with closed ports, power cuts and dead lines, and check what their owners are told. A round
-    /// takes a minute; 40 rounds otherwise
+    /// simulate 2 to 9 members in homes with closed ports, power cuts and dead lines, and check
+    /// what their owners are told. A round takes a minute; 40 rounds otherwise
     #[argh(switch)]
     pub closed_ports: bool,
 
@@ -43,7 +44,8 @@ pub struct Sim {
     #[argh(option, from_str_fn(positive))]
     pub rounds: Option<u64>,
 
-    /// none, default, 50% of the default, or kind=amount,… such as crash=3,partition=1; default otherwise
+    /// none, default, 50% of the default, or kind=amount,… such as crash=3,partition=1; default
+    /// otherwise
     #[argh(option)]
     pub faults: Option<Mix>,
 
@@ -91,7 +93,7 @@ struct ClosedPortsSummary {
 impl Sim {
     /// Runs the simulation. Exits with 1 if an invariant was violated.
     #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let usage =
             |name: &str, most: u32| Failure::usage(format!("--{name}: 1 to {most} are possible"));
         let within =

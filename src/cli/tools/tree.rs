@@ -6,7 +6,7 @@ use super::help::Group;
 use crate::cli::Arguments;
 
 /// A command and the words that lead to it.
-pub struct Entry {
+pub(crate) struct Entry {
     /// `["registry", "list"]`; none for the program itself.
     pub words: Vec<&'static str>,
     pub info: CommandInfoWithArgs,
@@ -14,7 +14,7 @@ pub struct Entry {
 
 /// The kind of an argument, which decides how a shell completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Value {
+pub(crate) enum Value {
     /// A file or a directory.
     Path,
     /// One of these words.
@@ -26,14 +26,14 @@ pub enum Value {
 }
 
 /// The program and all its commands, each before those below it.
-pub fn entries() -> Vec<Entry> {
+pub(crate) fn entries() -> Vec<Entry> {
     let mut found = Vec::new();
     collect(Vec::new(), Arguments::get_args_info(), &mut found);
     found
 }
 
 /// The commands of a group in the order of the help, each before those below it.
-pub fn entries_in_group<'a>(entries: &'a [Entry], group: &Group) -> Vec<&'a Entry> {
+pub(crate) fn entries_in_group<'a>(entries: &'a [Entry], group: &Group) -> Vec<&'a Entry> {
     let of = |name| entries.iter().filter(move |entry| entry.words.first() == Some(name));
     group.commands.iter().flat_map(|(name, _)| of(name)).collect()
 }
@@ -49,22 +49,22 @@ fn collect(words: Vec<&'static str>, info: CommandInfoWithArgs, found: &mut Vec<
 
 impl Entry {
     /// The words as a path, such as `/registry/list`; empty for the program itself.
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         self.words.iter().map(|word| format!("/{word}")).collect()
     }
 
     /// The names of the subcommands.
-    pub fn commands(&self) -> Vec<&'static str> {
+    pub(crate) fn commands(&self) -> Vec<&'static str> {
         self.info.commands.iter().map(|command| command.name).collect()
     }
 
     /// The command's visible options, including `--help`.
-    pub fn options(&self) -> impl Iterator<Item = &'static FlagInfo<'static>> + use<> {
+    pub(crate) fn options(&self) -> impl Iterator<Item = &'static FlagInfo<'static>> + use<> {
         self.info.flags.iter().filter(|flag| !flag.hidden)
     }
 
     /// The command's usage line, with optional parts in brackets.
-    pub fn usage(&self) -> String {
+    pub(crate) fn usage(&self) -> String {
         let mut usage = format!("hypernode {}", self.words.join(" "));
         let mut add = |text: String, optionality: &Optionality| {
             usage.push_str(&match optionality {
@@ -83,13 +83,13 @@ impl Entry {
     }
 
     /// The kind of the command's first positional argument.
-    pub fn positional(&self) -> Value {
+    pub(crate) fn positional(&self) -> Value {
         self.info.positionals.first().map_or(Value::Other, |first| value_of(first.name))
     }
 }
 
 /// An option as it is typed: `--config CONFIG`.
-pub fn option_usage(flag: &FlagInfo<'_>) -> String {
+pub(crate) fn option_usage(flag: &FlagInfo<'_>) -> String {
     match flag.kind {
         FlagInfoKind::Switch => flag.long.to_owned(),
         FlagInfoKind::Option { arg_name } => format!("{} {}", flag.long, arg_name.to_uppercase()),
@@ -97,7 +97,7 @@ pub fn option_usage(flag: &FlagInfo<'_>) -> String {
 }
 
 /// The kind of an option's value, or `None` for a switch.
-pub fn value_of_option(flag: &FlagInfo<'_>) -> Option<Value> {
+pub(crate) fn value_of_option(flag: &FlagInfo<'_>) -> Option<Value> {
     match flag.kind {
         FlagInfoKind::Switch => None,
         FlagInfoKind::Option { .. } => Some(value_of(flag.long.trim_start_matches('-'))),
@@ -119,7 +119,7 @@ fn value_of(name: &str) -> Value {
 }
 
 /// A description on one line, without a full stop.
-pub fn plain(description: &str) -> String {
+pub(crate) fn plain(description: &str) -> String {
     let text = description.split_whitespace().collect::<Vec<_>>().join(" ");
     text.trim_end_matches('.').to_owned()
 }

@@ -10,7 +10,7 @@ use crate::base::text::output::Output;
 /// Say what this binary is: version, target, and commit where known.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "version")]
-pub struct Version {
+pub(crate) struct Version {
     /// print one JSON object
     #[argh(switch)]
     pub json: bool,
@@ -24,7 +24,7 @@ struct Report {
 }
 
 impl Version {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let report = Report {
             version: env!("CARGO_PKG_VERSION"),
             target: env!("HYPERNODE_TARGET"),

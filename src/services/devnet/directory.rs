@@ -1,4 +1,5 @@
-//! The directory of a devnet: marked as ours, used by one devnet at a time, and the only thing that is ever removed.
+//! The directory of a devnet: marked as ours, used by one devnet at a time, and the only thing that
+//! is ever removed.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
@@ -21,14 +22,15 @@ const LOCK: &str = "lock";
 
 /// A devnet's directory, locked by this process.
 #[derive(Debug)]
-pub struct Directory {
+pub(crate) struct Directory {
     path: PathBuf,
     _lock: Lock,
 }
 
 impl Directory {
-    /// Opens a directory of a devnet or makes one. One with anything in it and without the marker is not touched.
-    pub fn open(path: &Path) -> Result<Directory, Failure> {
+    /// Opens a directory of a devnet or makes one. One with anything in it and without the marker
+    /// is not touched.
+    pub(crate) fn open(path: &Path) -> Result<Directory, Failure> {
         let path = std::path::absolute(path)
             .map_err(|error| failure(path, "has no absolute path", &error))?;
         match contents(&path)? {
@@ -57,17 +59,17 @@ impl Directory {
     }
 
     /// The absolute path of the directory.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Whether the directory has an entry with this name.
-    pub fn contains(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         self.path.join(name).exists()
     }
 
     /// Deletes the entries whose names `is_ours` accepts, and leaves the user's own files alone.
-    pub fn clear(&self, is_ours: impl Fn(&str) -> bool) -> Result<(), Failure> {
+    pub(crate) fn clear(&self, is_ours: impl Fn(&str) -> bool) -> Result<(), Failure> {
         let remove = || -> io::Result<()> {
             for entry in fs::read_dir(&self.path)? {
                 let entry = entry?;
@@ -87,7 +89,7 @@ impl Directory {
     }
 
     /// Refuses a directory in which this socket's path would be too long for the kernel.
-    pub fn check_socket(&self, socket: &Path) -> Result<(), Failure> {
+    pub(crate) fn check_socket(&self, socket: &Path) -> Result<(), Failure> {
         let length = socket.as_os_str().len();
         if length <= SOCKET_PATH_MAX {
             return Ok(());

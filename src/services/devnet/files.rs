@@ -1,4 +1,5 @@
-//! The files of a devnet: keys, a network file, and a configuration for each node, all below one directory.
+//! The files of a devnet: keys, a network file, and a configuration for each node, all below one
+//! directory.
 
 use std::fmt::Write;
 use std::fs;
@@ -27,7 +28,7 @@ const SUBNET_ATTEMPTS: usize = 16;
 
 /// The size and timing of a new devnet.
 #[derive(Debug, Clone, Copy)]
-pub struct NetworkOptions {
+pub(crate) struct NetworkOptions {
     pub nodes: u8,
     pub slot_seconds: u64,
     pub slots: u32,
@@ -37,14 +38,14 @@ pub struct NetworkOptions {
 
 /// The network and the nodes that a devnet's directory holds.
 #[derive(Debug)]
-pub struct DevnetFiles {
+pub(crate) struct DevnetFiles {
     pub network: Network,
     pub nodes: Vec<DevnetNode>,
 }
 
 /// One node of a devnet.
 #[derive(Debug, Clone)]
-pub struct DevnetNode {
+pub(crate) struct DevnetNode {
     /// `node-K`, K from 1.
     pub name: String,
     pub dir: PathBuf,
@@ -54,22 +55,22 @@ pub struct DevnetNode {
 
 impl DevnetNode {
     /// The path of the node's configuration.
-    pub fn config(&self) -> PathBuf {
+    pub(crate) fn config(&self) -> PathBuf {
         self.dir.join(NAME)
     }
 
     /// The path of the node's API socket.
-    pub fn socket(&self) -> PathBuf {
+    pub(crate) fn socket(&self) -> PathBuf {
         self.dir.join("api.sock")
     }
 
     /// The node's HTTP address, unless its configuration sets another.
-    pub fn http(&self) -> Endpoint {
+    pub(crate) fn http(&self) -> Endpoint {
         Endpoint { port: self.endpoint.port + 1, ..self.endpoint }
     }
 
     /// The address on which the node serves etcd's clients, if that is enabled.
-    pub fn etcd(&self) -> Endpoint {
+    pub(crate) fn etcd(&self) -> Endpoint {
         Endpoint { port: ETCD_PORT, ..self.endpoint }
     }
 
@@ -78,12 +79,12 @@ impl DevnetNode {
     }
 
     /// The path of the node's log.
-    pub fn log(&self) -> PathBuf {
+    pub(crate) fn log(&self) -> PathBuf {
         self.dir.join("node.log")
     }
 
     /// The directory with the node's database and its lock.
-    pub fn database(&self) -> PathBuf {
+    pub(crate) fn database(&self) -> PathBuf {
         self.dir.join("data/chain")
     }
 
@@ -117,7 +118,7 @@ pub(super) fn is_made_by_devnet(name: &str) -> bool {
 
 impl DevnetFiles {
     /// Creates a devnet whose round 0 starts at `origin`, and deletes the previous one.
-    pub fn make(
+    pub(crate) fn make(
         directory: &Directory,
         options: NetworkOptions,
         origin: Timestamp,
@@ -149,7 +150,7 @@ impl DevnetFiles {
     }
 
     /// Loads the devnet in a directory, and rewrites its nodes' configurations.
-    pub fn read(directory: &Directory) -> Result<DevnetFiles, Failure> {
+    pub(crate) fn read(directory: &Directory) -> Result<DevnetFiles, Failure> {
         let root = directory.path();
         let network = network_file::load_file(&root.join(NETWORK_FILE))?;
         let nodes: Vec<DevnetNode> = (0..network.founders.len())

@@ -15,7 +15,7 @@ use crate::base::text::output::note;
 use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 
 /// The name of the ledger in the directory of a devnet.
-pub const LEDGER_FILE: &str = "ledger.db";
+pub(crate) const LEDGER_FILE: &str = "ledger.db";
 /// The coins that each owner starts with: the collateral for weight 1, and plenty for fees.
 const COINS: i128 = 10_100;
 /// How many blocks are mined on top of the registrations. This must exceed the ledger's `depth`.
@@ -24,7 +24,7 @@ const CONFIRMATIONS: u64 = 4;
 const SPACING_MS: u64 = 1_000;
 const BLOCKS_IN_SLOT: u64 = 2;
 /// The fee of a transaction: a hundredth of a coin.
-pub const FEE: i128 = COIN / 100;
+pub(crate) const FEE: i128 = COIN / 100;
 
 pub(crate) struct Miner {
     ledger: DummyLedger,
@@ -35,13 +35,17 @@ pub(crate) struct Miner {
 }
 
 /// The PoW address that registers a node. It is derived from the node's public key.
-pub fn owner(network: &Network, number: usize) -> PowAddress {
+pub(crate) fn owner(network: &Network, number: usize) -> PowAddress {
     let digest = hash("devnet-owner", &[&network.founders[number].public_key.0]);
     PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
 }
 
 /// Makes the ledger of a devnet: all its nodes are registered well before round 0.
-pub fn make(path: &Path, network: &Network, nodes: &[(Endpoint, Address)]) -> Result<(), Failure> {
+pub(crate) fn make(
+    path: &Path,
+    network: &Network,
+    nodes: &[(Endpoint, Address)],
+) -> Result<(), Failure> {
     let begin = || -> Result<(), DummyError> {
         let mut at = Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * SPACING_MS);
         let mut ledger = DummyLedger::create(path, at)?;
@@ -72,14 +76,14 @@ pub fn make(path: &Path, network: &Network, nodes: &[(Endpoint, Address)]) -> Re
 
 impl Miner {
     /// Opens the ledger of an existing devnet for mining.
-    pub fn open(path: &Path, network: &Network) -> Result<Miner, Failure> {
+    pub(crate) fn open(path: &Path, network: &Network) -> Result<Miner, Failure> {
         let ledger = DummyLedger::open(path).map_err(|error| ledger_failure(path, &error))?;
         let every_ms = network.clock.slot_ms / BLOCKS_IN_SLOT;
         Ok(Miner { ledger, every_ms, due: Timestamp(0), is_failing: false })
     }
 
     /// Mines a block when it is time for one.
-    pub fn mine_if_due(&mut self, now: Timestamp) {
+    pub(crate) fn mine_if_due(&mut self, now: Timestamp) {
         if now < self.due {
             return;
         }
@@ -93,13 +97,13 @@ impl Miner {
 }
 
 /// Builds a transaction that registers or unregisters a member. The sender pays the fee.
-pub fn registry_transaction(sender: String, kind: OrderKind, data: String) -> Sent {
+pub(crate) fn registry_transaction(sender: String, kind: OrderKind, data: String) -> Sent {
     let operation = kind.operation().to_owned();
     Sent { recipient: sender.clone(), sender, amount: 0, fee: FEE, operation, data }
 }
 
 /// Converts an error of a dummy ledger into a failure with advice.
-pub fn ledger_failure(file: &Path, error: &DummyError) -> Failure {
+pub(crate) fn ledger_failure(file: &Path, error: &DummyError) -> Failure {
     let (exit, code, action) = match error {
         DummyError::Exists => (Exit::Failed, "exists", "name another file, or remove it"),
         DummyError::Missing => {

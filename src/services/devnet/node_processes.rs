@@ -1,7 +1,9 @@
-//! The node processes of a devnet: direct children, each in a process group of its own, none of which outlives us.
+//! The node processes of a devnet: direct children, each in a process group of its own, none of
+//! which outlives us.
 //!
-//! Three things see to that: the kernel kills a child when the thread that started it ends (so: start them from the main
-//! thread), a node that a person restarted watches our process, and `Drop` stops them all on any way out of here.
+//! Three things see to that: the kernel kills a child when the thread that started it ends (so:
+//! start them from the main thread), a node that a person restarted watches our process, and `Drop`
+//! stops them all on any way out of here.
 
 use std::fs::File;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -25,7 +27,7 @@ const STOP_PAUSE: Duration = Duration::from_millis(10);
 
 /// The processes, in the order of the members.
 #[derive(Debug)]
-pub struct NodeProcesses {
+pub(crate) struct NodeProcesses {
     nodes: Vec<Node>,
 }
 
@@ -37,7 +39,7 @@ struct Node {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ProcessState {
+pub(crate) enum ProcessState {
     Running,
     /// The process was suspended by SIGSTOP or a debugger.
     Stopped,
@@ -46,7 +48,7 @@ pub enum ProcessState {
 
 impl NodeProcesses {
     /// Starts `run` for each member. Their output goes to their logs.
-    pub fn start(members: &[DevnetNode], has_etcd: bool) -> Result<NodeProcesses, Failure> {
+    pub(crate) fn start(members: &[DevnetNode], has_etcd: bool) -> Result<NodeProcesses, Failure> {
         let binary = std::env::current_exe().map_err(|error| {
             Failure::new(Exit::Failed, "binary", "our own binary has gone")
                 .because(&error)
@@ -66,7 +68,7 @@ impl NodeProcesses {
     }
 
     /// Checks whether a node's process is running, suspended or has exited.
-    pub fn state(&mut self, number: usize) -> ProcessState {
+    pub(crate) fn state(&mut self, number: usize) -> ProcessState {
         let node = &mut self.nodes[number];
         if node.ended.is_none() {
             // `try_wait` fails only if something else has already reaped the child.
@@ -80,7 +82,7 @@ impl NodeProcesses {
     }
 
     /// Sends SIGTERM to all nodes, and kills those that do not exit in time.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         for node in self.nodes.iter().filter(|node| node.ended.is_none()) {
             terminate(node.child.id());
         }
@@ -146,7 +148,8 @@ fn spawn(binary: &Path, member: &DevnetNode, has_etcd: bool) -> std::io::Result<
         command.env("HYPERNODE_HTTP", member.http().to_string());
     }
     command.envs(has_etcd.then(|| ("HYPERNODE_ETCD", member.etcd().to_string())));
-    // A group of its own: Ctrl-C in the terminal reaches the devnet alone, which then stops its nodes in order.
+    // A group of its own: Ctrl-C in the terminal reaches the devnet alone, which then stops its
+    // nodes in order.
     command.process_group(0);
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     command.spawn()
@@ -163,7 +166,8 @@ fn pid(process: u32) -> Option<Pid> {
     i32::try_from(process).ok().and_then(Pid::from_raw)
 }
 
-/// Ends the node that a person started in place of one of ours. Whoever holds the lock of its database is that node.
+/// Ends the node that a person started in place of one of ours. Whoever holds the lock of its
+/// database is that node.
 fn stop_restarted_node(member: &DevnetNode) {
     let lock = member.database().join("lock");
     let mut asked = None;

@@ -19,10 +19,10 @@ use crate::shell::http::document::HeaderDocument;
 
 mod seals;
 
-pub use seals::{SealLog, SeenSeal};
+pub(crate) use seals::{SealLog, SeenSeal};
 
-/// Slots and blocks remembered: days of the shortest slots, in a few tens of MiB. The oldest rounds leave first and are
-/// no longer counted.
+/// Slots and blocks remembered: days of the shortest slots, in a few tens of MiB. The oldest rounds
+/// leave first and are no longer counted.
 const KEPT_MAX: usize = 200_000;
 
 /// Missed, though its juror forged: the block is not under the final tip.
@@ -33,7 +33,7 @@ const NOT_RUNNING: &str = "not_running";
 const UNKNOWN: &str = "unknown";
 
 /// The statuses, blocks and seals that the devnet's nodes have reported.
-pub struct Observations {
+pub(crate) struct Observations {
     network: Network,
     members: Vec<(String, Address)>,
     statuses: Vec<Option<Box<Status>>>,
@@ -48,7 +48,7 @@ pub struct Observations {
 
 /// The blocks and the seal in a node's answer that had not been seen before.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct News {
+pub(crate) struct News {
     /// The new blocks, in slot order.
     pub blocks: Vec<RecentBlock>,
     pub seal: Option<SeenSeal>,
@@ -68,7 +68,7 @@ pub(crate) enum SeenSlot<'a> {
 
 /// The statistics that a devnet prints when it ends.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     pub nodes: usize,
     /// Rounds that the devnet ran; the first one is not counted below.
     pub rounds: u64,
@@ -80,8 +80,8 @@ pub struct Summary {
     pub forks: u64,
     /// Rounds counted whose last block under the final tip is at or below a sealed height.
     pub sealed_rounds: u64,
-    /// From the end of the last forging slot to the certificate at the fastest node: median over the seals of the rounds
-    /// counted; null without one.
+    /// From the end of the last forging slot to the certificate at the fastest node: median over
+    /// the seals of the rounds counted; null without one.
     pub seal_delay_ms: Option<u64>,
     /// The longest time that a round waited for a certificate that covers it.
     pub seal_delay_max_ms: Option<u64>,
@@ -105,7 +105,7 @@ impl Observations {
     }
 
     /// Records a node's answer, and returns what was new in it.
-    pub fn observe(&mut self, answer: PollResult) -> News {
+    pub(crate) fn observe(&mut self, answer: PollResult) -> News {
         let mut news = News::default();
         if let Some(status) = &answer.status {
             self.record_status(answer.node, status);
@@ -126,12 +126,12 @@ impl Observations {
     }
 
     /// The last status of a node; `None` when it did not answer.
-    pub fn status(&self, node: usize) -> Option<&Status> {
+    pub(crate) fn status(&self, node: usize) -> Option<&Status> {
         self.statuses.get(node).and_then(|status| status.as_deref())
     }
 
     /// Whether every node has answered.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.statuses.iter().all(Option::is_some)
     }
 
@@ -140,7 +140,8 @@ impl Observations {
             self.heard.insert((place.0, place.1, node));
             let address = status.juror.map(|key| self.network.address_of(&key));
             let of = |address| self.members.iter().position(|(_, member)| *member == address);
-            // A node that lacks blocks may not know the newest seal, nor the jurors that follow from it.
+            // A node that lacks blocks may not know the newest seal, nor the jurors that follow
+            // from it.
             let sure = !status.sync.behind || !self.jurors.contains_key(&place);
             if let Some(juror) = address.and_then(of).filter(|_| sure) {
                 self.jurors.insert(place, juror);
@@ -155,7 +156,7 @@ impl Observations {
     }
 
     /// The node whose slot it is, as far as anybody has said; nobody in seal slots.
-    pub fn juror(&self, round: Round, slot: Slot) -> Option<usize> {
+    pub(crate) fn juror(&self, round: Round, slot: Slot) -> Option<usize> {
         self.jurors.get(&(round, slot)).copied()
     }
 
@@ -164,7 +165,7 @@ impl Observations {
     }
 
     /// The name of the node that forged a block.
-    pub fn forger(&self, block: &RecentBlock) -> String {
+    pub(crate) fn forger(&self, block: &RecentBlock) -> String {
         let address = self.network.address_of(&block.forger);
         let node = self.members.iter().find(|(_, member)| *member == address);
         // Members that joined later are no nodes of this devnet.
@@ -172,7 +173,7 @@ impl Observations {
     }
 
     /// Whether a block of this slot was seen.
-    pub fn is_filled(&self, round: Round, slot: Slot) -> bool {
+    pub(crate) fn is_filled(&self, round: Round, slot: Slot) -> bool {
         let lowest = BlockHash(hypernode_core::types::hash::Hash([0; 32]));
         let mut from = self.blocks.range((round, slot, lowest)..);
         from.next().is_some_and(|((r, s, _), _)| (*r, *s) == (round, slot))
@@ -184,7 +185,7 @@ impl Observations {
 
     /// The late seal, as seen by the node in the highest view, and the names of the voters that it
     /// has not heard from.
-    pub fn waiting(&self) -> Option<(&OpenSeal, Vec<String>)> {
+    pub(crate) fn waiting(&self) -> Option<(&OpenSeal, Vec<String>)> {
         let sealed = self.seals.newest().map_or(0, |seal| seal.index);
         let statuses = self.statuses.iter().flatten();
         let open = statuses.filter_map(|status| status.seal.open.as_ref());
@@ -200,7 +201,7 @@ impl Observations {
     }
 
     /// The newest blocks, and slots before this one that have none, newest first.
-    pub fn newest(&self, now: (Round, Slot), most: usize) -> Vec<SeenSlot<'_>> {
+    pub(crate) fn newest(&self, now: (Round, Slot), most: usize) -> Vec<SeenSlot<'_>> {
         let blocks = self.blocks.iter().rev().take(most);
         let blocks = blocks.map(|((round, slot, _), it)| ((*round, *slot), SeenSlot::Block(it)));
         // The juror of a seal slot forges only for records.
@@ -217,13 +218,13 @@ impl Observations {
     }
 
     /// A node's tip, if its last status is from `since` or later.
-    pub fn tip(&self, node: usize, since: Timestamp) -> Option<Point> {
+    pub(crate) fn tip(&self, node: usize, since: Timestamp) -> Option<Point> {
         self.status(node).filter(|status| status.time >= since).map(|status| status.tip.point)
     }
 
     /// Summarises `rounds` rounds from `base` on, leaving out `base` itself. `chain` holds the
     /// headers of the final chain, and `tips` each node's last tip.
-    pub fn summarise(
+    pub(crate) fn summarise(
         &mut self,
         base: Round,
         rounds: u64,
@@ -304,7 +305,7 @@ impl Observations {
 }
 
 /// The tip that most nodes have. In a tie the higher one wins.
-pub fn common_tip(tips: &[Option<Point>]) -> Option<Point> {
+pub(crate) fn common_tip(tips: &[Option<Point>]) -> Option<Point> {
     let mut counts: BTreeMap<Point, usize> = BTreeMap::new();
     for tip in tips.iter().flatten() {
         *counts.entry(*tip).or_default() += 1;

@@ -27,7 +27,7 @@ const QUEUE_PER_NODE: usize = 2;
 
 /// The result of polling one node.
 #[derive(Debug)]
-pub struct PollResult {
+pub(crate) struct PollResult {
     /// Index of the member.
     pub node: usize,
     /// `None` if the node did not answer, or its storage has failed.
@@ -36,12 +36,13 @@ pub struct PollResult {
     pub blocks: Vec<RecentBlock>,
 }
 
-/// Asks all nodes again and again, until nobody receives the answers. With `records` each writes something once in a round.
+/// Asks all nodes again and again, until nobody receives the answers. With `records` each writes
+/// something once in a round.
 #[allow(
     clippy::disallowed_methods,
     reason = "the client blocks, and a stopped node must delay no other"
 )]
-pub fn start(
+pub(crate) fn start(
     sockets: Vec<PathBuf>,
     pause: Duration,
     records: bool,
@@ -56,7 +57,11 @@ pub fn start(
 }
 
 /// The best chain of a node from its end down to the first block at or after `from`, newest first.
-pub fn chain(socket: &Path, tip: Point, from: Round) -> Result<Vec<HeaderDocument>, ClientError> {
+pub(crate) fn chain(
+    socket: &Path,
+    tip: Point,
+    from: Round,
+) -> Result<Vec<HeaderDocument>, ClientError> {
     /// Headers that one answer may hold.
     const PAGE: u64 = 512;
     let mut chain: Vec<HeaderDocument> = Vec::new();

@@ -1,4 +1,5 @@
-//! Runs a devnet: starts its nodes, waits until they are ready, follows the rounds, and sums up when it ends.
+//! Runs a devnet: starts its nodes, waits until they are ready, follows the rounds, and sums up
+//! when it ends.
 
 use std::io;
 use std::time::Duration;
@@ -41,7 +42,7 @@ const POLL_MS_MAX: u64 = 1_000;
 const DRAW_MS: u64 = 125;
 
 /// A running devnet, with its processes, pollers and display.
-pub struct Runner {
+pub(crate) struct Runner {
     files: DevnetFiles,
     processes: NodeProcesses,
     observed: Observations,
@@ -75,9 +76,10 @@ enum Wakeup {
 }
 
 impl Runner {
-    /// Makes a devnet whose round 0 starts when all nodes are ready. The network file holds the origin, so it is chosen
-    /// before they start; when they are late, everything is made again with more time.
-    pub fn start_new(
+    /// Makes a devnet whose round 0 starts when all nodes are ready. The network file holds the
+    /// origin, so it is chosen before they start; when they are late, everything is made again with
+    /// more time.
+    pub(crate) fn start_new(
         directory: &Directory,
         network: NetworkOptions,
         options: RunOptions,
@@ -99,7 +101,7 @@ impl Runner {
     }
 
     /// Starts the nodes of an existing devnet.
-    pub fn start_existing(
+    pub(crate) fn start_existing(
         directory: &Directory,
         files: DevnetFiles,
         options: RunOptions,
@@ -115,7 +117,7 @@ impl Runner {
 
     /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
     /// summary, and whether all live nodes share one tip.
-    pub fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
+    pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
         self.view.open();
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
@@ -264,7 +266,8 @@ impl Runner {
         }
     }
 
-    /// The tips of the nodes at `since` or later: as soon as all living ones share one, at the latest at `until`.
+    /// The tips of the nodes at `since` or later: as soon as all living ones share one, at the
+    /// latest at `until`.
     fn tips(&mut self, since: Timestamp, until: Timestamp) -> Vec<Option<Point>> {
         loop {
             let tips: Vec<Option<Point>> = (0..self.process_states.len())

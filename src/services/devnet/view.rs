@@ -29,7 +29,7 @@ const LEGEND: &str = "■ has a block  × missed  ▷ now  · to come  ◆ seale
 const DEFAULT_SIZE: (usize, usize) = (80, 24);
 
 /// The live display, with what it has last drawn.
-pub struct DevnetView {
+pub(crate) struct DevnetView {
     sink: Sink,
     terminal: bool,
     style: Style,
@@ -54,14 +54,15 @@ struct Hint {
     short: &'static str,
 }
 
-/// The output of the devnet. A reader that stops reading stops neither the devnet nor the miner of its ledger.
+/// The output of the devnet. A reader that stops reading stops neither the devnet nor the miner of
+/// its ledger.
 enum Sink {
     Terminal(NonblockingWriter),
     Lines(LineWriter),
 }
 
 /// The time and the process states for which a frame is drawn.
-pub struct Snapshot<'a> {
+pub(crate) struct Snapshot<'a> {
     pub now: Timestamp,
     pub clock: Clock,
     pub process_states: &'a [ProcessState],
@@ -70,7 +71,7 @@ pub struct Snapshot<'a> {
 impl DevnetView {
     /// Creates the display. With `json` it writes to standard error, since standard output is for
     /// the summary.
-    pub fn new(files: &DevnetFiles, json: bool, has_etcd: bool) -> io::Result<DevnetView> {
+    pub(crate) fn new(files: &DevnetFiles, json: bool, has_etcd: bool) -> io::Result<DevnetView> {
         let (writer, terminal) = match json {
             true => (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal()),
             false => (NonblockingWriter::new(io::stdout())?, io::stdout().is_terminal()),
@@ -108,7 +109,7 @@ impl DevnetView {
     }
 
     /// Prints the title and the hints, unless the output is a terminal.
-    pub fn open(&mut self) {
+    pub(crate) fn open(&mut self) {
         if !self.terminal {
             let mut text = format!("{}\n", self.title);
             self.hints.iter().for_each(|it| text += &format!("{}: {}\n", it.what, it.command));
@@ -117,7 +118,7 @@ impl DevnetView {
     }
 
     /// Prints a line for each new block and seal, unless the output is a terminal.
-    pub fn print_news(&mut self, news: &News, observed: &Observations) {
+    pub(crate) fn print_news(&mut self, news: &News, observed: &Observations) {
         if self.terminal {
             return;
         }
@@ -130,7 +131,7 @@ impl DevnetView {
     }
 
     /// Prints which voters a late seal waits for, whenever that changes.
-    pub fn waiting(&mut self, observed: &Observations) {
+    pub(crate) fn waiting(&mut self, observed: &Observations) {
         if self.terminal {
             return;
         }
@@ -147,7 +148,7 @@ impl DevnetView {
     }
 
     /// Reports that a node's process has exited, been suspended or resumed.
-    pub fn state_changed(&mut self, member: &DevnetNode, state: ProcessState) {
+    pub(crate) fn state_changed(&mut self, member: &DevnetNode, state: ProcessState) {
         let name = &member.name;
         let text = match state {
             ProcessState::Running | ProcessState::Stopped => format!("{name}: {state}"),
@@ -163,12 +164,12 @@ impl DevnetView {
     }
 
     /// Whether a write has failed, such as to a closed pipe.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.is_closed
     }
 
     /// Draws a new frame over the previous one.
-    pub fn draw(&mut self, snapshot: &Snapshot<'_>, observed: &mut Observations) {
+    pub(crate) fn draw(&mut self, snapshot: &Snapshot<'_>, observed: &mut Observations) {
         if !self.terminal {
             return;
         }

@@ -10,7 +10,7 @@ use crate::shell::disk::directory;
 
 /// A file to write or a command to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     /// A file with this text and these rights. One that is there is replaced.
     File { path: PathBuf, text: String, mode: u32 },
     /// A command and its standard input. Secrets belong in the input, since all users can see
@@ -20,22 +20,22 @@ pub enum Change {
 
 impl Change {
     /// A file that all may read.
-    pub fn file(path: &str, text: String) -> Change {
+    pub(crate) fn file(path: &str, text: String) -> Change {
         Change::File { path: path.into(), text, mode: 0o644 }
     }
 
     /// A command with empty standard input.
-    pub fn command(words: &[&str]) -> Change {
+    pub(crate) fn command(words: &[&str]) -> Change {
         Change::with_input(words, String::new())
     }
 
     /// A command that gets `input` on standard input.
-    pub fn with_input(words: &[&str], input: String) -> Change {
+    pub(crate) fn with_input(words: &[&str], input: String) -> Change {
         Change::Command { words: words.iter().map(|word| (*word).to_owned()).collect(), input }
     }
 
     /// Writes the file or runs the command.
-    pub fn apply(&self) -> Result<(), String> {
+    pub(crate) fn apply(&self) -> Result<(), String> {
         match self {
             Change::File { path, text, mode } => {
                 let folder = directory::folder_of(path);
@@ -61,7 +61,7 @@ fn run(words: &[String], input: &str) -> Result<(), String> {
 }
 
 /// Runs a program that reads `input`, and waits for its end.
-pub fn output_of(
+pub(crate) fn output_of(
     program: impl AsRef<OsStr>,
     arguments: &[String],
     input: &str,

@@ -1,4 +1,5 @@
-//! `first-boot --join`: joins or makes the network that the owner of the board has named, as soon as the board is online.
+//! `first-boot --join`: joins or makes the network that the owner of the board has named, as soon
+//! as the board is online.
 //!
 //! Members may be offline, and a board without a clock battery learns the time only once it is
 //! online. On such temporary errors the command exits with 75, and systemd restarts it. Any other
@@ -30,7 +31,7 @@ const REPORT_FOOTER: &str = "This file is not updated. To see how the board is n
 /// The section `[hypernode]`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Wish {
+pub(crate) struct Wish {
     /// An invitation to a network that exists.
     join: Option<String>,
     /// The name of a network to make.
@@ -43,7 +44,7 @@ pub struct Wish {
 
 impl Wish {
     /// Validates the section, and returns the change that saves it until the board is online.
-    pub fn changes(self) -> Result<Vec<Change>, String> {
+    pub(crate) fn changes(self) -> Result<Vec<Change>, String> {
         match (&self.join, &self.network) {
             (Some(_), Some(_)) => return Err("has either join or network, not both".to_owned()),
             (None, None) => return Err("needs join = \"INVITATION\"".to_owned()),
@@ -97,7 +98,7 @@ impl Wish {
 
 /// Joins or creates the network of the saved section. The result goes to `print`, and into a file
 /// beside `preseed`.
-pub fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure>) -> Outcome {
+pub(crate) fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure>) -> Outcome {
     if !file::exists(Path::new(FILE))? {
         return Ok(Exit::Done);
     }

@@ -1,8 +1,9 @@
 //! Turns each section of the file into changes to the system.
 //!
-//! The format is that of Raspberry Pi's package `rpi-preseed`, because Imager writes it. Sections that only Raspberry Pi OS
-//! knows, such as Raspberry Pi Connect, are ignored. A misspelt key is a mistake: its owner would wait for an effect that never comes.
-//! The most important thing is that the owner can log in: then he can correct everything else.
+//! The format is that of Raspberry Pi's package `rpi-preseed`, because Imager writes it. Sections
+//! that only Raspberry Pi OS knows, such as Raspberry Pi Connect, are ignored. A misspelt key is a
+//! mistake: its owner would wait for an effect that never comes. The most important thing is that
+//! the owner can log in: then he can correct everything else.
 
 use std::ops::Range;
 use std::path::Path;
@@ -34,21 +35,23 @@ const IGNORED_SECTIONS: [&str; 9] = [
     "runcmd",
     "time",
 ];
-/// Says whether a password is enough to log in. Of two files that disagree sshd takes the first. While it is missing nobody can log in.
-pub const SSH_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
+/// Says whether a password is enough to log in. Of two files that disagree sshd takes the first.
+/// While it is missing nobody can log in.
+pub(crate) const SSH_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
 const ZONES: &str = "/usr/share/zoneinfo";
-/// Time zones that Imager offers and a card has, but the machine that checks a file may lack: old names, which newer systems put into
-/// a package of their own, and the youngest zones.
+/// Time zones that Imager offers and a card has, but the machine that checks a file may lack: old
+/// names, which newer systems put into a package of their own, and the youngest zones.
 const RARE_ZONES: &str = "America/Godthab America/Virgin Europe/Kiev Etc/GMT+0 Etc/GMT-0 Etc/Universal Etc/Zulu GMT+0 GMT-0 GMT0 \
     Greenwich Universal Zulu America/Ciudad_Juarez America/Coyhaique America/Nuuk Europe/Kyiv Pacific/Kanton";
-/// The accounts of programs on a card, besides those of systemd. They are listed, since a file may be checked on another machine.
+/// The accounts of programs on a card, besides those of systemd. They are listed, since a file may
+/// be checked on another machine.
 const SYSTEM_ACCOUNTS: &str = "root daemon bin sys sync games man lp mail news uucp proxy www-data backup list irc _apt nobody \
     messagebus sshd hypernode hypernode-update hypernode-watch";
 /// The user ids of people's accounts. All other ids belong to system accounts.
 const USER_IDS: Range<u32> = 1_000..60_000;
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum ParsedSection {
+pub(crate) enum ParsedSection {
     Changes(Vec<Change>),
     /// The section is for Raspberry Pi OS only.
     Ignored,
@@ -56,7 +59,7 @@ pub enum ParsedSection {
 
 /// The accounts of this machine; none when the file is only checked, which may be elsewhere.
 #[derive(Debug, Default)]
-pub struct Accounts {
+pub(crate) struct Accounts {
     /// The contents of `/etc/passwd` and `/etc/group`.
     users: String,
     groups: String,
@@ -107,12 +110,16 @@ struct Ssh {
 }
 
 /// The position of a section in the order in which sections are applied.
-pub fn order(name: &str) -> usize {
+pub(crate) fn order(name: &str) -> usize {
     KNOWN_SECTIONS.iter().position(|known| *known == name).unwrap_or(KNOWN_SECTIONS.len())
 }
 
 /// Turns a section into changes, or describes the mistake in it.
-pub fn parse(name: &str, section: Value, accounts: &Accounts) -> Result<ParsedSection, String> {
+pub(crate) fn parse(
+    name: &str,
+    section: Value,
+    accounts: &Accounts,
+) -> Result<ParsedSection, String> {
     let has_code = |value: &Value| value.as_str().is_some_and(|it| it.contains(char::is_control));
     let mut values = section.as_table().into_iter().flatten().filter(|(key, _)| *key != "join");
     if let Some((key, _)) =
@@ -143,7 +150,8 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     if !is_of_type(&error) {
         return Err(toml_text::plain_words(&error));
     }
-    // That message shows the value, and it may be a password without its quotes. So we try each key alone, to name the wrong one.
+    // That message shows the value, and it may be a password without its quotes. So we try each key
+    // alone, to name the wrong one.
     let wrong = section.as_table().into_iter().flatten().find_map(|(key, value)| {
         let alone = Table::from_iter([(key.clone(), value.clone())]);
         let error = alone.try_into::<T>().err().filter(|error| is_of_type(error.message()))?;
@@ -170,7 +178,7 @@ fn update(section: &Table) -> Result<Vec<Change>, String> {
 
 impl Accounts {
     /// Finds the login user. This machine's accounts are read only if `of_this_machine` is set.
-    pub fn new(sections: &Table, of_this_machine: bool) -> Accounts {
+    pub(crate) fn new(sections: &Table, of_this_machine: bool) -> Accounts {
         let read = |path| match of_this_machine {
             true => std::fs::read_to_string(path).unwrap_or_default(),
             false => String::new(),
@@ -191,7 +199,7 @@ impl Accounts {
         accounts
     }
 
-    pub fn login_user(&self) -> Option<&str> {
+    pub(crate) fn login_user(&self) -> Option<&str> {
         self.login_user.as_deref()
     }
 
@@ -264,12 +272,14 @@ impl User {
         accounts.check(&name)?;
         let mut changes = Vec::new();
         if accounts.uid_of(&name).is_none() {
-            // useradd fails if a group has the name already, such as `operator`. That person gets the group `users`.
+            // useradd fails if a group has the name already, such as `operator`. That person gets
+            // the group `users`.
             let group = if accounts.has_group(&name) { "--no-user-group" } else { "--user-group" };
             let words = ["useradd", "--create-home", group, "--shell", "/bin/bash", &name];
             changes.push(Change::command(&words));
         }
-        // The power may have gone before useradd had made the home directory, or before it had given it to the user.
+        // The power may have gone before useradd had made the home directory, or before it had
+        // given it to the user.
         changes.push(Change::command(&["mkhomedir_helper", &name]));
         let home = format!("/home/{name}");
         changes.push(Change::command(&["install", "-d", "-o", &name, "-m", "700", &home]));

@@ -17,7 +17,7 @@ const COUNTRIES: &str = "00 AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA B
 /// The contents of the section `[wlan]`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Wlan {
+pub(crate) struct Wlan {
     ssid: Option<String>,
     /// The SSID in hex, for one that is not valid text.
     ssid_hex: Option<String>,
@@ -46,7 +46,7 @@ enum KeyManagement {
 
 impl Wlan {
     /// The changes to the system, or the mistake in the section.
-    pub fn changes(self) -> Result<Vec<Change>, String> {
+    pub(crate) fn changes(self) -> Result<Vec<Change>, String> {
         let ssid = match (&self.ssid, &self.ssid_hex) {
             (_, Some(hex)) => hex.clone(),
             (Some(name), None) => hex::encode(name.as_bytes()),
@@ -96,7 +96,8 @@ impl Wlan {
             let password = hex::encode(password.as_bytes());
             return Ok(format!("key_mgmt=SAE\n  ieee80211w=2\n  sae_password={password}"));
         }
-        // In the file of wpa_supplicant the quote would end the password, and the rest would be a comment.
+        // In the file of wpa_supplicant the quote would end the password, and the rest would be a
+        // comment.
         if password.contains('"') && password.contains('#') {
             return Err("password: one with both \" and # has to be given as the 64 digits that \
                         wpa_passphrase prints, with password_encrypted = true"

@@ -1,8 +1,8 @@
 //! The old database, written out whole as JSON lines (`docs/operate/migrate.md`).
 //!
-//! It has one tree. A key begins with its area; in the area of the chain follow the height, the kind
-//! of row, and the hash of the block. So the rows of one height come together: which block is on
-//! the best chain, all headers, all bodies. Only one height is in memory at a time.
+//! It has one tree. A key begins with its area; in the area of the chain follow the height, the
+//! kind of row, and the hash of the block. So the rows of one height come together: which block is
+//! on the best chain, all headers, all bodies. Only one height is in memory at a time.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -33,7 +33,7 @@ const CHAIN: u8 = 8;
 const KINDS: [&str; 3] = ["main", "headers", "bodies"];
 
 /// An old database, locked.
-pub struct OldDatabase {
+pub(crate) struct OldDatabase {
     /// The directory `chain`.
     dir: PathBuf,
     _lock: Option<Lock>,
@@ -41,7 +41,7 @@ pub struct OldDatabase {
 
 /// The summary of an export of the old chain.
 #[derive(Serialize, Default)]
-pub struct Export {
+pub(crate) struct Export {
     pub file: PathBuf,
     /// The number of blocks, including those on forks.
     pub blocks: u64,
@@ -87,24 +87,24 @@ struct Exporter<W> {
 }
 
 /// Whether the database in a data directory is an old one.
-pub fn is_old(data_dir: &Path) -> bool {
-    raw::marks(&data_dir.join("chain")).is_ok_and(|marks| marks.format == Some(1))
+pub(crate) fn is_old(data_dir: &Path) -> bool {
+    raw::read_metadata(&data_dir.join("chain")).is_ok_and(|marks| marks.format == Some(1))
 }
 
 /// Whether an earlier migration has already renamed the old database.
-pub fn was_put_aside(data_dir: &Path) -> bool {
+pub(crate) fn was_put_aside(data_dir: &Path) -> bool {
     file::with_suffix(&data_dir.join("chain"), "format-1").exists()
 }
 
 impl OldDatabase {
     /// Locks the old database, if there is one. If the rest of the node `is_old`, an unreadable
     /// database is an error, since the new node could not start with it.
-    pub fn lock(data_dir: &Path, is_old: bool) -> Result<Option<OldDatabase>, Failure> {
+    pub(crate) fn lock(data_dir: &Path, is_old: bool) -> Result<Option<OldDatabase>, Failure> {
         let dir = data_dir.join("chain");
         if !file::exists(&dir.join("data.mdb"))? {
             return Ok(None);
         }
-        let marks = raw::marks(&dir).map_err(|error| {
+        let marks = raw::read_metadata(&dir).map_err(|error| {
             file::io_failure("database", format!("{} cannot be read", dir.display()), &error)
         })?;
         match marks.format {
@@ -129,7 +129,7 @@ impl OldDatabase {
     }
 
     /// Exports the whole database to a file of JSON lines beside its directory.
-    pub fn export(&self) -> Result<Export, Failure> {
+    pub(crate) fn export(&self) -> Result<Export, Failure> {
         let file = file::with_suffix(&self.dir, "format-1.jsonl");
         let mut export = Export::default();
         let draft = files::draft(&file, &self.dir.join("data.mdb"), |to| {
@@ -142,10 +142,10 @@ impl OldDatabase {
 
     fn write(&self, to: impl Write) -> io::Result<Export> {
         let mut exporter = Exporter { to, height: Height::default(), export: Export::default() };
-        let id = raw::marks(&self.dir)?.network;
+        let id = raw::read_metadata(&self.dir)?.network;
         exporter.line(&Line::Network { schema: "hypernode.old-chain/1", id })?;
         let mut progress = Progress::new();
-        let flaws = raw::rows(
+        let flaws = raw::visit_rows(
             &self.dir,
             &mut |percent| progress.show(format_args!("written out {percent} %")),
             &mut |place, stored| exporter.row(place, stored),
@@ -160,7 +160,7 @@ impl OldDatabase {
     }
 
     /// Makes room for the new database. Returns where the old one is now.
-    pub fn put_aside(self) -> Result<PathBuf, Failure> {
+    pub(crate) fn put_aside(self) -> Result<PathBuf, Failure> {
         let aside = file::with_suffix(&self.dir, "format-1");
         let moved = fs::rename(&self.dir, &aside)
             .and_then(|()| directory::sync(directory::folder_of(&aside)));

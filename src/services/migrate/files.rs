@@ -12,17 +12,18 @@ use crate::shell::disk::directory::LockError;
 use crate::shell::disk::draft::Draft;
 
 /// A file that is to become `path`, filled by `write`, with the owner and mode of `like`.
-pub fn draft(
+pub(crate) fn draft(
     path: &Path,
     like: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<Draft, Failure> {
-    let made = Draft::like(path, like).and_then(|mut draft| write(draft.file()).map(|()| draft));
+    let made = Draft::with_permissions_of(path, like)
+        .and_then(|mut draft| write(draft.file()).map(|()| draft));
     made.map_err(|error| unwritable(path, &error))
 }
 
 /// Gives a draft its name. A file of that name is an error, unless an earlier run wrote the same.
-pub fn create(draft: Draft, path: &Path) -> Result<(), Failure> {
+pub(crate) fn create(draft: Draft, path: &Path) -> Result<(), Failure> {
     if !file::exists(path)? {
         return draft.create(path).map_err(|error| unwritable(path, &error));
     }
@@ -30,7 +31,7 @@ pub fn create(draft: Draft, path: &Path) -> Result<(), Failure> {
 }
 
 /// Copies a file to its name with a suffix, and puts another in its place. Returns the copy.
-pub fn replace(
+pub(crate) fn replace(
     path: &Path,
     suffix: &str,
     write: impl FnOnce(&mut File) -> io::Result<()>,
@@ -45,17 +46,17 @@ pub fn replace(
 }
 
 /// Like [`replace`], with `text` as the new contents.
-pub fn replace_text(path: &Path, suffix: &str, text: &str) -> Result<PathBuf, Failure> {
+pub(crate) fn replace_text(path: &Path, suffix: &str, text: &str) -> Result<PathBuf, Failure> {
     replace(path, suffix, |file| file.write_all(text.as_bytes()))
 }
 
-pub fn already_exists(path: &Path) -> Failure {
+pub(crate) fn already_exists(path: &Path) -> Failure {
     Failure::new(Exit::Failed, "exists", format!("{} exists already", path.display()))
         .action("it is never overwritten: move it away, and migrate again")
 }
 
 /// A lock of the old node could not be taken.
-pub fn lock_failure(dir: &Path, error: LockError) -> Failure {
+pub(crate) fn lock_failure(dir: &Path, error: LockError) -> Failure {
     match error {
         LockError::Held { .. } => Failure::new(Exit::Later, "in_use", dir.display().to_string())
             .because(&error)

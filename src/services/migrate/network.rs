@@ -78,7 +78,7 @@ struct OldValues {
 }
 
 /// Whether this is an old network file: only those have a `magic`.
-pub fn is_old(path: &Path) -> bool {
+pub(crate) fn is_old(path: &Path) -> bool {
     path.is_file() && read(path).is_ok_and(|text| has_magic(&text))
 }
 
@@ -92,7 +92,7 @@ fn has_magic(text: &str) -> bool {
 
 impl OldNetwork {
     /// Reads an old network file and derives its successor. `None` if the file is not old.
-    pub fn read(path: &Path) -> Result<Option<OldNetwork>, Failure> {
+    pub(crate) fn read(path: &Path) -> Result<Option<OldNetwork>, Failure> {
         let text = read(path)?;
         if !has_magic(&text) {
             return Ok(None);
@@ -114,7 +114,7 @@ impl OldNetwork {
     }
 
     /// Replaces the file with that of the successor. Returns where the old file is kept.
-    pub fn replace(&self) -> Result<PathBuf, Failure> {
+    pub(crate) fn replace(&self) -> Result<PathBuf, Failure> {
         let text = format!("# Made by `hypernode db migrate`.\n{}", self.successor.to_toml());
         files::replace_text(&self.path, "format-1", &text)
     }

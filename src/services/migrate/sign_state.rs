@@ -26,7 +26,7 @@ const FILE: &str = "sign-state";
 const PAGE_BYTES: usize = 4096;
 
 /// An old sign state, locked.
-pub struct OldSignState {
+pub(crate) struct OldSignState {
     path: PathBuf,
     format: u32,
     key: PublicKey,
@@ -76,7 +76,7 @@ enum Doubt {
 }
 
 /// Whether the sign state in a directory is an old one.
-pub fn is_old(dir: &Path) -> bool {
+pub(crate) fn is_old(dir: &Path) -> bool {
     newest(dir).is_some()
 }
 
@@ -105,7 +105,7 @@ fn decode(page: &[u8]) -> Option<(u32, OldContent)> {
 
 impl OldSignState {
     /// Locks and reads the old sign state, if the directory has one.
-    pub fn lock(dir: &Path, key: PublicKey) -> Result<Option<OldSignState>, Failure> {
+    pub(crate) fn lock(dir: &Path, key: PublicKey) -> Result<Option<OldSignState>, Failure> {
         if !is_old(dir) {
             return Ok(None);
         }
@@ -138,7 +138,7 @@ impl OldSignState {
     }
 
     /// Replaces the file with a sign state for the new network. Returns where the old file is kept.
-    pub fn replace(&self, network_id: Hash) -> Result<PathBuf, Failure> {
+    pub(crate) fn replace(&self, network_id: Hash) -> Result<PathBuf, Failure> {
         let state = SignState { protection: self.protection, ..SignState::default() };
         files::replace(&self.path, &format!("format-{}", self.format), |file| {
             let identity = Some(Identity::of(file)?);
@@ -149,7 +149,7 @@ impl OldSignState {
     }
 
     /// A warning for the owner if the node may not sign, or is a copy.
-    pub fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<String> {
         if let ProtectionState::Unproven(reason) = self.protection {
             return Some(format!(
                 "this node still signs nothing: {reason}; see `hypernode sign-state show`"

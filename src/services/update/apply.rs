@@ -13,7 +13,7 @@ use crate::base::text::duration::words;
 use crate::base::text::output::note;
 
 /// Installs a newer release if it is due, or resumes a trial. Returns the result in words.
-pub fn run(
+pub(crate) fn run(
     config: Option<&Path>,
     source: Option<Source>,
     unattended: bool,
@@ -87,8 +87,9 @@ fn reason_to_postpone(found: &VerifiedRelease, memory: &mut Memory) -> Option<St
     why
 }
 
-/// Why it is not this node's turn, if so. While a node is not healthy, nobody could tell whether an update has harmed it. But perhaps
-/// it needs just this update, so it waits for a day and no longer.
+/// Why it is not this node's turn, if so. While a node is not healthy, nobody could tell whether an
+/// update has harmed it. But perhaps it needs just this update, so it waits for a day and no
+/// longer.
 fn check_turn(found: &VerifiedRelease, waiting: &mut Waiting) -> Option<String> {
     let health = system::health(&system::status(), found.machine.version, false);
     let members = if health == Health::Healthy { system::members() } else { None };

@@ -1,9 +1,10 @@
 //! Installs a new version, tests it, and rolls it back if needed. `trial` decides each step, and
 //! this file carries it out.
 //!
-//! Everything that is needed to finish or to take back an update is in one directory before anything is installed: the new
-//! package, a package of the version that runs, and a copy of this program. The timer starts that copy as long as it is there. So
-//! the old version judges the new one, also after a power cut, and even if the new one cannot start.
+//! Everything that is needed to finish or to take back an update is in one directory before
+//! anything is installed: the new package, a package of the version that runs, and a copy of this
+//! program. The timer starts that copy as long as it is there. So the old version judges the new
+//! one, also after a power cut, and even if the new one cannot start.
 
 use std::fs;
 use std::time::Duration;
@@ -26,14 +27,15 @@ const TRIES_MAX: u32 = 3;
 /// The time between two attempts of a manual rollback.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Deletes what a power cut has left of an update that is over. Above all the copy of the old program, which the timer would start for ever.
-pub fn clean_up() {
+/// Deletes what a power cut has left of an update that is over. Above all the copy of the old
+/// program, which the timer would start for ever.
+pub(crate) fn clean_up() {
     memory::delete_files_except(&[OLD_PACKAGE]);
 }
 
 /// Rebuilds the state after its file was damaged. If files of a trial exist, its progress is
 /// unknown, so the previous version is restored. The release can be tried again later.
-pub fn recover_state() -> Memory {
+pub(crate) fn recover_state() -> Memory {
     let before = system::version_of(&memory::path(OLD_PACKAGE)).ok();
     let before = before.filter(|_| memory::path(OLD_PROGRAM).exists());
     let trial = before.map(|before| {
@@ -46,7 +48,7 @@ pub fn recover_state() -> Memory {
 }
 
 /// Prepares everything that is needed to install a release and to take it back.
-pub fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure> {
+pub(crate) fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure> {
     let (sequence, version) = (found.release.sequence, found.release.version);
     let failed = |why: String| {
         let message = format!("hypernode {version} is not installed: {why}");
@@ -78,7 +80,7 @@ pub fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure
 
 /// Runs the current trial to its end, saving the state after each step. Returns the result in
 /// words.
-pub fn run_trial(mut memory: Memory, every: Duration) -> Result<String, Failure> {
+pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, Failure> {
     loop {
         let trial = memory.trial.as_mut().expect("a trial has begun");
         let installed = system::installed_version();
@@ -112,8 +114,8 @@ fn save_or_warn(memory: &Memory) {
     }
 }
 
-/// Installs the new version, or the one from before. After an error there is nothing better to do than to try again: another program
-/// may be installing something just now.
+/// Installs the new version, or the one from before. After an error there is nothing better to do
+/// than to try again: another program may be installing something just now.
 fn install(trial: &mut Trial, every: Duration) {
     let (package, version) = match trial.step {
         Step::Install | Step::Watch => (NEW_PACKAGE, trial.version),
@@ -177,7 +179,7 @@ fn conclude(mut memory: Memory, result: TrialResult) -> Result<String, Failure> 
 
 /// Reinstalls the version from before the last update at the owner's request, and returns that
 /// version.
-pub fn roll_back() -> Result<Version, Failure> {
+pub(crate) fn roll_back() -> Result<Version, Failure> {
     let _lock = memory::lock()?;
     let mut memory = Memory::read()?;
     let now = system::installed_version();

@@ -9,7 +9,7 @@ use crate::base::text::date::date_time;
 
 /// The facts about this machine that decide whether it can install a release.
 #[derive(Debug)]
-pub struct Machine {
+pub(crate) struct Machine {
     /// The version of the running program.
     pub version: Version,
     architecture: &'static str,
@@ -25,7 +25,12 @@ pub struct Machine {
 
 impl Machine {
     /// Describes the machine on which this program runs.
-    pub fn local(channel: String, formats: [u32; 2], now: Timestamp, sequence: u64) -> Machine {
+    pub(crate) fn local(
+        channel: String,
+        formats: [u32; 2],
+        now: Timestamp,
+        sequence: u64,
+    ) -> Machine {
         Machine {
             version: Version::of_this_program(),
             architecture: architecture(),
@@ -37,7 +42,7 @@ impl Machine {
     }
 
     /// The package of a release for this machine; `None` if the release is not newer.
-    pub fn package<'a>(&self, release: &'a Release) -> Result<Option<&'a Package>, Refusal> {
+    pub(crate) fn package<'a>(&self, release: &'a Release) -> Result<Option<&'a Package>, Refusal> {
         if release.channel != self.channel {
             let (theirs, ours) = (release.channel.clone(), self.channel.clone());
             return Err(Refusal::OtherChannel { theirs, ours });

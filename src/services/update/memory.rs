@@ -24,8 +24,9 @@ const FILE_MAX: u64 = 64 * 1024;
 /// The state that the updater keeps between runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Memory {
-    /// The highest sequence of a release that was installed here and found good. Older ones are never taken.
+pub(crate) struct Memory {
+    /// The highest sequence of a release that was installed here and found good. Older ones are
+    /// never taken.
     pub sequence: u64,
     /// The owner wants no updates for now.
     pub paused: bool,
@@ -42,7 +43,7 @@ pub struct Memory {
 
 /// A release that failed its checks or was rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rejected {
+pub(crate) struct Rejected {
     pub sequence: u64,
     pub version: Version,
     pub why: String,
@@ -50,7 +51,7 @@ pub struct Rejected {
 
 /// A release that is not installed yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waiting {
+pub(crate) struct Waiting {
     pub sequence: u64,
     pub version: Option<Version>,
     /// How many runs of the timer have seen this release while the node was healthy.
@@ -67,7 +68,7 @@ pub struct Waiting {
 
 impl Waiting {
     /// Resets the counters if `release` is newer than the one that is waiting.
-    pub fn reset_if_newer(&mut self, release: &Release) {
+    pub(crate) fn reset_if_newer(&mut self, release: &Release) {
         if release.sequence > self.sequence {
             let version = Some(release.version);
             *self = Waiting { sequence: release.sequence, version, ..Waiting::default() };
@@ -76,14 +77,14 @@ impl Waiting {
 
     /// Records why the release waits. The text is partly untrusted, so it is sanitised and
     /// truncated.
-    pub fn set_reason(&mut self, why: &str) {
+    pub(crate) fn set_reason(&mut self, why: &str) {
         self.why = why.chars().filter(|letter| !letter.is_control()).take(200).collect();
     }
 }
 
 impl Memory {
     /// Reads the file. Without one the memory is empty.
-    pub fn read() -> Result<Memory, Failure> {
+    pub(crate) fn read() -> Result<Memory, Failure> {
         let path = path(FILE);
         let damaged = |why: &str| {
             let message = format!("{} is damaged: {why}", path.display());
@@ -103,24 +104,24 @@ impl Memory {
     }
 
     /// Writes the state to disk, durably.
-    pub fn write(&self) -> Result<(), Failure> {
+    pub(crate) fn write(&self) -> Result<(), Failure> {
         let text = toml::to_string(self).expect("plain data");
         write_file(FILE, 0o644, text.as_bytes())
     }
 }
 
 /// The path of a file in the updater's directory.
-pub fn path(name: &str) -> PathBuf {
+pub(crate) fn path(name: &str) -> PathBuf {
     Path::new(DIRECTORY).join(name)
 }
 
 /// Atomically writes a file in the updater's directory.
-pub fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), Failure> {
     file::replace(&path(name), bytes, mode)
 }
 
 /// Deletes all files in the updater's directory except the state, the lock and `kept`.
-pub fn delete_files_except(kept: &[&str]) {
+pub(crate) fn delete_files_except(kept: &[&str]) {
     let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
     for file in files {
         let name = file.file_name();
@@ -135,7 +136,7 @@ pub fn delete_files_except(kept: &[&str]) {
 }
 
 /// Makes the directory, and keeps other updates out until dropped.
-pub fn lock() -> Result<Lock, Failure> {
+pub(crate) fn lock() -> Result<Lock, Failure> {
     let denied = |error: &std::io::Error| match error.kind() {
         ErrorKind::PermissionDenied => {
             Failure::new(Exit::Permission, "permission", "only root installs programs")

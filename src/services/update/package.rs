@@ -15,9 +15,9 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::io_failure;
 
-/// Puts a package into a directory, and says where it is. One that is there already is kept; another file of that name is
-/// replaced.
-pub fn download(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
+/// Puts a package into a directory, and says where it is. One that is there already is kept;
+/// another file of that name is replaced.
+pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
     let failed = |error: io::Error| {
         let message = format!("the package cannot be copied to {}", dir.display());
         match error.kind() {
@@ -61,8 +61,8 @@ pub fn download(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf,
     Ok(path)
 }
 
-/// Whether nobody but us and root can put another file in the place of ours. Where everybody may write, a directory must be
-/// sticky, as /tmp is.
+/// Whether nobody but us and root can put another file in the place of ours. Where everybody may
+/// write, a directory must be sticky, as /tmp is.
 fn is_safe_from_other_users(dir: &Path) -> io::Result<bool> {
     const STICKY: u32 = 0o1000;
     const OTHERS_WRITE: u32 = 0o022;

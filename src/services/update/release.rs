@@ -1,11 +1,13 @@
 //! `release.toml`, which describes a release, and the signatures of its publishers.
 //!
-//! Publishers sign with minisign, each on a machine of his own. One stolen key must not be enough to put a program on all boards,
-//! so more than half of the configured keys have to sign: two of three. They sign this one file, and it has the size and the hash
-//! of every package, so their signatures cover the packages, too.
+//! Publishers sign with minisign, each on a machine of his own. One stolen key must not be enough
+//! to put a program on all boards, so more than half of the configured keys have to sign: two of
+//! three. They sign this one file, and it has the size and the hash of every package, so their
+//! signatures cover the packages, too.
 //!
-//! An attacker can also keep publishers' old files and show them again. The signatures of those are right. So a release says how
-//! new it is (`sequence`) and until when it counts (`expires`); whether that is good enough for a machine is decided in `machine`.
+//! An attacker can also keep publishers' old files and show them again. The signatures of those are
+//! right. So a release says how new it is (`sequence`) and until when it counts (`expires`);
+//! whether that is good enough for a machine is decided in `machine`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -33,7 +35,8 @@ const SIGNATURE_HEAD: &str = "untrusted comment:";
 /// The largest size of a package, in bytes.
 const PACKAGE_MAX: u64 = 64 << 20;
 
-/// A release that its publishers have signed. Keys that this version does not know are ignored, so that a later one may add some.
+/// A release that its publishers have signed. Keys that this version does not know are ignored, so
+/// that a later one may add some.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Release {
     pub product: String,

@@ -1,7 +1,8 @@
 //! Whose releases are trusted, and where they are.
 //!
-//! These settings are not in the configuration of the node, because what is installed runs as root, and the directory of that
-//! configuration belongs to the node's user. Somebody who has taken over a node must not be able to name himself as a publisher.
+//! These settings are not in the configuration of the node, because what is installed runs as root,
+//! and the directory of that configuration belongs to the node's user. Somebody who has taken over
+//! a node must not be able to name himself as a publisher.
 
 use std::path::Path;
 use std::time::Duration;

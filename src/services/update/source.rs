@@ -1,7 +1,8 @@
 //! Where releases are: a web server or a directory. Nothing that comes from there is trusted here.
 //!
-//! Downloads are left to apt, which every board has, and which knows about proxies and certificates. It has no limits of its own,
-//! so `prlimit` and `timeout` keep a server from filling the disk or from sending a byte an hour.
+//! Downloads are left to apt, which every board has, and which knows about proxies and
+//! certificates. It has no limits of its own, so `prlimit` and `timeout` keep a server from filling
+//! the disk or from sending a byte an hour.
 //!
 //! The server could compromise the downloading process, which could then change the file after we
 //! have verified it. So downloads go into a temporary directory, and callers get an open file from
@@ -85,7 +86,8 @@ impl Source {
             Source::Web(address) => download(&format!("{address}/{name}"), most + 1),
         };
         let checked = opened.and_then(|file| match file.metadata()?.len() {
-            // apt gets nothing from a server that does not say how long a file is, and calls that a success.
+            // apt gets nothing from a server that does not say how long a file is, and calls that a
+            // success.
             0 => Err(io::Error::other("it is empty")),
             size if size > most => Err(io::Error::other(format!("it is larger than {most} bytes"))),
             _ => Ok(file),

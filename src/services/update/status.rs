@@ -19,7 +19,7 @@ use crate::base::input::api::Api;
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
 /// A release source that has not answered for this long is reported as a problem.
-pub const STALE_MS: u64 = 2 * DAY_MS;
+pub(crate) const STALE_MS: u64 = 2 * DAY_MS;
 
 #[derive(Serialize)]
 pub(crate) struct Report {
@@ -37,8 +37,8 @@ pub(crate) struct Report {
     pub rejected: Option<Rejected>,
     /// Milliseconds since a release was fetched last; null if none ever was.
     pub fetched_ms: Option<u64>,
-    /// For how many milliseconds the source has not answered. If it never did, they count from the last change of the settings or
-    /// the start of the machine, whichever is later.
+    /// For how many milliseconds the source has not answered. If it never did, they count from the
+    /// last change of the settings or the start of the machine, whichever is later.
     pub silent_ms: Option<u64>,
     /// A fault in the settings, or in the release that was fetched last.
     pub problem: Option<Failure>,
@@ -46,7 +46,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// Reads the settings and the saved state, and asks the installed program and the node.
-    pub fn collect(config: Option<&Path>) -> Result<Report, Failure> {
+    pub(crate) fn collect(config: Option<&Path>) -> Result<Report, Failure> {
         let settings = Settings::read(config);
         let Memory { paused, trial, waiting, rejected, .. } = Memory::read()?;
         let fetched_ms = age_ms(&Path::new(FETCH_DIR).join(release::FILE));
@@ -79,7 +79,7 @@ impl Report {
     }
 
     /// Whether the source of releases has been unreachable for too long.
-    pub fn is_stale(&self) -> bool {
+    pub(crate) fn is_stale(&self) -> bool {
         self.silent_ms.is_some_and(|ms| ms > STALE_MS)
     }
 }

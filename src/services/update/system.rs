@@ -1,8 +1,9 @@
-//! The commands that an update runs on the machine: they pack, try and install packages, and ask the node how it is.
+//! The commands that an update runs on the machine: they pack, try and install packages, and ask
+//! the node how it is.
 //!
-//! The node is always asked through the installed program, never through our own code: we may be the version from before, and the two may
-//! not understand each other. What we read of the answer must keep its name in all versions: `version`, `health`, `uptime_ms` and
-//! `peers.masternodes`.
+//! The node is always asked through the installed program, never through our own code: we may be
+//! the version from before, and the two may not understand each other. What we read of the answer
+//! must keep its name in all versions: `version`, `health`, `uptime_ms` and `peers.masternodes`.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -30,14 +31,14 @@ const PRINTED_MAX: u64 = 16 << 20;
 const KEEP_INSTALLED: &str = include_str!("keep-installed.sh");
 
 /// Makes a package of what is installed now.
-pub fn repack_installed(to: &Path) -> Result<(), String> {
+pub(crate) fn repack_installed(to: &Path) -> Result<(), String> {
     let mut command = with_timeout(INSTALL_SECONDS, "sh");
     run(command.args(["-c", KEEP_INSTALLED, "sh"]).arg(to)).map(|_| ())
 }
 
 /// Unpacks a package, and checks that it has the update timer and that its program reports
 /// `version`. Returns the defect, if there is one.
-pub fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, String> {
+pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, String> {
     let unpacked = tempfile::tempdir_in(memory::path("")).map_err(|error| error.to_string())?;
     let place = unpacked.path();
     run(with_timeout(INSTALL_SECONDS, "dpkg-deb").arg("--extract").args([deb, place]))?;
@@ -52,11 +53,11 @@ pub fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, Strin
 }
 
 /// Installs a package, newer or older than what is there. It restarts the node between two duties.
-pub fn install(deb: &Path) -> Result<(), String> {
+pub(crate) fn install(deb: &Path) -> Result<(), String> {
     let mut command = with_timeout(INSTALL_SECONDS, "dpkg");
     run(command.args(["--force-confold", "--install"]).arg(deb))?;
-    // The package restarts a node that runs. One that has failed or hangs does not run, but it did before this update. One that its owner
-    // has stopped is inactive, and stays so.
+    // The package restarts a node that runs. One that has failed or hangs does not run, but it did
+    // before this update. One that its owner has stopped is inactive, and stays so.
     if matches!(unit_property("ActiveState").as_str(), "failed" | "activating") {
         let _ =
             run(with_timeout(ANSWER_SECONDS, "systemctl").args(["--no-block", "restart", SERVICE]));
@@ -71,13 +72,13 @@ fn unit_property(property: &str) -> String {
 }
 
 /// The members of the network, as the node knows them.
-pub fn members() -> Option<MembersDocument> {
+pub(crate) fn members() -> Option<MembersDocument> {
     let answer = run(with_timeout(ANSWER_SECONDS, PROGRAM).args(["members", "--json"])).ok()?;
     serde_json::from_str(&answer).ok()
 }
 
 /// What `hypernode status --json` says; null if it says nothing.
-pub fn status() -> Value {
+pub(crate) fn status() -> Value {
     // `status` exits with 1 for an unhealthy node but still prints JSON, so the exit code is
     // ignored.
     let answer = capture_output(with_timeout(ANSWER_SECONDS, PROGRAM).args(["status", "--json"]));
@@ -86,22 +87,23 @@ pub fn status() -> Value {
 }
 
 /// Whether the node is connected with another member.
-pub fn has_connected_member(status: &Value) -> bool {
+pub(crate) fn has_connected_member(status: &Value) -> bool {
     status["peers"]["masternodes"].as_u64().is_some_and(|count| count > 0)
 }
 
 /// Classifies a node's status for a trial of `version`. The node is unhealthy if it runs another
 /// version, or if it `needs_others` and has no member connected. A node that can seal alone would
 /// call itself healthy in that case.
-pub fn health(status: &Value, version: Version, needs_others: bool) -> Health {
+pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> Health {
     let is_well = status["version"] == version.to_string();
     match status["health"].as_str() {
         Some("healthy") if is_well && (has_connected_member(status) || !needs_others) => {
             Health::Healthy
         }
         Some(_) => Health::Unhealthy,
-        // On a slow card a large database takes minutes to open. systemd counts how often it has restarted a node after a crash, so one
-        // that is still starting for the first time is only slow.
+        // On a slow card a large database takes minutes to open. systemd counts how often it has
+        // restarted a node after a crash, so one that is still starting for the first time is only
+        // slow.
         None if unit_property("SubState") == "start" && unit_property("NRestarts") == "0" => {
             Health::Unhealthy
         }
@@ -110,14 +112,14 @@ pub fn health(status: &Value, version: Version, needs_others: bool) -> Health {
 }
 
 /// The version that the installed program reports.
-pub fn installed_version() -> Option<Version> {
+pub(crate) fn installed_version() -> Option<Version> {
     let said = run(with_timeout(ANSWER_SECONDS, PROGRAM).args(["version", "--json"])).ok()?;
     let said: Value = serde_json::from_str(&said).ok()?;
     said["version"].as_str()?.parse().ok()
 }
 
 /// The version of a Debian package.
-pub fn version_of(deb: &Path) -> Result<Version, String> {
+pub(crate) fn version_of(deb: &Path) -> Result<Version, String> {
     let said =
         run(with_timeout(ANSWER_SECONDS, "dpkg-deb").arg("--field").arg(deb).arg("Version"))?;
     // The part after the dash is the Debian revision.
@@ -125,7 +127,7 @@ pub fn version_of(deb: &Path) -> Result<Version, String> {
 }
 
 /// The time of day where the machine is: `0215`.
-pub fn time_of_day() -> Result<String, String> {
+pub(crate) fn time_of_day() -> Result<String, String> {
     run(with_timeout(ANSWER_SECONDS, "date").arg("+%H%M"))
 }
 
@@ -139,7 +141,8 @@ fn with_timeout(seconds: u32, program: impl AsRef<std::ffi::OsStr>) -> Command {
 
 /// Runs a command. Returns its standard output, or a line of its standard error if it fails.
 ///
-/// It prints into files. A pipe would stay open as long as any process below the command lives, and we would wait for that.
+/// It prints into files. A pipe would stay open as long as any process below the command lives, and
+/// we would wait for that.
 fn run(command: &mut Command) -> Result<String, String> {
     let (status, stdout, stderr) = capture_output(command).map_err(|error| error.to_string())?;
     if status.success() {

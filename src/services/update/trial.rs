@@ -1,10 +1,12 @@
 //! The trial of a new version: it stays only if the node is healthy with it.
 //!
-//! A new version can crash, hang, or run and find no members, and nobody looks after the board. So the version from before is
-//! kept, and the node is looked at once a minute. If it gets healthy, the new version stays. If not, the old one is put back.
+//! A new version can crash, hang, or run and find no members, and nobody looks after the board. So
+//! the version from before is kept, and the node is looked at once a minute. If it gets healthy,
+//! the new version stays. If not, the old one is put back.
 //!
-//! But perhaps nobody could have been healthy in that time, because the network was down. So the old version is watched in the
-//! same way. Only if the node is healthy with that one, the new version was to blame, and is never installed here again.
+//! But perhaps nobody could have been healthy in that time, because the network was down. So the
+//! old version is watched in the same way. Only if the node is healthy with that one, the new
+//! version was to blame, and is never installed here again.
 //!
 //! This file only counts and decides. `install` carries out the steps and saves the trial after
 //! each, so that it resumes after a power cut.
@@ -15,17 +17,18 @@ use super::version::Version;
 
 /// A version is rolled back if the node is still unhealthy after this many checks. By default they
 /// are a minute apart.
-pub const CHECKS_MAX: u32 = 30;
+pub(crate) const CHECKS_MAX: u32 = 30;
 /// A version passes after this many consecutive healthy checks.
 const HEALTHY_CHECKS_NEEDED: u32 = 10;
 /// A version is rolled back after this many consecutive checks without an answer.
 const DOWN_CHECKS_MAX: u32 = 5;
-/// How often the installation is tried: the power may go each time, or another program may be installing something.
+/// How often the installation is tried: the power may go each time, or another program may be
+/// installing something.
 const INSTALLS_MAX: u32 = 10;
 
 /// A new version that has to prove itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trial {
+pub(crate) struct Trial {
     /// The sequence number of the release.
     pub sequence: u64,
     pub version: Version,
@@ -52,7 +55,7 @@ pub struct Trial {
 /// What has to be done next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Step {
+pub(crate) enum Step {
     Install,
     /// The new version runs: is the node healthy?
     Watch,
@@ -63,7 +66,7 @@ pub enum Step {
 
 /// The result of one health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Health {
+pub(crate) enum Health {
     Healthy,
     /// The node runs, but is starting, syncing, or cut off from the others.
     Unhealthy,
@@ -73,11 +76,12 @@ pub enum Health {
 
 /// How a trial ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TrialResult {
+pub(crate) enum TrialResult {
     Good,
     /// The new version is to blame: the old one is back, and the node is healthy with it.
     Bad(String),
-    /// The old version is back, and the node is not healthy with that one either; or the new one could not be installed.
+    /// The old version is back, and the node is not healthy with that one either; or the new one
+    /// could not be installed.
     Inconclusive(String),
     /// The owner has installed another version in the meantime.
     Superseded,
@@ -107,7 +111,7 @@ impl Trial {
     }
 
     /// Counts an attempt to install the new version, and starts a rollback after too many.
-    pub fn count_install_attempt(&mut self) {
+    pub(crate) fn count_install_attempt(&mut self) {
         self.count += 1;
         if self.count > INSTALLS_MAX {
             self.go_back("it could not be installed".to_owned());
@@ -115,7 +119,7 @@ impl Trial {
     }
 
     /// Moves on to health checks after a package has been installed.
-    pub fn mark_installed(&mut self) {
+    pub(crate) fn mark_installed(&mut self) {
         match self.step {
             Step::Install => {
                 self.was_installed = true;
@@ -127,14 +131,14 @@ impl Trial {
     }
 
     /// Gives up the new version, so that the next step reinstalls the old one.
-    pub fn go_back(&mut self, why: String) {
+    pub(crate) fn go_back(&mut self, why: String) {
         self.why = Some(why);
         self.begin(Step::GoBack);
     }
 
     /// Records a health check, made `every_ms` after the previous one. Returns the result if the
     /// trial is over.
-    pub fn record_check(
+    pub(crate) fn record_check(
         &mut self,
         found: Health,
         uptime_ms: u64,

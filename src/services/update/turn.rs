@@ -1,7 +1,8 @@
 //! When it is this member's turn to install a release.
 //!
-//! If all members took a new version at once, and it was bad, the whole network would stand still. So they take turns, in an
-//! order that is drawn by lot for each release. A member begins when enough of those before it have run the release for an hour.
+//! If all members took a new version at once, and it was bad, the whole network would stand still.
+//! So they take turns, in an order that is drawn by lot for each release. A member begins when
+//! enough of those before it have run the release for an hour.
 //!
 //! A member before us may never install it, because it is offline or has updates turned off. So we
 //! wait one day for each member before us, and a week at most. Otherwise one member could keep all
@@ -20,12 +21,12 @@ use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument}
 
 /// Time is counted in runs of `systemd/hypernode-update.timer`, which fires every 15 minutes.
 const RUNS_PER_HOUR: u32 = 4;
-pub const RUNS_PER_DAY: u32 = 24 * RUNS_PER_HOUR;
+pub(crate) const RUNS_PER_DAY: u32 = 24 * RUNS_PER_HOUR;
 const DAYS_MAX: u32 = 7;
 
 /// Counts one run of the timer, and returns why the release must still wait. `None` means that it
 /// is this node's turn.
-pub fn reason_to_wait(
+pub(crate) fn reason_to_wait(
     waiting: &mut Waiting,
     release: &Release,
     known: &MembersDocument,
@@ -39,8 +40,8 @@ pub fn reason_to_wait(
     }
     let others = || known.members.iter().filter(|member| member.address != known.own);
     let before = count(others().filter(|member| rank(&member.address) < rank(&known.own)));
-    // In a large network we know the versions of some members only. If half of all members come before us, half of those that we know
-    // must run it. One is too few to judge by.
+    // In a large network we know the versions of some members only. If half of all members come
+    // before us, half of those that we know must run it. One is too few to judge by.
     let versions: Vec<Version> =
         others().filter_map(|member| member.version.as_ref()?.parse().ok()).collect();
     let (seen, all) = (count(versions.iter()), count(others()));

@@ -34,7 +34,7 @@ const REPORTED_HINTS: [&str; 11] = [
 /// What a message is about. Programs find the name in `HN_EVENT`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Event {
+pub(crate) enum Event {
     MemberAway,
     MemberBack,
     /// This node reaches at most half of the others.
@@ -54,7 +54,7 @@ pub enum Event {
 
 /// An ongoing situation that the owner should know about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Condition {
+pub(crate) struct Condition {
     pub event: Event,
     /// The member or thing concerned, which distinguishes conditions with the same event.
     pub subject: Option<String>,
@@ -68,7 +68,7 @@ pub struct Condition {
 /// How badly the node is cut off. The higher the value, the likelier it is that members seem
 /// offline only because our own uplink is down.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Isolation {
+pub(crate) enum Isolation {
     #[default]
     None,
     /// No member is connected, and only one is missing, as in a network of two.
@@ -78,14 +78,15 @@ pub enum Isolation {
 
 /// The results of one poll of the node and its machine.
 #[derive(Debug, Default)]
-pub struct Facts {
+pub(crate) struct Facts {
     pub conditions: Vec<Condition>,
     /// Slots of this node that are over, the oldest first.
     pub slots: Vec<Duty>,
     /// The members that are known to be online.
     pub there: Vec<String>,
     pub members: Vec<String>,
-    /// All reasons for which the node is not healthy, also those that are not reported: event and code.
+    /// All reasons for which the node is not healthy, also those that are not reported: event and
+    /// code.
     pub reasons: Vec<(Event, String)>,
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
     pub is_settling: bool,
@@ -96,7 +97,7 @@ pub struct Facts {
 
 impl Event {
     /// The name of the event in `HN_EVENT`.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Event::MemberAway => "member_away",
             Event::MemberBack => "member_back",
@@ -121,8 +122,9 @@ impl Condition {
 }
 
 impl Facts {
-    /// Asks the node and looks at the machine. `watch` is what the node said a moment ago; `None` if it did not answer.
-    pub fn gather(api: &Api, config: Option<&Path>, watch: Option<&WatchDocument>) -> Facts {
+    /// Asks the node and looks at the machine. `watch` is what the node said a moment ago; `None`
+    /// if it did not answer.
+    pub(crate) fn gather(api: &Api, config: Option<&Path>, watch: Option<&WatchDocument>) -> Facts {
         let mut facts = Facts::default();
         facts.conditions.extend(check::warnings(config).into_iter().map(|(subject, text)| {
             let event = if subject == "disk" { Event::Disk } else { Event::Trouble };
@@ -145,7 +147,7 @@ impl Facts {
 
     /// Whether a condition that this poll did not find may still hold. A restarted node may not
     /// know yet who is back, and seals may now be missing for another reason.
-    pub fn may_hold(&self, condition: &Condition) -> bool {
+    pub(crate) fn may_hold(&self, condition: &Condition) -> bool {
         let subject = condition.subject.as_ref();
         let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
         let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
@@ -158,7 +160,7 @@ impl Facts {
     }
 
     /// Whether the condition is the absence of a member that has since left the network.
-    pub fn has_left(&self, condition: &Condition) -> bool {
+    pub(crate) fn has_left(&self, condition: &Condition) -> bool {
         let subject = condition.subject.as_ref();
         condition.event == Event::MemberAway && !subject.is_some_and(|it| self.members.contains(it))
     }

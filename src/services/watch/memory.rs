@@ -26,7 +26,7 @@ const FILE_PREFIX: &str = "{\"said\":";
 /// The state of the watch service, which is saved if `--remember` names a file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Memory {
+pub(crate) struct Memory {
     #[serde(skip)]
     file: Option<PathBuf>,
     /// The text of the file, so that it is written only when it changes.
@@ -51,7 +51,7 @@ pub struct Memory {
 
 impl Memory {
     /// Loads the state from `path`. Without a path, the state starts empty and is never saved.
-    pub fn read(path: Option<&Path>) -> Result<Memory, Failure> {
+    pub(crate) fn read(path: Option<&Path>) -> Result<Memory, Failure> {
         let Some(path) = path else { return Ok(Memory::default()) };
         let text = match file::read_leniently(path, FILE_MAX, "the memory of `watch`") {
             Ok(text) => text,
@@ -71,7 +71,7 @@ impl Memory {
 
     /// Saves the state if it has changed. An error is only logged, since alerts matter most when
     /// the disk is full.
-    pub fn write(&mut self) {
+    pub(crate) fn write(&mut self) {
         let Some(path) = &self.file else { return };
         let text = serde_json::to_string(&self).expect("plain data");
         if text == self.written {
@@ -90,7 +90,7 @@ impl Memory {
 
     /// Compares a poll with what has been reported. Queues a message for each change, and returns
     /// those messages.
-    pub fn compare(&mut self, now: u64, facts: &Facts) -> Vec<Message> {
+    pub(crate) fn compare(&mut self, now: u64, facts: &Facts) -> Vec<Message> {
         let mut present = BTreeMap::new();
         for condition in &facts.conditions {
             let subject = condition.subject.as_deref().unwrap_or_default();

@@ -25,7 +25,8 @@ use crate::shell::http::document::NoticeDocument;
 
 /// Seconds that the program may take for a message.
 const TIMEOUT_SECONDS: &str = "60";
-/// After a message could not be sent, the next try comes after so many seconds, then after twice as many, and so on.
+/// After a message could not be sent, the next try comes after so many seconds, then after twice as
+/// many, and so on.
 const RETRY_FIRST: u64 = 60;
 const RETRY_LAST: u64 = 3_600;
 
@@ -42,7 +43,7 @@ const STDERR_CHARS_MAX: usize = 200;
 
 /// A message for an owner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Message {
+pub(crate) struct Message {
     pub event: Event,
     /// The member that the message is about, if any.
     pub member: Option<String>,
@@ -52,9 +53,10 @@ pub struct Message {
 }
 
 /// The program that sends messages.
-pub struct Notifier {
+pub(crate) struct Notifier {
     path: PathBuf,
-    /// Messages to the owners of other members that could not be sent. Until the next try, another member may have sent them.
+    /// Messages to the owners of other members that could not be sent. Until the next try, another
+    /// member may have sent them.
     failed: BTreeMap<(PublicKey, Occasion), (Backoff, String)>,
     /// Why the program cannot send mail and webhooks, and when to check again. `None` if it does
     /// not support `--check`.
@@ -71,7 +73,7 @@ pub(crate) enum SendError {
 
 /// Exponential backoff for sending a message. The first attempt is due at once.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Backoff {
+pub(crate) struct Backoff {
     /// The earliest time for the next attempt, in Unix seconds.
     at: u64,
     /// The current delay in seconds.
@@ -84,7 +86,7 @@ impl Backoff {
     }
 
     /// A try has failed. Returns in how many seconds the next one comes.
-    pub fn record_failure(&mut self, now: u64) -> u64 {
+    pub(crate) fn record_failure(&mut self, now: u64) -> u64 {
         self.wait = (self.wait * 2).clamp(RETRY_FIRST, RETRY_LAST);
         self.at = now + self.wait;
         self.wait
@@ -93,7 +95,7 @@ impl Backoff {
 
 impl Message {
     /// The message that a condition began at `at`.
-    pub fn new(condition: &Condition, at: u64) -> Message {
+    pub(crate) fn new(condition: &Condition, at: u64) -> Message {
         let member = condition.subject.clone().filter(|_| condition.event == Event::MemberAway);
         Message { event: condition.event, member, at, text: condition.text.clone() }
     }
@@ -125,7 +127,7 @@ impl Message {
     }
 
     /// Formats the message as a line with its time.
-    pub fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         format!("{}  {}", date::to_second(Timestamp::from_secs(self.at)), plain(&self.text))
     }
 
@@ -137,7 +139,7 @@ impl Message {
 impl Notifier {
     /// Checks that `path` is executable. `supports_check` says that the program understands
     /// `--check`.
-    pub fn new(path: &Path, supports_check: bool) -> Result<Notifier, Failure> {
+    pub(crate) fn new(path: &Path, supports_check: bool) -> Result<Notifier, Failure> {
         // Without its directory, `timeout` would look for it on the PATH.
         let whole = std::path::absolute(path).ok();
         let Some(path) = whole.filter(|it| it.is_file() && access(it, Access::EXEC_OK).is_ok())
@@ -154,7 +156,12 @@ impl Notifier {
 
     /// Whether a contact's server has been reachable for long enough. `None` if the program does
     /// not support `--check`.
-    pub fn has_steady_uplink(&mut self, now: u64, to: &Contact, is_own: bool) -> Option<bool> {
+    pub(crate) fn has_steady_uplink(
+        &mut self,
+        now: u64,
+        to: &Contact,
+        is_own: bool,
+    ) -> Option<bool> {
         self.check_errors.as_ref()?;
         let mut uplink = std::mem::take(&mut self.uplink);
         let is_steady = uplink.is_steady(now, to, || {
@@ -167,7 +174,7 @@ impl Notifier {
 
     /// Reports to the node what the program can send. `contact` is our own owner's, and
     /// `last_error` is why the last message to it failed.
-    pub fn report(
+    pub(crate) fn report(
         &mut self,
         now: u64,
         contact: Option<&Contact>,
@@ -196,7 +203,7 @@ impl Notifier {
     }
 
     /// Sends a message. Only one to our own owner may go into a private network.
-    pub fn send(
+    pub(crate) fn send(
         &self,
         message: &Message,
         to: Option<&Contact>,
@@ -212,8 +219,9 @@ impl Notifier {
         })
     }
 
-    /// Sends a message that the node asks for, unless that has just failed. The node asks again and again until it is sent.
-    pub fn send_notice(
+    /// Sends a message that the node asks for, unless that has just failed. The node asks again and
+    /// again until it is sent.
+    pub(crate) fn send_notice(
         &mut self,
         now: u64,
         notice: &NoticeDocument,
@@ -225,7 +233,8 @@ impl Notifier {
         }
         let is_isolated = isolation != Isolation::None && notice.event == Occasion::Away;
         if is_isolated {
-            // A program that cannot check the line might only put the message into a queue, from which it would leave late.
+            // A program that cannot check the line might only put the message into a queue, from
+            // which it would leave late.
             let is_steady = self.has_steady_uplink(now, &notice.contact, notice.own);
             is_steady.unwrap_or(isolation != Isolation::CutOff).then_some(())?;
         }

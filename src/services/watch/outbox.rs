@@ -1,8 +1,9 @@
 //! Messages to the owner of this node that have not arrived yet.
 //!
-//! A message leaves only when it was sent. One that has failed is tried again, so that the owner learns afterwards that the line was down.
-//! One that is *held back* is sent later if what it says still holds. That happens when the owner has muted messages, has no contact, or
-//! has had too many like it today, and while we are not sure that the message is true.
+//! A message leaves only when it was sent. One that has failed is tried again, so that the owner
+//! learns afterwards that the line was down. One that is *held back* is sent later if what it says
+//! still holds. That happens when the owner has muted messages, has no contact, or has had too many
+//! like it today, and while we are not sure that the message is true.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +13,8 @@ use super::condition::Event;
 use super::notifier::{Backoff, Message, SendError};
 use crate::base::text::output::note;
 
-/// How many messages about the past wait at most. Those about the present are bounded by what can be wrong at once.
+/// How many messages about the past wait at most. Those about the present are bounded by what can
+/// be wrong at once.
 const PAST_MAX: usize = 100;
 /// The daily limit on messages of one kind about one member. Other members can trigger some kinds
 /// at will.
@@ -24,11 +26,12 @@ const DAY: u64 = 24 * 60 * 60;
 /// The messages that wait, the oldest first.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Outbox {
+pub(crate) struct Outbox {
     waiting: VecDeque<Waiting>,
     /// For each kind of message: the start of its 24-hour window, and how many were sent in it.
     counts: BTreeMap<String, (u64, u32)>,
-    /// When to try again. It is not saved: whoever has repaired something starts the command again, and it tries at once.
+    /// When to try again. It is not saved: whoever has repaired something starts the command again,
+    /// and it tries at once.
     #[serde(skip)]
     retry: Backoff,
     /// Why the last try has failed.
@@ -51,7 +54,7 @@ struct Waiting {
 
 impl Outbox {
     /// Queues the message that a condition has begun.
-    pub fn push_start(&mut self, condition: &str, message: Message) {
+    pub(crate) fn push_start(&mut self, condition: &str, message: Message) {
         self.waiting.push_back(Waiting {
             message,
             condition: Some(condition.to_owned()),
@@ -61,7 +64,7 @@ impl Outbox {
 
     /// Queues the message that a condition has ended. If its beginning was held back, or there is
     /// no `message`, neither is sent.
-    pub fn push_end(&mut self, condition: &str, message: Option<Message>) {
+    pub(crate) fn push_end(&mut self, condition: &str, message: Option<Message>) {
         if let Some(at) =
             self.waiting.iter().position(|it| it.condition.as_deref() == Some(condition))
         {
@@ -76,7 +79,7 @@ impl Outbox {
 
     /// Queues a message about a past event, and drops the oldest such message if there are too
     /// many.
-    pub fn push_past_event(&mut self, message: Message) {
+    pub(crate) fn push_past_event(&mut self, message: Message) {
         self.waiting.push_back(Waiting { message, condition: None, is_held: false });
         let past: Vec<usize> =
             (0..self.waiting.len()).filter(|at| self.waiting[*at].condition.is_none()).collect();
@@ -86,23 +89,24 @@ impl Outbox {
     }
 
     /// Whether a message waits about a condition of one of these kinds.
-    pub fn has_condition(&self, events: &[Event]) -> bool {
+    pub(crate) fn has_condition(&self, events: &[Event]) -> bool {
         self.waiting.iter().any(|it| it.condition.is_some() && events.contains(&it.message.event))
     }
 
     /// Why the last attempt to send failed, if messages are still waiting.
-    pub fn error(&self) -> Option<&String> {
+    pub(crate) fn error(&self) -> Option<&String> {
         self.error.as_ref().filter(|_| !self.waiting.is_empty())
     }
 
     /// Clears the backoff and the last error, so that the next message is tried at once.
-    pub fn reset_backoff(&mut self) {
+    pub(crate) fn reset_backoff(&mut self) {
         (self.retry, self.error, self.has_no_contact) = (Backoff::default(), None, false);
     }
 
-    /// Sends the oldest message that may go. Only one, because sending blocks: a node that is not polled for three minutes assumes that we
-    /// have stopped. Messages about conditions of the `doubted` kinds are held back.
-    pub fn send(
+    /// Sends the oldest message that may go. Only one, because sending blocks: a node that is not
+    /// polled for three minutes assumes that we have stopped. Messages about conditions of the
+    /// `doubted` kinds are held back.
+    pub(crate) fn send(
         &mut self,
         now: u64,
         is_muted: bool,

@@ -20,7 +20,7 @@ const GAP_SECONDS: u64 = 30;
 /// The latest connection probes, by the host of the webhook. The key `None` stands for the mail
 /// server.
 #[derive(Debug, Default)]
-pub struct Uplink(BTreeMap<Option<String>, Probes>);
+pub(crate) struct Uplink(BTreeMap<Option<String>, Probes>);
 
 #[derive(Debug, Clone, Copy)]
 struct Probes {
@@ -32,7 +32,12 @@ struct Probes {
 impl Uplink {
     /// Whether a contact's server has been reachable for long enough. Calls `connect` when a new
     /// probe is due.
-    pub fn is_steady(&mut self, now: u64, to: &Contact, connect: impl FnOnce() -> bool) -> bool {
+    pub(crate) fn is_steady(
+        &mut self,
+        now: u64,
+        to: &Contact,
+        connect: impl FnOnce() -> bool,
+    ) -> bool {
         self.0.retain(|_, tries| (tries.last_at..=tries.last_at + GAP_SECONDS).contains(&now));
         let server = to.web_host().map(str::to_owned);
         let tries = match self.0.get(&server) {

@@ -1,4 +1,5 @@
-//! zstd, in frames of bounded size. The `zstd` program reads what is written here, and what it writes is read here.
+//! zstd, in frames of bounded size. The `zstd` program reads what is written here, and what it
+//! writes is read here.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
@@ -9,36 +10,37 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 /// The first bytes of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
-/// Whether a file with these first four bytes is zstd. `pzstd` begins with a skippable frame (RFC 8878, 3.1.2).
-pub fn is_packed(start: &[u8]) -> bool {
+/// Whether a file with these first four bytes is zstd. `pzstd` begins with a skippable frame (RFC
+/// 8878, 3.1.2).
+pub(crate) fn is_compressed(start: &[u8]) -> bool {
     start == MAGIC || matches!(start, [0x50..=0x5f, 0x2a, 0x4d, 0x18])
 }
 
 /// Compresses `plain` into one zstd frame.
-pub fn frame(plain: &[u8]) -> Vec<u8> {
+pub(crate) fn compress_frame(plain: &[u8]) -> Vec<u8> {
     let packed = compress_to_vec(plain, CompressionLevel::Fastest);
     // Check the round trip now, or a bug in the compressor would show only at a restore.
     let mut unpacked = Vec::with_capacity(plain.len());
-    match Unpacker::new(&packed[..]).read_to_end(&mut unpacked) {
+    match Decompressor::new(&packed[..]).read_to_end(&mut unpacked) {
         Ok(_) if unpacked == plain => packed,
         Ok(_) | Err(_) => compress_to_vec(plain, CompressionLevel::Uncompressed),
     }
 }
 
 /// Decompresses a sequence of zstd frames.
-pub struct Unpacker<R> {
+pub(crate) struct Decompressor<R> {
     source: BufReader<R>,
     decoder: FrameDecoder,
 }
 
-impl<R: Read> Unpacker<R> {
+impl<R: Read> Decompressor<R> {
     /// `source` must be at the beginning of a frame.
-    pub fn new(source: R) -> Unpacker<R> {
+    pub(crate) fn new(source: R) -> Decompressor<R> {
         let mut decoder = FrameDecoder::new();
         // Only from its second frame on does a decoder refuse a window above 100 MiB.
         let empty = compress_to_vec(&[][..], CompressionLevel::Uncompressed);
         decoder.decode_all(&empty, &mut []).expect("it is a frame without content");
-        Unpacker { source: BufReader::new(source), decoder }
+        Decompressor { source: BufReader::new(source), decoder }
     }
 
     fn skip(&mut self, bytes: u64) -> io::Result<()> {
@@ -47,7 +49,7 @@ impl<R: Read> Unpacker<R> {
     }
 }
 
-impl<R: Read> Read for Unpacker<R> {
+impl<R: Read> Read for Decompressor<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let invalid = |error| {
             let is_large = matches!(error, FrameDecoderError::WindowSizeTooBig { .. });
@@ -82,22 +84,28 @@ mod tests {
     #[test]
     fn skippable_frames_are_skipped_unless_they_are_cut_off() {
         let skippable = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4];
-        let packed =
-            [&skippable[..], &frame(b"one"), &skippable, &frame(b"two"), &skippable].concat();
-        assert!(is_packed(&packed[..4]));
-        assert_eq!(io::read_to_string(Unpacker::new(&packed[..])).unwrap(), "onetwo");
-        assert!(io::read_to_string(Unpacker::new(&packed[..packed.len() - 1])).is_err());
+        let packed = [
+            &skippable[..],
+            &compress_frame(b"one"),
+            &skippable,
+            &compress_frame(b"two"),
+            &skippable,
+        ]
+        .concat();
+        assert!(is_compressed(&packed[..4]));
+        assert_eq!(io::read_to_string(Decompressor::new(&packed[..])).unwrap(), "onetwo");
+        assert!(io::read_to_string(Decompressor::new(&packed[..packed.len() - 1])).is_err());
     }
 
     #[test]
     fn frames_are_read_as_one_text_and_a_huge_window_is_refused() {
         let parts = [vec![7; 300_000], Vec::new(), (0..=255).collect(), vec![1; 128 * 1024]];
-        let packed: Vec<u8> = parts.iter().flat_map(|it| frame(it)).collect();
+        let packed: Vec<u8> = parts.iter().flat_map(|it| compress_frame(it)).collect();
         assert!(packed.len() < 2_000);
         let mut read = Vec::new();
-        Unpacker::new(&packed[..]).read_to_end(&mut read).unwrap();
+        Decompressor::new(&packed[..]).read_to_end(&mut read).unwrap();
         assert_eq!(read, parts.concat());
         let terabyte = [&MAGIC[..], &[0, 30 << 3, 1, 0, 0]].concat();
-        assert!(Unpacker::new(&terabyte[..]).read_to_end(&mut read).is_err());
+        assert!(Decompressor::new(&terabyte[..]).read_to_end(&mut read).is_err());
     }
 }

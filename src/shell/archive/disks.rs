@@ -1,8 +1,9 @@
 //! Notices that the disk for a backup is not mounted.
 //!
-//! The mount point of a missing stick is an empty directory of the card. A backup there would fill the card, and be lost with it. So
-//! nothing is written below a known mount point while nothing is mounted there. Known are those of `/etc/fstab`, and those below which
-//! the node has pushed before.
+//! The mount point of a missing stick is an empty directory of the card. A backup there would fill
+//! the card, and be lost with it. So nothing is written below a known mount point while nothing is
+//! mounted there. Known are those of `/etc/fstab`, and those below which the node has pushed
+//! before.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -22,7 +23,7 @@ const FSTAB: &str = "/etc/fstab";
 const MOUNT_ROOTS: [&str; 2] = ["/mnt", "/media"];
 
 /// Fails if a path lies below a known mount point at which nothing is mounted.
-pub fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
+pub(crate) fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     let path = resolved(path);
     let fstab = listed_in_fstab(&fs::read_to_string(FSTAB).unwrap_or_default());
     for (points, known_from) in
@@ -37,7 +38,7 @@ pub fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
 }
 
 /// Like `check`, but a new archive under `/mnt` or `/media` must also be on a disk of its own.
-pub fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
+pub(crate) fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
     check(data_dir, dir)?;
     let dir = resolved(dir);
     let above = directory::folder_of(&dir);
@@ -50,7 +51,7 @@ pub fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
 }
 
 /// Notes the mount point of an archive's disk, unless that is the disk of the system.
-pub fn remember(data_dir: &Path, dir: &Path) -> io::Result<()> {
+pub(crate) fn remember(data_dir: &Path, dir: &Path) -> io::Result<()> {
     let point = resolved(dir).ancestors().find(|it| it.exists()).and_then(mount::mount_point);
     let earlier = remembered_mounts(data_dir);
     let Some(point) = point.filter(|it| !earlier.contains(it)) else { return Ok(()) };
@@ -71,7 +72,8 @@ fn remembered_mounts(data_dir: &Path) -> Vec<PathBuf> {
     lines.map(|it| PathBuf::from(OsStr::from_bytes(it))).filter(|it| it.is_absolute()).collect()
 }
 
-/// The mount points in the text of an fstab. A bind mount is left out, since it may be of the same disk.
+/// The mount points in the text of an fstab. A bind mount is left out, since it may be of the same
+/// disk.
 fn listed_in_fstab(text: &str) -> Vec<PathBuf> {
     let point = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();

@@ -11,7 +11,7 @@ use crate::shell::disk::store::StoreError;
 
 /// Why a backup or a restore failed, divided by what the owner has to do about it.
 #[derive(Debug)]
-pub enum ArchiveError {
+pub(crate) enum ArchiveError {
     Store(StoreError),
     Export(ExportError),
     /// The backup is intact, but its seals do not prove its content.

@@ -12,10 +12,10 @@ use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
 use super::error::ArchiveError;
-use super::loader::{Loaded, Loader, Progress, Target};
-use super::snapshots::{self, Entry, Newest};
+use super::loader::{ImportOutcome, Loader, Progress, Target};
+use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::{self, Contents, Source};
-use super::stream::{Kind, Reader, Writer};
+use super::stream::{Reader, StreamKind, Writer};
 use super::view::{self, Emit};
 use crate::shell::disk::store::Snapshot as Database;
 
@@ -29,7 +29,7 @@ struct Header {
 
 /// Exports a database, with its private rows if their `owner` is given. After an error the output
 /// lacks its final digest, so it cannot be imported.
-pub fn export(
+pub(crate) fn export(
     (database, source): (Database, &Source<'_>),
     owner: Option<PublicKey>,
     mut out: impl Write,
@@ -54,16 +54,16 @@ pub fn export(
         let Some(file) = file else { continue };
         for number in 0..snapshots::part_count(&entry.agreed) {
             stream.put(&snapshots::read_part(&file, number)?)?;
-            out.write_all(&stream.take_packed())?;
+            out.write_all(&stream.take_compressed())?;
         }
     }
     out.write_all(&stream.finish()?.0)?;
     out.flush()?;
-    Ok(Contents { sealed, missing_snapshots: snapshots::missing(&entries) })
+    Ok(Contents { sealed, missing_snapshots: snapshots::missing_topics(&entries) })
 }
 
 /// The unfinished stream, the newest seal in it, and the snapshots agreed up to that seal.
-type Written = (Writer<Vec<u8>>, Checkpoint, Vec<Newest>);
+type Written = (Writer<Vec<u8>>, Checkpoint, Vec<NewestSnapshot>);
 
 fn write_database(
     db: &dyn tables::Reader,
@@ -74,31 +74,31 @@ fn write_database(
 ) -> Result<Written, ArchiveError> {
     let network = source.network;
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
-    let (sealed, newest) = (*export.sealed(), Newest::list(&export, db, source.data_dir));
-    let mut head = source::head(&export)?;
+    let (sealed, newest) = (*export.sealed(), NewestSnapshot::list(&export, db, source.data_dir));
+    let mut head = source::head_items(&export)?;
     head.extend(export::private(db).take_while(|_| owner.is_some()));
-    let mut stream = Writer::new(Vec::new(), Kind::Export, network.id(), !newest.is_empty());
+    let mut stream = Writer::new(Vec::new(), StreamKind::Export, network.id(), !newest.is_empty());
     stream.put(&Header { sealed, owner })?;
-    source::history(&export, Position::genesis(network), progress, |item| {
+    source::visit_history(&export, Position::genesis(network), progress, |item| {
         stream.put(item)?;
-        Some(stream.take_packed()).filter(|it| !it.is_empty()).map_or(Ok(()), &mut *emit)
+        Some(stream.take_compressed()).filter(|it| !it.is_empty()).map_or(Ok(()), &mut *emit)
     })?;
     head.iter().try_for_each(|item| stream.put(item))?;
     Ok((stream, sealed, newest))
 }
 
 /// Restores a node's database and its programs' snapshots from an export.
-pub fn import(
+pub(crate) fn import(
     source: impl Read,
     target: &Target<'_>,
     progress: &mut Progress<'_>,
-) -> Result<Loaded, ArchiveError> {
-    let mut stream = Reader::open(source, Kind::Export, target.network.id())?;
-    let Header { sealed, owner } = stream.required()?;
+) -> Result<ImportOutcome, ArchiveError> {
+    let mut stream = Reader::open(source, StreamKind::Export, target.network.id())?;
+    let Header { sealed, owner } = stream.next_required()?;
     let mut loader = Loader::begin(target)?;
     loader.import_stream(&mut stream, &sealed, owner, progress)?;
     for snapshot in stream.snapshot_list()?.into_iter().filter_map(|it| it.held) {
-        loader.spaces.receive(&snapshot, |_| stream.required())?;
+        loader.spaces.receive(&snapshot, |_| stream.next_required())?;
     }
     stream.finish()?;
     loader.finish()

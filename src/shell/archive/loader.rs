@@ -19,7 +19,7 @@ use hypernode_core::types::network::Network;
 
 use super::error::ArchiveError;
 use super::snapshots;
-use super::spaces::Spaces;
+use super::spaces::LockedKeySpaces;
 use super::stream::Reader;
 use crate::shell::disk::store::{Replacement, Snapshot, Store, StoreError};
 
@@ -27,10 +27,10 @@ use crate::shell::disk::store::{Replacement, Snapshot, Store, StoreError};
 const BATCH_BYTES: usize = 1024 * 1024;
 
 /// A progress callback, which gets the current height and the final one.
-pub type Progress<'a> = dyn FnMut(Height, Height) + 'a;
+pub(crate) type Progress<'a> = dyn FnMut(Height, Height) + 'a;
 
 /// The node into which a backup is restored.
-pub struct Target<'a> {
+pub(crate) struct Target<'a> {
     pub network: Rc<Network>,
     pub data_dir: &'a Path,
     pub map_bytes: u64,
@@ -43,7 +43,7 @@ pub struct Target<'a> {
 }
 
 /// The result of an import or a restore.
-pub struct Loaded {
+pub(crate) struct ImportOutcome {
     pub sealed: Checkpoint,
     /// From this height on, all blocks are there.
     pub first_height: Height,
@@ -51,16 +51,17 @@ pub struct Loaded {
     pub replaced: Option<PathBuf>,
     /// Where the old states of the programs are now.
     pub replaced_states: Option<PathBuf>,
-    /// The topics of the key spaces that the node cannot rebuild unless another member sends a snapshot.
+    /// The topics of the key spaces that the node cannot rebuild unless another member sends a
+    /// snapshot.
     pub missing_snapshots: Vec<String>,
 }
 
 /// An import that is under way. If it is dropped, the node's database is as it was.
-pub struct Loader<'a> {
+pub(crate) struct Loader<'a> {
     target: &'a Target<'a>,
     new: Replacement,
     import: Import,
-    pub(super) spaces: Spaces<'a>,
+    pub(super) spaces: LockedKeySpaces<'a>,
     /// The private rows of the old database, which are carried over to the new one.
     private: Vec<Item>,
     keeps_old: bool,
@@ -68,7 +69,7 @@ pub struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     /// Begins an import. Fails while the node or one of its programs runs.
-    pub fn begin(target: &'a Target<'a>) -> Result<Loader<'a>, ArchiveError> {
+    pub(crate) fn begin(target: &'a Target<'a>) -> Result<Loader<'a>, ArchiveError> {
         let mut new = Replacement::begin(target.data_dir, target.network.id(), target.map_bytes)?;
         let OldDatabase { private, signed, is_worth_keeping: keeps_old } =
             match read_old_database(target) {
@@ -85,13 +86,13 @@ impl<'a> Loader<'a> {
             return Err(ArchiveError::Occupied);
         }
         let import = Import::new(target.network.clone(), target.own, &new.store.reader());
-        let spaces = Spaces::lock(target.data_dir)?;
+        let spaces = LockedKeySpaces::lock(target.data_dir)?;
         Ok(Loader { target, new, import, spaces, private, keeps_old })
     }
 
     /// Imports all items of a stream. The history will end with the seal `sealed`, and any private
     /// rows in the stream belong to `owner`.
-    pub fn import_stream(
+    pub(crate) fn import_stream(
         &mut self,
         stream: &mut Reader<'_>,
         sealed: &Checkpoint,
@@ -116,17 +117,17 @@ impl<'a> Loader<'a> {
     }
 
     /// Checks that the import is complete, and replaces the node's database.
-    pub fn finish(mut self) -> Result<Loaded, ArchiveError> {
+    pub(crate) fn finish(mut self) -> Result<ImportOutcome, ArchiveError> {
         let private = std::mem::take(&mut self.private);
         self.write(private)?;
         let first_height = Floor::of(&self.new.store.reader()).height;
         let sealed = self.import.finish().map_err(ArchiveError::Unproven)?;
         // In this order, a power cut leaves a database that has its snapshots.
-        self.spaces.place_snapshots()?;
+        self.spaces.commit_snapshots()?;
         let missing_snapshots = missing_snapshots(&self.new.store, self.target.data_dir)?;
         let replaced = self.new.finish(self.keeps_old)?;
         let replaced_states = self.spaces.move_states_aside(sealed.height)?;
-        Ok(Loaded { sealed, first_height, replaced, replaced_states, missing_snapshots })
+        Ok(ImportOutcome { sealed, first_height, replaced, replaced_states, missing_snapshots })
     }
 
     /// Checks and stores some items.
@@ -159,7 +160,7 @@ fn missing_snapshots(store: &Store, data_dir: &Path) -> Result<Vec<String>, Stor
     db.finish()?;
     Ok(newest
         .into_iter()
-        .filter(|it| !snapshots::is_here(data_dir, it))
+        .filter(|it| !snapshots::has_valid_file(data_dir, it))
         .map(|it| it.topic)
         .collect())
 }

@@ -1,7 +1,9 @@
-//! An archive: segments of the history, which never change, and a head that lists them and holds the newest state.
+//! An archive: segments of the history, which never change, and a head that lists them and holds
+//! the newest state.
 //!
-//! The head also lists the snapshots of programs, and is written last. So an archive is usable at every moment. A segment is named by its
-//! digest, so two nodes that push at once do no harm, and a push that is repeated finds what the first attempt has sent.
+//! The head also lists the snapshots of programs, and is written last. So an archive is usable at
+//! every moment. A segment is named by its digest, so two nodes that push at once do no harm, and a
+//! push that is repeated finds what the first attempt has sent.
 
 use std::io;
 
@@ -16,17 +18,17 @@ use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
 use super::error::{ArchiveError, missing};
-use super::loader::{Loaded, Loader, Progress, Target};
-use super::place::{Place, SEGMENTS, Upload};
-use super::snapshots::{self, Entry, Newest};
+use super::loader::{ImportOutcome, Loader, Progress, Target};
+use super::object_store::{ObjectStore, SEGMENTS, Uploader};
+use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::{self, Contents, Source};
 use super::stored_snapshots;
-use super::stream::{Kind, Reader, Writer};
+use super::stream::{Reader, StreamKind, Writer};
 use super::view::{self, Emit};
 use crate::shell::disk::store::Snapshot as Database;
 
 /// The name of the object that lists an archive's segments and holds its newest state.
-pub const HEAD: &str = "head.zst";
+pub(crate) const HEAD: &str = "head.zst";
 /// A file that is written after the first head, to distinguish a lost head from a new archive.
 const README: (&str, &str) = (
     "README.txt",
@@ -47,7 +49,7 @@ struct Index {
 
 /// What a push has done.
 #[derive(Debug, Serialize)]
-pub struct Pushed {
+pub(crate) struct Pushed {
     /// The newest seal in the archive, and its height.
     pub seal: u64,
     pub height: Height,
@@ -56,7 +58,8 @@ pub struct Pushed {
     /// The number of objects uploaded, including the head.
     pub objects_sent: usize,
     pub bytes_sent: u64,
-    /// Blocks without records from the first height up to the second were pruned before they could be pushed.
+    /// Blocks without records from the first height up to the second were pruned before they could
+    /// be pushed.
     pub pruned_before: Option<(Height, Height)>,
     /// The topics of the key spaces that cannot be rebuilt from the archive.
     #[serde(skip)]
@@ -83,14 +86,14 @@ struct Segment {
 struct HeadInput {
     end: Position,
     head: Vec<Item>,
-    newest: Vec<Newest>,
+    newest: Vec<NewestSnapshot>,
     floor: Floor,
 }
 
 /// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
-pub fn push(
+pub(crate) fn push(
     (database, source): (Database, &Source<'_>),
-    (store, segment_bytes): (&Place, usize),
+    (store, segment_bytes): (&ObjectStore, usize),
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
     let network = source.network;
@@ -106,20 +109,20 @@ pub fn push(
     }
     store.prepare()?;
     let (first, mut upload) =
-        (since.checkpoint.height.next(), Upload { store, objects: 0, bytes: 0 });
+        (since.checkpoint.height.next(), Uploader { store, objects: 0, bytes: 0 });
     let HeadInput { end, head: items, newest, floor } = view::copy(
         database,
         |db, emit| write_segments(db, source, since.clone(), segment_bytes, emit, progress),
         |Segment { bytes, digest }| {
             let name = segment_name(segments.len(), &digest);
             segments.push(digest);
-            if store.is_known(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
+            if store.is_known_to_exist(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
         },
     )?;
     let snapshots = stored_snapshots::push(&mut upload, source, newest, &old, first)?;
     let head = Head { index: Index { end, segments }, items, snapshots };
     upload.send(HEAD, &head.encode(network.id())?)?;
-    if !store.is_known(README.0)? {
+    if !store.is_known_to_exist(README.0)? {
         store.put(README.0, README.1.as_bytes())?;
     }
     let network_file = network.to_toml().into_bytes();
@@ -135,7 +138,7 @@ pub fn push(
         objects_sent: upload.objects,
         bytes_sent: upload.bytes,
         pruned_before: floor.is_above(first).then(|| (first, Height(floor.height.0 - 1))),
-        missing_snapshots: snapshots::missing(&head.snapshots),
+        missing_snapshots: snapshots::missing_topics(&head.snapshots),
         cleanup_error: if head.snapshots.is_empty() { None } else { cleanup().err() },
     })
 }
@@ -150,15 +153,18 @@ fn write_segments(
     progress: &mut Progress<'_>,
 ) -> Result<HeadInput, ArchiveError> {
     let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
-    let (head, newest, floor) =
-        (source::head(&export)?, Newest::list(&export, db, source.data_dir), Floor::of(db));
+    let (head, newest, floor) = (
+        source::head_items(&export)?,
+        NewestSnapshot::list(&export, db, source.data_dir),
+        Floor::of(db),
+    );
     let mut close = |open: Option<Writer<Vec<u8>>>| match open.map(Writer::finish).transpose()? {
         Some((bytes, digest)) => emit(Segment { bytes, digest }),
         None => Ok(()),
     };
     let (network, mut open) = (source.network.id(), None);
-    let end = source::history(&export, since, progress, |item| {
-        open.get_or_insert_with(|| Writer::new(Vec::new(), Kind::Segment, network, false))
+    let end = source::visit_history(&export, since, progress, |item| {
+        open.get_or_insert_with(|| Writer::new(Vec::new(), StreamKind::Segment, network, false))
             .put(item)?;
         close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
     })?;
@@ -174,7 +180,8 @@ impl AsRef<[u8]> for Segment {
 
 impl Head {
     fn encode(&self, network: Hash) -> io::Result<Vec<u8>> {
-        let mut stream = Writer::new(Vec::new(), Kind::Head, network, !self.snapshots.is_empty());
+        let mut stream =
+            Writer::new(Vec::new(), StreamKind::Head, network, !self.snapshots.is_empty());
         stream.put(&self.index)?;
         self.items.iter().try_for_each(|item| stream.put(item))?;
         stream.put_snapshot_list(&self.snapshots)?;
@@ -182,8 +189,8 @@ impl Head {
     }
 
     fn decode(bytes: &[u8], network: Hash) -> Result<Head, ArchiveError> {
-        let mut stream = Reader::open(bytes, Kind::Head, network)?;
-        let index = stream.required()?;
+        let mut stream = Reader::open(bytes, StreamKind::Head, network)?;
+        let index = stream.next_required()?;
         let items = std::iter::from_fn(|| stream.next().transpose()).collect::<Result<_, _>>()?;
         let snapshots = stream.snapshot_list()?;
         stream.finish().map(|_| Head { index, items, snapshots })
@@ -191,17 +198,17 @@ impl Head {
 }
 
 /// Restores a node's database and its programs' snapshots from an archive.
-pub fn restore(
-    store: &Place,
+pub(crate) fn restore(
+    store: &ObjectStore,
     target: &Target<'_>,
     progress: &mut Progress<'_>,
-) -> Result<Loaded, ArchiveError> {
+) -> Result<ImportOutcome, ArchiveError> {
     let head = read_head(store, &target.network)?.ok_or(ArchiveError::Missing)?;
     let (Index { end, segments }, network) = (&head.index, target.network.id());
     let mut loader = Loader::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
         let bytes = read_segment(store, network, number, digest)?;
-        let mut stream = Reader::open(&bytes[..], Kind::Segment, network)?;
+        let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network)?;
         loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
     }
     loader.write(head.items.into_iter().filter(|it| !it.is_private()).collect())?;
@@ -217,8 +224,8 @@ pub fn restore(
 }
 
 /// Checks all objects against their digests. `progress` gets the number read and the total.
-pub fn check(
-    store: &Place,
+pub(crate) fn check(
+    store: &ObjectStore,
     network: &Network,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Contents, ArchiveError> {
@@ -234,7 +241,7 @@ pub fn check(
     for (number, digest) in segments.iter().enumerate() {
         count();
         let bytes = read_segment(store, network.id(), number, digest)?;
-        let mut stream = Reader::open(&bytes[..], Kind::Segment, network.id())?;
+        let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network.id())?;
         while let Some(item) = stream.next()? {
             gaps.add(&item);
         }
@@ -249,12 +256,12 @@ pub fn check(
     let missing_snapshots = match gaps.finish() {
         // A head of format 1 lists no snapshots, also if calls were pruned.
         topics if topics.is_empty() || entries.is_empty() => topics.into_iter().collect(),
-        _ => snapshots::missing(&entries),
+        _ => snapshots::missing_topics(&entries),
     };
     Ok(Contents { sealed: end.checkpoint, missing_snapshots })
 }
 
-fn read_head(store: &Place, network: &Network) -> Result<Option<Head>, ArchiveError> {
+fn read_head(store: &ObjectStore, network: &Network) -> Result<Option<Head>, ArchiveError> {
     let Some(bytes) = store.get(HEAD)? else {
         let is_lost = store.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
         return if is_lost { Err(missing(HEAD)) } else { Ok(None) };
@@ -266,14 +273,15 @@ fn read_head(store: &Place, network: &Network) -> Result<Option<Head>, ArchiveEr
 }
 
 fn read_segment(
-    store: &Place,
+    store: &ObjectStore,
     network: Hash,
     number: usize,
     digest: &Hash,
 ) -> Result<Vec<u8>, ArchiveError> {
     let name = segment_name(number, digest);
     let bytes = store.get(&name)?.ok_or_else(|| missing(&name))?;
-    let found = Reader::open(&bytes[..], Kind::Segment, network).and_then(|mut it| it.finish());
+    let found =
+        Reader::open(&bytes[..], StreamKind::Segment, network).and_then(|mut it| it.finish());
     match found.is_ok_and(|found| found == *digest) {
         true => Ok(bytes),
         false => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),

@@ -1,7 +1,7 @@
 //! S3-compatible storage, through `curl`, which signs requests and knows about TLS and proxies.
 //!
-//! curl gets its options on standard input, because all users can see a command line. Bodies go through files in memory, so that a
-//! push also works when the card is full or read-only.
+//! curl gets its options on standard input, because all users can see a command line. Bodies go
+//! through files in memory, so that a push also works when the card is full or read-only.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -30,7 +30,7 @@ const TIMEOUT_OPTIONS: [(&str, &str); 4] =
     [("connect-timeout", "20"), ("speed-limit", "100"), ("speed-time", "60"), ("retry", "2")];
 
 /// The location of an archive in an S3 bucket, and the credentials for it.
-pub struct Bucket {
+pub(crate) struct Bucket {
     /// The server's URL, such as `https://s3.example.org`. `None` means Amazon S3.
     pub endpoint: Option<String>,
     pub region: String,
@@ -46,7 +46,7 @@ pub struct Bucket {
 
 impl Bucket {
     /// Downloads an object of up to `max_bytes`, or returns `None` if it does not exist.
-    pub fn get(&self, name: &str, max_bytes: u64) -> Result<Option<Vec<u8>>, ArchiveError> {
+    pub(crate) fn get(&self, name: &str, max_bytes: u64) -> Result<Option<Vec<u8>>, ArchiveError> {
         match self.request(&self.url(name), &[], &[], max_bytes)? {
             (200, body) => Ok(Some(body)),
             (404, body) if error_code(&body) == "NoSuchKey" => Ok(None),
@@ -55,7 +55,7 @@ impl Bucket {
     }
 
     /// Whether an object exists. Fails if the server refuses to answer.
-    pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
+    pub(crate) fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         let request = |option| self.request(&self.url(name), &[option], &[], HEAD_LENGTH_MAX);
         let mut answer = request(("head", ""))?;
         if ![200, 404].contains(&answer.0) {
@@ -70,7 +70,7 @@ impl Bucket {
     }
 
     /// Stores an object. The server checks its digest.
-    pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
+    pub(crate) fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
         let (mut file, path) = file_in_memory()?;
         file.write_all(bytes)?;
         // A bucket with Object Lock wants a checksum, and this is the one that all servers know.
@@ -83,7 +83,7 @@ impl Bucket {
     }
 
     /// The first thousand names in a folder.
-    pub fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
+    pub(crate) fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
         let prefix = self.path(&format!("{folder}/")).replace('/', "%2F");
         // Older versions of curl sign the query as it is, so its parameters must be in this order.
         let url = format!("{}?delimiter=%2F&list-type=2&prefix={prefix}", self.root_url());
@@ -98,7 +98,7 @@ impl Bucket {
     }
 
     /// Deletes an object. A bucket with versions keeps it as an old version.
-    pub fn delete(&self, name: &str) -> Result<(), ArchiveError> {
+    pub(crate) fn delete(&self, name: &str) -> Result<(), ArchiveError> {
         match self.request(&self.url(name), &[("request", "DELETE")], &[], ANSWER_BYTES_MAX)? {
             (200 | 204 | 404, _) => Ok(()),
             (status, body) => Err(response_error(status, &body)),
@@ -237,7 +237,7 @@ fn error_message(body: &[u8]) -> String {
 }
 
 /// What a server has answered, for people. The code and the message may be empty.
-pub fn describe(status: u16, code: &str, message: &str) -> String {
+pub(crate) fn describe(status: u16, code: &str, message: &str) -> String {
     let answer = format!("the server answers {status} {code}");
     format!("{}: {message}", answer.trim_end()).trim_end_matches(": ").to_owned()
 }

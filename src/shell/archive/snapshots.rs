@@ -1,7 +1,8 @@
 //! The snapshots of programs in an export or an archive.
 //!
-//! Once calls are pruned, the chain alone cannot rebuild a key space. So a copy also holds the newest agreed snapshot of each topic.
-//! A snapshot is opaque here: the chain names its length and its hash.
+//! Once calls are pruned, the chain alone cannot rebuild a key space. So a copy also holds the
+//! newest agreed snapshot of each topic. A snapshot is opaque here: the chain names its length and
+//! its hash.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
@@ -17,18 +18,19 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ArchiveError;
 
-/// A snapshot is stored in parts of this size, so that memory does not grow with it. It belongs to the format.
+/// A snapshot is stored in parts of this size, so that memory does not grow with it. It belongs to
+/// the format.
 const PART_BYTES: u64 = 4 * 1024 * 1024;
 /// The most members that are asked for a snapshot that the node lacks.
 const MEMBERS_ASKED_MAX: u32 = 8;
 
 /// Fetches a part of a snapshot from another member, like `GET /v1/snapshots`. The arguments are
 /// the snapshot, the number of the part, and which member to ask.
-pub type FetchPart<'a> = dyn Fn(&Snapshot, u32, u32) -> Option<Vec<u8>> + 'a;
+pub(crate) type FetchPart<'a> = dyn Fn(&Snapshot, u32, u32) -> Option<Vec<u8>> + 'a;
 
 /// The entry for one topic in a backup's list of snapshots.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The newest agreed snapshot in the backup's chain.
     pub agreed: Snapshot,
     /// The snapshot that the backup holds: `agreed`, or in an archive perhaps an older one.
@@ -38,23 +40,28 @@ pub struct Entry {
 }
 
 /// The newest agreed snapshot of a topic, as the node has it.
-pub(super) struct Newest {
+pub(super) struct NewestSnapshot {
     pub agreed: Snapshot,
     pub calls_gone_below: Height,
     /// The snapshot's file. It is opened early, since the program deletes it for a later one.
     file: Option<File>,
 }
 
-/// The topics that cannot be rebuilt from a copy. A restored node that lacks calls accepts only the newest agreed snapshot.
-pub(super) fn missing(entries: &[Entry]) -> Vec<String> {
+/// The topics that cannot be rebuilt from a copy. A restored node that lacks calls accepts only the
+/// newest agreed snapshot.
+pub(super) fn missing_topics(entries: &[Entry]) -> Vec<String> {
     let is_missing = |it: &&Entry| it.lacks_calls && it.held.as_ref() != Some(&it.agreed);
     entries.iter().filter(is_missing).map(|it| it.agreed.topic.clone()).collect()
 }
 
-impl Newest {
+impl NewestSnapshot {
     /// Lists the newest agreed snapshot of each topic that has one.
-    pub fn list(export: &Export<'_>, db: &dyn Reader, data_dir: &Path) -> Vec<Newest> {
-        let newest = |agreed: Snapshot| Newest {
+    pub(crate) fn list(
+        export: &Export<'_>,
+        db: &dyn Reader,
+        data_dir: &Path,
+    ) -> Vec<NewestSnapshot> {
+        let newest = |agreed: Snapshot| NewestSnapshot {
             calls_gone_below: snapshot::calls_gone_below(db, &agreed.topic),
             file: open(data_dir, &agreed),
             agreed,
@@ -64,7 +71,7 @@ impl Newest {
 
     /// Returns the snapshot's verified file. If the node lacks it and it `is_needed`, fetches it
     /// from other members into a temporary file.
-    pub fn take_file(
+    pub(crate) fn take_file(
         &mut self,
         is_needed: bool,
         data_dir: &Path,
@@ -94,7 +101,7 @@ pub(super) fn path(data_dir: &Path, snapshot: &Snapshot) -> PathBuf {
 }
 
 /// Whether the node has the right file of a snapshot.
-pub(super) fn is_here(data_dir: &Path, snapshot: &Snapshot) -> bool {
+pub(super) fn has_valid_file(data_dir: &Path, snapshot: &Snapshot) -> bool {
     open(data_dir, snapshot).and_then(|file| verified(file, snapshot)).is_some()
 }
 

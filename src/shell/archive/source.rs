@@ -12,14 +12,14 @@ use super::loader::Progress;
 use super::snapshots::FetchPart;
 
 /// The node that is backed up.
-pub struct Source<'a> {
+pub(crate) struct Source<'a> {
     pub network: &'a Network,
     pub data_dir: &'a Path,
     pub fetch_part: &'a FetchPart<'a>,
 }
 
 /// What an export or an archive holds.
-pub struct Contents {
+pub(crate) struct Contents {
     /// The newest seal in the backup.
     pub sealed: Checkpoint,
     /// The topics of the key spaces that cannot be rebuilt from the backup.
@@ -27,7 +27,7 @@ pub struct Contents {
 }
 
 /// Collects the items of an export's head, which hold the newest state.
-pub(super) fn head(export: &Export<'_>) -> Result<Vec<Item>, ArchiveError> {
+pub(super) fn head_items(export: &Export<'_>) -> Result<Vec<Item>, ArchiveError> {
     let mut items = Vec::new();
     let done = export.head(&mut |item, _| {
         items.push(item);
@@ -37,7 +37,7 @@ pub(super) fn head(export: &Export<'_>) -> Result<Vec<Item>, ArchiveError> {
 }
 
 /// Passes each item of the history after a position to `visit`, and returns where it ends.
-pub(super) fn history(
+pub(super) fn visit_history(
     export: &Export<'_>,
     since: Position,
     progress: &mut Progress<'_>,

@@ -1,8 +1,9 @@
 //! What an import does to the directories of the key spaces.
 //!
-//! Their states belong to the old database, and may be ahead of the new one or on another chain. So they are moved aside, and each
-//! program starts again from a snapshot or from its first call. Snapshots up to the new seal stay, because an export may lack them,
-//! and a program uses one only if the chain names its hash.
+//! Their states belong to the old database, and may be ahead of the new one or on another chain. So
+//! they are moved aside, and each program starts again from a snapshot or from its first call.
+//! Snapshots up to the new seal stay, because an export may lack them, and a program uses one only
+//! if the chain names its hash.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -22,16 +23,16 @@ const LOCK: &str = "runner.lock";
 const REPLACED: &str = "replaced";
 
 /// The key spaces of a stopped node. No program can open one of them while this lives.
-pub(super) struct Spaces<'a> {
+pub(super) struct LockedKeySpaces<'a> {
     data_dir: &'a Path,
     locked: Vec<(PathBuf, Lock)>,
     /// Verified snapshots, and the names that they get when the import has succeeded.
     incoming: Vec<(Draft, PathBuf)>,
 }
 
-impl<'a> Spaces<'a> {
+impl<'a> LockedKeySpaces<'a> {
     /// Locks the directories of all key spaces. Fails while a program runs.
-    pub fn lock(data_dir: &'a Path) -> Result<Spaces<'a>, ArchiveError> {
+    pub(crate) fn lock(data_dir: &'a Path) -> Result<LockedKeySpaces<'a>, ArchiveError> {
         let mut locked = Vec::new();
         for dir in entries(&programs_dir(data_dir))?.into_iter().filter(|it| it.is_dir()) {
             if dir.file_name().is_some_and(|name| name.as_encoded_bytes().contains(&b'-')) {
@@ -42,11 +43,11 @@ impl<'a> Spaces<'a> {
                 }
             }
         }
-        Ok(Spaces { data_dir, locked, incoming: Vec::new() })
+        Ok(LockedKeySpaces { data_dir, locked, incoming: Vec::new() })
     }
 
     /// Verifies a snapshot's parts, and stages them in a draft unless the node has the snapshot.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         snapshot: &Snapshot,
         mut part: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,
@@ -55,7 +56,7 @@ impl<'a> Spaces<'a> {
         if !is_topic_of_calls(&snapshot.topic) {
             return Err(ArchiveError::Damaged("it has a snapshot of no key space".to_owned()));
         }
-        if snapshots::is_here(self.data_dir, snapshot) {
+        if snapshots::has_valid_file(self.data_dir, snapshot) {
             return snapshots::join_parts(snapshot, part, &mut io::sink());
         }
         let path = snapshots::path(self.data_dir, snapshot);
@@ -72,7 +73,7 @@ impl<'a> Spaces<'a> {
     }
 
     /// Renames the staged snapshots to their final names. The old database remains usable.
-    pub fn place_snapshots(&mut self) -> Result<(), ArchiveError> {
+    pub(crate) fn commit_snapshots(&mut self) -> Result<(), ArchiveError> {
         for (draft, path) in self.incoming.drain(..) {
             let place = || {
                 if path.exists() {
@@ -87,7 +88,7 @@ impl<'a> Spaces<'a> {
 
     /// Moves the programs' files, except snapshots up to `sealed`, into a new directory. Returns
     /// that directory if anything was moved.
-    pub fn move_states_aside(self, sealed: Height) -> Result<Option<PathBuf>, ArchiveError> {
+    pub(crate) fn move_states_aside(self, sealed: Height) -> Result<Option<PathBuf>, ArchiveError> {
         let root = programs_dir(self.data_dir);
         let names = (1_u64..).map(|it| match it {
             1 => root.join(REPLACED),
@@ -121,7 +122,8 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>, ArchiveError> {
     }
 }
 
-/// Whether a file of a key space is its lock, the socket of its program, or a snapshot up to a height.
+/// Whether a file of a key space is its lock, the socket of its program, or a snapshot up to a
+/// height.
 fn survives_import(dir: &Path, path: &Path, sealed: Height) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let height = name.trim_start_matches(|it: char| !it.is_ascii_digit()).parse::<u64>();
@@ -140,14 +142,15 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let dir = hypernode_runner::directory(data.path(), "kv1:a");
         let program = hypernode_runner::lock(&dir).unwrap();
-        assert!(matches!(Spaces::lock(data.path()), Err(ArchiveError::ProgramRuns(_))));
+        assert!(matches!(LockedKeySpaces::lock(data.path()), Err(ArchiveError::ProgramRuns(_))));
         drop(program);
         let [earlier, later] = [7, 8].map(|it| hypernode_runner::snapshot_file(&dir, it));
         for replaced in ["replaced", "replaced.2"] {
             for path in [&earlier, &later, &dir.join("data.mdb")] {
                 fs::write(path, "old").unwrap();
             }
-            let aside = Spaces::lock(data.path()).unwrap().move_states_aside(Height(7)).unwrap();
+            let aside =
+                LockedKeySpaces::lock(data.path()).unwrap().move_states_aside(Height(7)).unwrap();
             assert_eq!(aside, Some(programs_dir(data.path()).join(replaced)));
             assert_eq!(entries(&aside.unwrap().join("kv1-a")).unwrap().len(), 2);
             assert!(earlier.exists() && !later.exists() && !dir.join("data.mdb").exists());
@@ -157,7 +160,7 @@ mod tests {
     #[test]
     fn snapshot_with_a_wrong_hash_or_a_path_as_its_topic_is_refused() {
         let data = tempfile::tempdir().unwrap();
-        let mut spaces = Spaces::lock(data.path()).unwrap();
+        let mut spaces = LockedKeySpaces::lock(data.path()).unwrap();
         for (topic, why) in [("kv1:a", "is changed"), ("../b:c", "no key space")] {
             let (topic, height, root) = (topic.to_owned(), Height(1), Hash([1; 32]));
             let snapshot = Snapshot { topic, height, records: 1, bytes: 1, root };

@@ -1,5 +1,5 @@
-//! How the last push to an archive went. A push usually runs from a timer, where nobody reads its messages. So it leaves its result in
-//! the node's data directory, and the node reports it.
+//! How the last push to an archive went. A push usually runs from a timer, where nobody reads its
+//! messages. So it leaves its result in the node's data directory, and the node reports it.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -33,7 +33,8 @@ impl ArchiveState {
         serde_json::from_reader(io::BufReader::new(file.take(FILE_BYTES_MAX))).ok()
     }
 
-    /// Records that a push begins. A push that is killed cannot record its failure, so the next one does.
+    /// Records that a push begins. A push that is killed cannot record its failure, so the next one
+    /// does.
     pub(crate) fn record_start(data_dir: &Path, now: u64) -> io::Result<()> {
         let mut state = ArchiveState::read(data_dir).unwrap_or_default();
         if state.error.is_none() && state.last_attempt != state.last_success.unwrap_or(0) {

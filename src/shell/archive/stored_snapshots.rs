@@ -1,4 +1,5 @@
-//! The snapshots of programs as objects of an archive. Each part is one object, named by the snapshot's height and hash.
+//! The snapshots of programs as objects of an archive. Each part is one object, named by the
+//! snapshot's height and hash.
 
 use std::collections::BTreeSet;
 
@@ -7,17 +8,17 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 
 use super::error::{ArchiveError, missing};
-use super::place::{Place, SNAPSHOTS, Upload};
-use super::snapshots::{self, Entry, Newest};
+use super::object_store::{ObjectStore, SNAPSHOTS, Uploader};
+use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::Source;
-use super::stream::{Kind, Reader, Writer};
+use super::stream::{Reader, StreamKind, Writer};
 
-/// Uploads the snapshots that the archive lacks, and returns its new list. `old` is its list so far, and `first` the height of the
-/// first block of this push.
+/// Uploads the snapshots that the archive lacks, and returns its new list. `old` is its list so
+/// far, and `first` the height of the first block of this push.
 pub(super) fn push(
-    upload: &mut Upload<'_>,
+    upload: &mut Uploader<'_>,
     source: &Source<'_>,
-    newest: Vec<Newest>,
+    newest: Vec<NewestSnapshot>,
     old: &[Entry],
     first: Height,
 ) -> Result<Vec<Entry>, ArchiveError> {
@@ -32,7 +33,7 @@ pub(super) fn push(
         let was_held = old.and_then(|old| old.held.clone());
         let mut absent = Vec::new();
         for number in 0..snapshots::part_count(&it.agreed) {
-            if !upload.store.is_known(&part_name(&it.agreed, number))? {
+            if !upload.store.is_known_to_exist(&part_name(&it.agreed, number))? {
                 absent.push(number);
             }
         }
@@ -40,7 +41,8 @@ pub(super) fn push(
         if !absent.is_empty() {
             match it.take_file(lacks_calls, source.data_dir, source.fetch_part) {
                 Some(file) => absent.into_iter().try_for_each(|number| {
-                    let mut part = Writer::new(Vec::new(), Kind::Part, source.network.id(), false);
+                    let mut part =
+                        Writer::new(Vec::new(), StreamKind::Part, source.network.id(), false);
                     part.put(&snapshots::read_part(&file, number)?)?;
                     upload.send(&part_name(&it.agreed, number), &part.finish()?.0)
                 })?,
@@ -53,11 +55,13 @@ pub(super) fn push(
     Ok(entries)
 }
 
-/// Deletes the snapshots that neither the new list nor the one before it names. A restore may still be reading by the older one.
+/// Deletes the snapshots that neither the new list nor the one before it names. A restore may still
+/// be reading by the older one.
 ///
-/// Those above `older_height`, where the archive ended before this push, stay too: another node may be uploading them.
+/// Those above `older_height`, where the archive ended before this push, stay too: another node may
+/// be uploading them.
 pub(super) fn delete_old(
-    store: &Place,
+    store: &ObjectStore,
     lists: [&[Entry]; 2],
     older_height: Height,
 ) -> Result<(), ArchiveError> {
@@ -74,7 +78,7 @@ pub(super) fn delete_old(
 }
 
 pub(super) fn read_part(
-    store: &Place,
+    store: &ObjectStore,
     network: Hash,
     snapshot: &Snapshot,
     number: u64,
@@ -82,12 +86,15 @@ pub(super) fn read_part(
     let name = part_name(snapshot, number);
     let bytes = store.get(&name)?.ok_or_else(|| missing(&name))?;
     let read =
-        |mut stream: Reader<'_>| stream.required().and_then(|it| stream.finish().map(|_| it));
-    let part = Reader::open(&bytes[..], Kind::Part, network).and_then(read);
+        |mut stream: Reader<'_>| stream.next_required().and_then(|it| stream.finish().map(|_| it));
+    let part = Reader::open(&bytes[..], StreamKind::Part, network).and_then(read);
     part.map_err(|_| ArchiveError::Damaged(format!("{name} is changed or cut off")))
 }
 
-fn still_held(store: &Place, held: Option<Snapshot>) -> Result<Option<Snapshot>, ArchiveError> {
+fn still_held(
+    store: &ObjectStore,
+    held: Option<Snapshot>,
+) -> Result<Option<Snapshot>, ArchiveError> {
     let Some(snapshot) = held else { return Ok(None) };
     for number in 0..snapshots::part_count(&snapshot) {
         if !store.has(&part_name(&snapshot, number))? {

@@ -1,7 +1,9 @@
-//! The bytes of an export, and of each object of an archive: a line that names the format, the network's id, values with their lengths,
-//! a length of 0, and the digest of all that. It is compressed as a whole.
+//! The bytes of an export, and of each object of an archive: a line that names the format, the
+//! network's id, values with their lengths, a length of 0, and the digest of all that. It is
+//! compressed as a whole.
 //!
-//! Format 2 has a second section, which begins with the list of snapshots. Without snapshots format 1 is written, which all versions read.
+//! Format 2 has a second section, which begins with the list of snapshots. Without snapshots format
+//! 1 is written, which all versions read.
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -13,7 +15,7 @@ use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::compression::{self, Unpacker};
+use super::compression::{self, Decompressor};
 use super::error::ArchiveError;
 use super::snapshots::Entry;
 
@@ -26,26 +28,26 @@ const FRAME_BYTES: usize = 1024 * 1024;
 
 /// What a stream is. The first line is this name, a space, and the format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum StreamKind {
     Export,
     Segment,
     Head,
     Part,
 }
 
-impl Kind {
+impl StreamKind {
     fn name(self) -> &'static str {
         match self {
-            Kind::Export => "hypernode export ",
-            Kind::Segment => "hypernode archive segment ",
-            Kind::Head => "hypernode archive head ",
-            Kind::Part => "hypernode archive snapshot ",
+            StreamKind::Export => "hypernode export ",
+            StreamKind::Segment => "hypernode archive segment ",
+            StreamKind::Head => "hypernode archive head ",
+            StreamKind::Part => "hypernode archive snapshot ",
         }
     }
 }
 
 /// Writes the compressed stream of an export or of an archive's object.
-pub struct Writer<W> {
+pub(crate) struct Writer<W> {
     out: W,
     pending: Vec<u8>,
     digest: Blake2b<U32>,
@@ -54,7 +56,7 @@ pub struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     /// Begins a stream. With `has_snapshots`, the caller must add a non-empty list of snapshots.
-    pub fn new(out: W, kind: Kind, network: Hash, has_snapshots: bool) -> Writer<W> {
+    pub(crate) fn new(out: W, kind: StreamKind, network: Hash, has_snapshots: bool) -> Writer<W> {
         let format = if has_snapshots { FORMAT_WITH_SNAPSHOTS } else { FORMAT };
         let mut writer =
             Writer { out, pending: Vec::new(), digest: Blake2b::new(), plain_bytes: 0 };
@@ -62,18 +64,18 @@ impl<W: Write> Writer<W> {
         writer
     }
 
-    pub fn put<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
+    pub(crate) fn put<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
         let bytes = codec::encode(value);
         self.add(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes());
         self.add(&bytes);
         if self.pending.len() >= FRAME_BYTES {
-            self.out.write_all(&compression::frame(&std::mem::take(&mut self.pending)))?;
+            self.out.write_all(&compression::compress_frame(&std::mem::take(&mut self.pending)))?;
         }
         Ok(())
     }
 
     /// Begins the second section, unless the list is empty.
-    pub fn put_snapshot_list(&mut self, entries: &[Entry]) -> io::Result<()> {
+    pub(crate) fn put_snapshot_list(&mut self, entries: &[Entry]) -> io::Result<()> {
         if entries.is_empty() {
             return Ok(());
         }
@@ -82,16 +84,16 @@ impl<W: Write> Writer<W> {
     }
 
     /// The stream's size so far, before compression.
-    pub fn plain_bytes(&self) -> usize {
+    pub(crate) fn plain_bytes(&self) -> usize {
         self.plain_bytes
     }
 
     /// Ends the stream, and returns the output and the digest.
-    pub fn finish(mut self) -> io::Result<(W, Hash)> {
+    pub(crate) fn finish(mut self) -> io::Result<(W, Hash)> {
         self.add(&[0; 4]);
         let digest = Hash(self.digest.finalize().into());
         self.pending.extend(digest.0);
-        self.out.write_all(&compression::frame(&self.pending))?;
+        self.out.write_all(&compression::compress_frame(&self.pending))?;
         self.out.flush().map(|()| (self.out, digest))
     }
 
@@ -104,13 +106,13 @@ impl<W: Write> Writer<W> {
 
 impl Writer<Vec<u8>> {
     /// Removes and returns the frames that were compressed so far.
-    pub fn take_packed(&mut self) -> Vec<u8> {
+    pub(crate) fn take_compressed(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.out)
     }
 }
 
 /// Reads a stream, compressed or not.
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     plain: Box<dyn Read + 'a>,
     digest: Blake2b<U32>,
     /// The stream's digest, once its end has been read and verified.
@@ -121,17 +123,17 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Reads the stream's header, which must name this kind and network.
-    pub fn open(
+    pub(crate) fn open(
         mut source: impl Read + 'a,
-        kind: Kind,
+        kind: StreamKind,
         network: Hash,
     ) -> Result<Reader<'a>, ArchiveError> {
         let mut start = Vec::new();
         source.by_ref().take(4).read_to_end(&mut start)?;
-        let is_packed = compression::is_packed(&start);
+        let is_packed = compression::is_compressed(&start);
         let source = io::Cursor::new(start.clone()).chain(source);
         let plain: Box<dyn Read> =
-            if is_packed { Box::new(Unpacker::new(source)) } else { Box::new(source) };
+            if is_packed { Box::new(Decompressor::new(source)) } else { Box::new(source) };
         let mut reader =
             Reader { plain, digest: Blake2b::new(), end: None, awaits_snapshots: false };
         match reader.bytes(kind.name().len()) {
@@ -152,23 +154,27 @@ impl<'a> Reader<'a> {
     }
 
     /// The next value, which must be there.
-    pub fn required<T: Serialize + DeserializeOwned>(&mut self) -> Result<T, ArchiveError> {
+    pub(crate) fn next_required<T: Serialize + DeserializeOwned>(
+        &mut self,
+    ) -> Result<T, ArchiveError> {
         self.next()?.ok_or_else(corrupt)
     }
 
     /// The next value. Returns `None` after the first section, and at the verified end.
-    pub fn next<T: Serialize + DeserializeOwned>(&mut self) -> Result<Option<T>, ArchiveError> {
+    pub(crate) fn next<T: Serialize + DeserializeOwned>(
+        &mut self,
+    ) -> Result<Option<T>, ArchiveError> {
         let value = self.next_bytes()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
         value.transpose().map_err(|_| corrupt())
     }
 
     /// The list of snapshots. All values of the first section must have been read.
-    pub fn snapshot_list(&mut self) -> Result<Vec<Entry>, ArchiveError> {
+    pub(crate) fn snapshot_list(&mut self) -> Result<Vec<Entry>, ArchiveError> {
         Ok(self.next()?.unwrap_or_default())
     }
 
     /// Reads on to the end, and returns the digest.
-    pub fn finish(&mut self) -> Result<Hash, ArchiveError> {
+    pub(crate) fn finish(&mut self) -> Result<Hash, ArchiveError> {
         loop {
             if let Some(digest) = self.end {
                 return Ok(digest);
@@ -178,7 +184,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads to the end. Returns the stream's own error if it is damaged, and otherwise `error`.
-    pub fn unless_damaged(&mut self, error: ArchiveError) -> ArchiveError {
+    pub(crate) fn unless_damaged(&mut self, error: ArchiveError) -> ArchiveError {
         self.finish().err().unwrap_or(error)
     }
 
@@ -236,17 +242,17 @@ mod tests {
     const NETWORK: Hash = Hash([1; 32]);
 
     fn read(bytes: &[u8]) -> Result<Vec<String>, ArchiveError> {
-        let mut reader = Reader::open(bytes, Kind::Export, NETWORK)?;
+        let mut reader = Reader::open(bytes, StreamKind::Export, NETWORK)?;
         std::iter::from_fn(|| reader.next().transpose()).collect()
     }
 
     #[test]
     fn no_changed_bit_and_no_cut_gives_other_values() {
         let values = vec!["one".repeat(50), "two".to_owned()];
-        let mut writer = Writer::new(Vec::new(), Kind::Export, NETWORK, false);
+        let mut writer = Writer::new(Vec::new(), StreamKind::Export, NETWORK, false);
         values.iter().for_each(|value| writer.put(value).unwrap());
         let (packed, mut plain) = (writer.finish().unwrap().0, Vec::new());
-        Unpacker::new(&packed[..]).read_to_end(&mut plain).unwrap();
+        Decompressor::new(&packed[..]).read_to_end(&mut plain).unwrap();
         for bytes in [packed, plain] {
             assert_eq!(read(&bytes).unwrap(), values);
             for at in 0..bytes.len() {
@@ -262,10 +268,10 @@ mod tests {
             }
             assert!(read(&[&bytes[..], &bytes[..]].concat()).is_err());
             assert!(matches!(
-                Reader::open(&bytes[..], Kind::Head, NETWORK),
+                Reader::open(&bytes[..], StreamKind::Head, NETWORK),
                 Err(ArchiveError::NoExport(_))
             ));
-            let foreign = Reader::open(&bytes[..], Kind::Export, Hash([2; 32]));
+            let foreign = Reader::open(&bytes[..], StreamKind::Export, Hash([2; 32]));
             assert!(matches!(foreign, Err(ArchiveError::OtherNetwork(NETWORK))));
         }
     }

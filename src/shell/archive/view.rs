@@ -1,10 +1,12 @@
 //! Reads the database of a running node for a receiver that may be slow.
 //!
-//! LMDB reuses no pages while a read transaction is open, and its file never shrinks. A transaction that waited for an upload would
-//! make each write of the node cost some hundred KB for good. So none is open while anything is sent.
+//! LMDB reuses no pages while a read transaction is open, and its file never shrinks. A transaction
+//! that waited for an upload would make each write of the node cost some hundred KB for good. So
+//! none is open while anything is sent.
 //!
-//! A small copy is read into memory in one transaction. A large one takes many, which must all show the same history. They do, since
-//! sealed blocks never change, and a node does not prune while another process has its database open. Each new transaction checks it.
+//! A small copy is read into memory in one transaction. A large one takes many, which must all show
+//! the same history. They do, since sealed blocks never change, and a node does not prune while
+//! another process has its database open. Each new transaction checks it.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -28,8 +30,8 @@ pub(super) type Emit<'a, C> = dyn FnMut(C) -> Result<(), ArchiveError> + 'a;
 
 /// Passes the chunks that `read` emits to `send`, and returns what `read` returns.
 ///
-/// `read` may be stopped and run again from the start. Whatever it needs besides the sealed history, it must read before its first
-/// chunk, since later reads may see a newer state.
+/// `read` may be stopped and run again from the start. Whatever it needs besides the sealed
+/// history, it must read before its first chunk, since later reads may see a newer state.
 pub(super) fn copy<C: AsRef<[u8]>, T>(
     database: Database,
     mut read: impl FnMut(&dyn Reader, &mut Emit<'_, C>) -> Result<T, ArchiveError>,

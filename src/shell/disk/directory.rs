@@ -51,7 +51,8 @@ pub fn draft_of(path: &Path) -> PathBuf {
     path.with_extension("new")
 }
 
-/// A lock file held by this process, until dropped. The kernel lets go of it when the process ends, however it ends.
+/// A lock file held by this process, until dropped. The kernel lets go of it when the process ends,
+/// however it ends.
 #[derive(Debug)]
 pub struct Lock {
     file: File,
@@ -113,7 +114,8 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Closing is not enough while a process that is just being started holds a copy of the descriptor.
+        // Closing is not enough while a process that is just being started holds a copy of the
+        // descriptor.
         let _ = flock(&self.file, FlockOperation::Unlock);
     }
 }

@@ -1,7 +1,8 @@
 //! A temporary file that gets its final name only when it is complete and on disk.
 //!
-//! A draft gets a random name, because any fixed one, such as `contract.txt.new`, may be that of somebody's file. Its writer holds a lock
-//! on it. So a draft without a lock was left by a crash, and the next writer in that directory deletes it.
+//! A draft gets a random name, because any fixed one, such as `contract.txt.new`, may be that of
+//! somebody's file. Its writer holds a lock on it. So a draft without a lock was left by a crash,
+//! and the next writer in that directory deletes it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -19,11 +20,11 @@ const RANDOM_LETTERS: usize = 12;
 
 /// A temporary file. It is deleted on drop, unless `replace` or `create` has renamed it.
 #[derive(Debug)]
-pub struct Draft(NamedTempFile);
+pub(crate) struct Draft(NamedTempFile);
 
 impl Draft {
     /// An empty file beside `path` that only its owner may read.
-    pub fn beside(path: &Path) -> io::Result<Draft> {
+    pub(crate) fn beside(path: &Path) -> io::Result<Draft> {
         let folder = folder_of(path);
         delete_abandoned(folder);
         let mut options = OpenOptions::new();
@@ -40,7 +41,7 @@ impl Draft {
     }
 
     /// Creates an empty file beside `path`, with the owner and the mode of the file `model`.
-    pub fn like(path: &Path, model: &Path) -> io::Result<Draft> {
+    pub(crate) fn with_permissions_of(path: &Path, model: &Path) -> io::Result<Draft> {
         let (model, mut draft) = (fs::metadata(model)?, Draft::beside(path)?);
         // Only root may give a file away, and only then does the node's user depend on it.
         let _ = fchown(&*draft.file(), Some(model.uid()), Some(model.gid()));
@@ -49,17 +50,17 @@ impl Draft {
     }
 
     /// The open file, for writing the content.
-    pub fn file(&mut self) -> &mut File {
+    pub(crate) fn file(&mut self) -> &mut File {
         self.0.as_file_mut()
     }
 
     /// The draft's temporary path.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         self.0.path()
     }
 
     /// Flushes the draft and renames it to `path`, replacing any file there.
-    pub fn replace(mut self, path: &Path) -> io::Result<()> {
+    pub(crate) fn replace(mut self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
         fs::rename(self.path(), path)?;
         self.0.disable_cleanup(true);
@@ -67,15 +68,16 @@ impl Draft {
     }
 
     /// Flushes the draft and renames it to `path`. Fails if that file exists.
-    pub fn create(mut self, path: &Path) -> io::Result<()> {
+    pub(crate) fn create(mut self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
         self.0.persist_noclobber(path).map_err(|error| error.error)?;
         File::open(folder_of(path))?.sync_all()
     }
 }
 
-/// Renames a file to `wanted`, or to `wanted.2` and so on if that name is taken. Returns the new name.
-pub fn move_aside(path: &Path, wanted: &Path) -> io::Result<PathBuf> {
+/// Renames a file to `wanted`, or to `wanted.2` and so on if that name is taken. Returns the new
+/// name.
+pub(crate) fn move_aside(path: &Path, wanted: &Path) -> io::Result<PathBuf> {
     let mut name = wanted.to_owned();
     for number in 2.. {
         match fs::symlink_metadata(&name) {

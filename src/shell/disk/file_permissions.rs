@@ -1,4 +1,5 @@
-//! Ownership and permissions of a node's files, and what to do when the system refuses access to one.
+//! Ownership and permissions of a node's files, and what to do when the system refuses access to
+//! one.
 //!
 //! A node runs as a user of its own. So other users may not read its files, and a command that root
 //! runs (`sudo hypernode sign-state import`) could leave files that the node may not open. Neither
@@ -40,10 +41,12 @@ pub fn is_denied(error: &io::Error) -> bool {
     error.kind() == ErrorKind::PermissionDenied
 }
 
-/// Opens a file of a node for reading and writing, and makes an empty one that only its owner may read if there is none.
+/// Opens a file of a node for reading and writing, and makes an empty one that only its owner may
+/// read if there is none.
 ///
-/// A link is refused. Root runs some commands in directories of the node's user. If somebody has broken into the node, a link there
-/// could lead to any file of the system, and root would write into it.
+/// A link is refused. Root runs some commands in directories of the node's user. If somebody has
+/// broken into the node, a link there could lead to any file of the system, and root would write
+/// into it.
 pub fn open_or_make(path: &Path) -> io::Result<File> {
     let no_link = i32::try_from(OFlags::NOFOLLOW.bits()).expect("one of the lower bits");
     let mut options = OpenOptions::new();

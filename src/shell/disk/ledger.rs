@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, ErrorCode, Rows, Statement, params, params_from_iter};
 
-use access::Access;
-use gather::{BLOCK_ROWS_MAX, Gather, Raw, SUM_SENDERS};
+use access::LedgerOpener;
+use gather::{BLOCK_ROWS_MAX, BlockBuilder, ParsedRow, SUM_SENDERS};
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::membership::ledger::PowBlockRef;
 use hypernode_core::types::hash::hash;
@@ -35,8 +35,9 @@ const SLICE_ROWS: usize = 2_048;
 const UNINDEXED_ROWS_MAX: i64 = 200_000;
 /// The most consecutive rows without a height. Each read has to skip them again.
 const STRAY_ROWS_MAX: usize = 10_000;
-/// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses these texts, so a longer one is
-/// no damage. It is too long for any order, and to read many such would hold up the node for seconds.
+/// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses
+/// these texts, so a longer one is no damage. It is too long for any order, and to read many such
+/// would hold up the node for seconds.
 const FREE_TEXT_BYTES: usize = 2 * DATA_MAX;
 /// The peak memory for reading and summarising a million rows (`docs/performance.md`).
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
@@ -51,7 +52,7 @@ const COLUMNS: &str =
 
 /// A reader of the PoW ledger's SQLite file.
 pub struct LedgerFile {
-    access: Access,
+    access: LedgerOpener,
     order: ReadOrder,
 }
 
@@ -67,7 +68,7 @@ enum ReadOrder {
 impl LedgerFile {
     /// Creates a reader. The file is not opened until the first read.
     pub fn new(path: &Path) -> LedgerFile {
-        LedgerFile { access: Access::new(path), order: ReadOrder::File }
+        LedgerFile { access: LedgerOpener::new(path), order: ReadOrder::File }
     }
 
     /// The path of the ledger's file.
@@ -134,7 +135,7 @@ fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
 }
 
 /// Classifies an SQLite error. Its text may quote the file, so control characters are escaped.
-fn fault(error: &rusqlite::Error) -> LedgerFault {
+fn to_fault(error: &rusqlite::Error) -> LedgerFault {
     let shown = |text: &str| text.escape_debug().to_string();
     // No such table, or no such column.
     if let rusqlite::Error::SqlInputError { msg, .. } = error {
@@ -158,7 +159,7 @@ fn prepare<'a>(connection: &'a Connection, rest: &str) -> Result<Statement<'a>, 
          iif(octet_length(openfield) > {FREE_TEXT_BYTES}, printf('%.{FREE_TEXT_BYTES}c', '?'), openfield) \
          FROM transactions {rest}"
     );
-    connection.prepare(&sql).map_err(|error| fault(&error))
+    connection.prepare(&sql).map_err(|error| to_fault(&error))
 }
 
 /// Reads the blocks after `tip` in the order of their row ids.
@@ -182,17 +183,17 @@ fn read_in_file_order(
     }
     let mut statement = prepare(connection, "WHERE rowid > ?1 ORDER BY rowid")?;
     let after = tip.map_or(i64::MIN, |tip| tip.last_row);
-    let mut rows = statement.query(params![after]).map_err(|error| fault(&error))?;
-    let mut gather = Gather::default();
+    let mut rows = statement.query(params![after]).map_err(|error| to_fault(&error))?;
+    let mut gather = BlockBuilder::default();
     let mut blocks = Vec::new();
     let (mut count, mut stray) = (0, 0);
     let mut highest = tip.map(|tip| tip.height);
     loop {
-        let Some(row) = rows.next().map_err(|error| fault(&error))? else {
+        let Some(row) = rows.next().map_err(|error| to_fault(&error))? else {
             blocks.extend(gather.finish());
             break;
         };
-        let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? else {
+        let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? else {
             count_stray_row(&mut stray)?;
             continue;
         };
@@ -242,10 +243,10 @@ fn block_ending_at(
     last_row: i64,
 ) -> Result<Option<PowBlock>, LedgerFault> {
     let mut statement = prepare(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
-    let mut rows = statement.query(params![last_row]).map_err(|error| fault(&error))?;
-    let (mut of_block, mut stray): (Vec<Raw>, usize) = (Vec::new(), 0);
-    while let Some(row) = rows.next().map_err(|error| fault(&error))? {
-        let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? else {
+    let mut rows = statement.query(params![last_row]).map_err(|error| to_fault(&error))?;
+    let (mut of_block, mut stray): (Vec<ParsedRow>, usize) = (Vec::new(), 0);
+    while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
+        let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? else {
             count_stray_row(&mut stray)?;
             continue;
         };
@@ -258,7 +259,7 @@ fn block_ending_at(
             None | Some(_) => of_block.push(raw),
         }
     }
-    let mut gather = Gather::default();
+    let mut gather = BlockBuilder::default();
     of_block.into_iter().rev().try_for_each(|raw| gather.push(raw))?;
     Ok(gather.finish())
 }
@@ -343,10 +344,11 @@ fn query_integer<const N: usize>(
     sql: &str,
     parameters: [i64; N],
 ) -> Result<Option<i64>, LedgerFault> {
-    let mut statement = connection.prepare(sql).map_err(|error| fault(&error))?;
-    let mut rows = statement.query(params_from_iter(parameters)).map_err(|error| fault(&error))?;
-    match rows.next().map_err(|error| fault(&error))? {
-        Some(row) => row.get(0).map_err(|error| fault(&error)),
+    let mut statement = connection.prepare(sql).map_err(|error| to_fault(&error))?;
+    let mut rows =
+        statement.query(params_from_iter(parameters)).map_err(|error| to_fault(&error))?;
+    match rows.next().map_err(|error| to_fault(&error))? {
+        Some(row) => row.get(0).map_err(|error| to_fault(&error)),
         None => Ok(None),
     }
 }
@@ -373,10 +375,10 @@ fn read_height_range(
     )?;
     let bounds = params![height_to_sql(from), height_to_sql(to), last_row];
     let [own, mirrors] = [&mut own, &mut mirrors]
-        .map(|statement| statement.query(bounds).map_err(|error| fault(&error)));
+        .map(|statement| statement.query(bounds).map_err(|error| to_fault(&error)));
     let mut sides = [own?, mirrors?];
     let mut heads = [next_block_row(&mut sides[0])?, next_block_row(&mut sides[1])?];
-    let (mut gather, mut blocks, mut count) = (Gather::default(), Vec::new(), 0);
+    let (mut gather, mut blocks, mut count) = (BlockBuilder::default(), Vec::new(), 0);
     while let Some(height) = heads
         .iter()
         .flatten()
@@ -401,9 +403,9 @@ fn read_height_range(
     Ok(blocks)
 }
 
-fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<Raw>, LedgerFault> {
-    while let Some(row) = rows.next().map_err(|error| fault(&error))? {
-        if let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? {
+fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<ParsedRow>, LedgerFault> {
+    while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
+        if let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? {
             return Ok(Some(raw));
         }
     }

@@ -1,10 +1,11 @@
 //! Notices that the disk with the database is not mounted.
 //!
-//! A database may lie on a disk of its own. When that disk is missing after a start (a loose cable, a USB disk that takes its time),
-//! its mount point is an empty directory of the card. The node would find no database there, begin a new one, and fill the
-//! card with it. So a note beside the sign state says where the disk of the database was mounted, and a node does not start
-//! while nothing is mounted there. A database that was deleted, or whose directory was moved away, is another matter: its disk is
-//! there, and a new one is made without a question.
+//! A database may lie on a disk of its own. When that disk is missing after a start (a loose cable,
+//! a USB disk that takes its time), its mount point is an empty directory of the card. The node
+//! would find no database there, begin a new one, and fill the card with it. So a note beside the
+//! sign state says where the disk of the database was mounted, and a node does not start while
+//! nothing is mounted there. A database that was deleted, or whose directory was moved away, is
+//! another matter: its disk is there, and a new one is made without a question.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -16,7 +17,8 @@ use std::path::{Path, PathBuf};
 
 use super::directory;
 
-/// The note in the directory of the sign state: the mount point, and `data_dir` as it was configured, a line each.
+/// The note in the directory of the sign state: the mount point, and `data_dir` as it was
+/// configured, a line each.
 const MOUNT_POINT_FILE: &str = "data-disk";
 
 /// The disk with the database is not there.
@@ -42,7 +44,8 @@ pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
     }
 }
 
-/// Notes where the disk of the database is mounted; no note is kept when that is the disk of the system.
+/// Notes where the disk of the database is mounted; no note is kept when that is the disk of the
+/// system.
 pub fn remember(sign_dir: &Path, data_dir: &Path) {
     let note = sign_dir.join(MOUNT_POINT_FILE);
     let written = match mount_point(data_dir) {

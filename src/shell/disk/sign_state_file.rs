@@ -1,19 +1,25 @@
-//! The sign-state file: it says what this key has signed, and is written before a signature is sent (`docs/protocol.md` §8, §10).
+//! The sign-state file: it says what this key has signed, and is written before a signature is sent
+//! (`docs/protocol.md` §8, §10).
 //!
-//! A node that forgets a signature may make another one for the same slot or vote, and is punished for it. So this file must
-//! never say less than what was sent, and three things could make it do so:
+//! A node that forgets a signature may make another one for the same slot or vote, and is punished
+//! for it. So this file must never say less than what was sent, and three things could make it do
+//! so:
 //!
-//! - **The power goes during a write.** The file holds the same page twice. We write one copy, wait until it is on disk, and
-//!   then write the other. So one copy is always whole, and it holds the last record that was confirmed, or the one that was
-//!   being written.
-//! - **The file is lost or damaged.** A file without a whole page is an error. It is never taken for an empty state. And
-//!   where there has been a file before, a new one says so ([`UnprovenReason::Missing`]).
-//! - **The file is a copy.** The node with the original may still run, and go on signing. So the file names itself
-//!   ([`Identity`]), and nothing is signed from a copy (`docs/protocol/13-storage.md`).
+//! - **The power goes during a write.** The file holds the same page twice. We write one copy, wait
+//!   until it is on disk, and then write the other. So one copy is always whole, and it holds the
+//!   last record that was confirmed, or the one that was being written.
+//! - **The file is lost or damaged.** A file without a whole page is an error. It is never taken
+//!   for an empty state. And where there has been a file before, a new one says so
+//!   ([`UnprovenReason::Missing`]).
+//! - **The file is a copy.** The node with the original may still run, and go on signing. So the
+//!   file names itself ([`Identity`]), and nothing is signed from a copy
+//!   (`docs/protocol/13-storage.md`).
 //!
-//! The file lies outside the chain directory, so that it stays when somebody deletes the chain to start it anew.
+//! The file lies outside the chain directory, so that it stays when somebody deletes the chain to
+//! start it anew.
 //!
-//! Not here: what may be signed ([`SignState::admit`]), and the bytes of a page (`sign_state_file/page.rs`).
+//! Not here: what may be signed ([`SignState::admit`]), and the bytes of a page
+//! (`sign_state_file/page.rs`).
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -61,8 +67,9 @@ pub struct Look {
 }
 
 impl SignStateFile {
-    /// Opens `<dir>/sign-state`, and makes an empty one if there is none. The key may have signed elsewhere, so nothing is
-    /// signed from such a file at first: its state is *new*, or *missing* where there has been a file before.
+    /// Opens `<dir>/sign-state`, and makes an empty one if there is none. The key may have signed
+    /// elsewhere, so nothing is signed from such a file at first: its state is *new*, or *missing*
+    /// where there has been a file before.
     pub fn open(
         dir: &Path,
         network_id: Hash,
@@ -90,7 +97,8 @@ impl SignStateFile {
         SignStateFile::open_or_make(dir, network_id, public_key, None)
     }
 
-    /// Reads the file without its lock, also while a node is running: one of the two copies is whole at any moment.
+    /// Reads the file without its lock, also while a node is running: one of the two copies is
+    /// whole at any moment.
     pub fn look(dir: &Path) -> Result<Look, SignStateError> {
         let path = dir.join(FILE);
         let bytes = fs::read(&path).map_err(|error| match error.kind() {
@@ -110,7 +118,8 @@ impl SignStateFile {
         aside.and_then(|aside| directory::sync(dir).map(|()| aside)).map_err(io("put aside"))
     }
 
-    /// Opens the file. If there is none, makes one in the state `missing`, or fails when that is `None`.
+    /// Opens the file. If there is none, makes one in the state `missing`, or fails when that is
+    /// `None`.
     fn open_or_make(
         dir: &Path,
         network_id: Hash,
@@ -125,14 +134,15 @@ impl SignStateFile {
             return Err(SignStateError::Missing { path });
         }
         directory::make(dir).map_err(io("make"))?;
-        // Has there been a file before? A first start leaves a mark, makes the lock file, makes the file, and removes the mark.
-        // So a lock file with neither mark nor file beside it means that somebody has removed the file.
+        // Has there been a file before? A first start leaves a mark, makes the lock file, makes the
+        // file, and removes the mark. So a lock file with neither mark nor file beside it means
+        // that somebody has removed the file.
         let first_start = path.with_extension("first");
         let was_used = !is_there && lock_path.exists() && !first_start.exists();
         if !is_there && !was_used {
             file_permissions::open_or_make(&first_start).map_err(io("make"))?;
-            // The mark must be on disk before the lock file is. Otherwise a power cut could leave the lock file alone, and a
-            // new key would look used.
+            // The mark must be on disk before the lock file is. Otherwise a power cut could leave
+            // the lock file alone, and a new key would look used.
             directory::sync(dir).map_err(io("make"))?;
         }
         let lock = take_lock(&path, &lock_path)?;
@@ -163,8 +173,8 @@ impl SignStateFile {
         let here = Identity::of(&file).map_err(io("open"))?;
         let protection = match (here.origin(content.file), content.state.protection) {
             (Origin::Copy, _) => ProtectionState::Unproven(UnprovenReason::Copied),
-            // We cannot tell whether this is a copy. Others may hold later signatures than it does, so it is treated like a
-            // new file.
+            // We cannot tell whether this is a copy. Others may hold later signatures than it does,
+            // so it is treated like a new file.
             (Origin::Untold, ProtectionState::Proven) => ProtectionState::New,
             (Origin::Untold | Origin::Original, protection) => protection,
         };
@@ -183,13 +193,15 @@ impl SignStateFile {
         self.content.state
     }
 
-    /// Writes down a signature that is about to be sent, or a correction. It is on disk when this returns.
+    /// Writes down a signature that is about to be sent, or a correction. It is on disk when this
+    /// returns.
     ///
-    /// After an I/O error the signature counts as made, because it may be on disk. The same one may be tried again, a
-    /// different one for the same slot is refused.
+    /// After an I/O error the signature counts as made, because it may be on disk. The same one may
+    /// be tried again, a different one for the same slot is refused.
     pub fn record(&mut self, record: SignRecord) -> Result<(), SignStateError> {
         let state = self.content.state.admit(record).map_err(SignStateError::Refused)?;
-        // Change the state in memory before the disk: if the write fails halfway, memory must not know less than the disk.
+        // Change the state in memory before the disk: if the write fails halfway, memory must not
+        // know less than the disk.
         self.content = Content { sequence: self.content.sequence + 1, state, ..self.content };
         for copy in 0..COPIES {
             crash::point();
@@ -201,8 +213,8 @@ impl SignStateFile {
 
     fn write(&self, copy: usize) -> Result<(), SignStateError> {
         let offset = u64::try_from(copy * PAGE_BYTES).expect("two pages");
-        // We overwrite the file in place and its length stays the same. So a full disk does no harm, and it is enough to
-        // flush the data without the metadata.
+        // We overwrite the file in place and its length stays the same. So a full disk does no
+        // harm, and it is enough to flush the data without the metadata.
         self.file
             .write_all_at(&page::encode(&self.content), offset)
             .and_then(|()| self.file.sync_data())
@@ -262,7 +274,8 @@ pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
     newest.ok_or_else(|| damaged("neither of its two copies is whole"))
 }
 
-/// Whether one file can hold these two contents: they have the same owner, and differ only if one is newer.
+/// Whether one file can hold these two contents: they have the same owner, and differ only if one
+/// is newer.
 fn are_consistent(one: &Content, other: &Content) -> bool {
     let same_owner = (one.network_id, one.public_key) == (other.network_id, other.public_key);
     same_owner && (one.sequence != other.sequence || one.state == other.state)

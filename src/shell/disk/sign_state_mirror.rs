@@ -1,17 +1,18 @@
 //! A mirror of the sign state in the database, to notice when somebody puts back an old sign state
 //! (`docs/protocol/13-storage.md`).
 //!
-//! The sign-state file notices by itself when it is a copy, because a copy is another file (`sign_state_file/identity.rs`).
-//! But `cp` and `rsync --inplace` write old bytes over the file itself, which remains the same file. The database lies
-//! elsewhere, and then knows later signatures than the file. `core/src/validator/double_sign.rs` compares the two at the start.
+//! The sign-state file notices by itself when it is a copy, because a copy is another file
+//! (`sign_state_file/identity.rs`). But `cp` and `rsync --inplace` write old bytes over the file
+//! itself, which remains the same file. The database lies elsewhere, and then knows later
+//! signatures than the file. `core/src/validator/double_sign.rs` compares the two at the start.
 
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::{BlockRecord, Gaps, SignState, VoteRecord};
 
-/// The checksum guards against damaged bytes: they could look like signatures that we never made, and a false alarm keeps the
-/// node from signing.
+/// The checksum guards against damaged bytes: they could look like signatures that we never made,
+/// and a false alarm keeps the node from signing.
 const CHECKSUM_BYTES: usize = 8;
 /// The size limit for decoding a mirror. A valid one has at most 450 bytes.
 const BYTES_MAX: usize = 1024;

@@ -1,4 +1,5 @@
-//! The snapshots that programs beside the node have made. The node only reads them, for other members.
+//! The snapshots that programs beside the node have made. The node only reads them, for other
+//! members.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -9,12 +10,12 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::message::space::{PART_BYTES, SnapshotPart};
 
 /// The length of a snapshot, if it is here.
-pub fn length(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
+pub(crate) fn length(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
     Some(open(data_dir, topic, height)?.metadata().ok()?.len())
 }
 
 /// Reads one part of a program's snapshot.
-pub fn part(data_dir: &Path, part: &SnapshotPart) -> Option<Vec<u8>> {
+pub(crate) fn read_part(data_dir: &Path, part: &SnapshotPart) -> Option<Vec<u8>> {
     let (mut file, mut bytes) = (open(data_dir, &part.topic, part.height)?, Vec::new());
     file.seek(SeekFrom::Start(u64::from(part.number) * PART_BYTES as u64)).ok()?;
     file.take(PART_BYTES as u64).read_to_end(&mut bytes).ok().map(|_| bytes)
@@ -39,7 +40,10 @@ mod tests {
                 .unwrap();
         }
         let read = |topic: &str, number| {
-            part(data.path(), &SnapshotPart { topic: topic.to_owned(), height: Height(7), number })
+            read_part(
+                data.path(),
+                &SnapshotPart { topic: topic.to_owned(), height: Height(7), number },
+            )
         };
         assert_eq!([0, 1, 2].map(|it| read("kv1:a", it).unwrap().len()), [PART_BYTES, 2, 0]);
         assert_eq!((read("../b:c", 0), read("kv1:b", 0)), (None, None));

@@ -1,4 +1,5 @@
-//! The history of a node's status: one row for each hour of the last year (`docs/internals/storage.md`).
+//! The history of a node's status: one row for each hour of the last year
+//! (`docs/internals/storage.md`).
 //!
 //! The file is a ring buffer with one entry for each hour. Nothing is flushed: a power cut may lose
 //! the newest row, and a checksum detects a torn one.
@@ -16,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use super::file_permissions;
 
 /// The hours of a leap year.
-pub const HOURS: u64 = 366 * 24;
+pub(crate) const HOURS: u64 = 366 * 24;
 /// Milliseconds in an hour.
-pub const HOUR_MS: u64 = 3_600_000;
+pub(crate) const HOUR_MS: u64 = 3_600_000;
 /// The file's name in the data directory.
 const FILE: &str = "status.history";
 /// The size of an entry in the file: a checksum, the row, and padding.
@@ -27,7 +28,7 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// A node's statistics over one period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Row {
+pub(crate) struct Row {
     /// When the period began.
     pub at: Timestamp,
     /// How long the node ran in the period.
@@ -52,13 +53,13 @@ pub struct Row {
 
 /// The file of a node's history.
 #[derive(Debug)]
-pub struct HistoryFile {
+pub(crate) struct HistoryFile {
     path: PathBuf,
 }
 
 impl Row {
     /// Extends this period by the one that follows it.
-    pub fn add(&mut self, next: &Row) {
+    pub(crate) fn add(&mut self, next: &Row) {
         let delays = |row: &Row| row.seal_delay_ms.unwrap_or(0).saturating_mul(row.seals);
         let seals = self.seals + next.seals;
         *self = Row {
@@ -84,12 +85,12 @@ impl Row {
 
 impl HistoryFile {
     /// The history file in a node's data directory.
-    pub fn of(data_dir: &Path) -> HistoryFile {
+    pub(crate) fn in_dir(data_dir: &Path) -> HistoryFile {
         HistoryFile { path: data_dir.join(FILE) }
     }
 
     /// Writes the row of an hour, over any earlier row at its offset.
-    pub fn write(&self, row: &Row) -> io::Result<()> {
+    pub(crate) fn write(&self, row: &Row) -> io::Result<()> {
         let mut bytes = codec::encode(row);
         // Realistic counts always fit. A longer row would be cut off, and skipped when read.
         bytes.resize(ENTRY_BYTES - CHECKSUM_BYTES, 0);
@@ -104,7 +105,7 @@ impl HistoryFile {
     }
 
     /// Reads the rows of the `hours` hours that end with that of `last`, the oldest first.
-    pub fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<Row>> {
+    pub(crate) fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<Row>> {
         let file = match File::open(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             other => other?,
@@ -136,7 +137,7 @@ mod tests {
     #[test]
     fn file_keeps_one_year_and_no_torn_row() {
         let dir = tempfile::tempdir().unwrap();
-        let history = HistoryFile::of(dir.path());
+        let history = HistoryFile::in_dir(dir.path());
         let row = |hour: u64| Row {
             at: Timestamp(hour * HOUR_MS),
             sent_bytes: hour << 20,

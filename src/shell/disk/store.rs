@@ -1,12 +1,13 @@
-//! The database: LMDB behind [`Reader`](hypernode_core::contract::tables::Reader), one atomic write per event
-//! (`docs/protocol.md` §13).
+//! The database: LMDB behind [`Reader`](hypernode_core::contract::tables::Reader), one atomic write
+//! per event (`docs/protocol.md` §13).
 //!
-//! Invariants: [`Store::persist`] returns when the batch is on disk, whole; a failed one leaves nothing of it. LMDB runs
-//! with its default flags, which alone lose nothing in a power cut. One process writes. No transaction
-//! lives while the environment is closed to be opened again: writing borrows the store mutably, every reader borrows it.
+//! Invariants: [`Store::persist`] returns when the batch is on disk, whole; a failed one leaves
+//! nothing of it. LMDB runs with its default flags, which alone lose nothing in a power cut. One
+//! process writes. No transaction lives while the environment is closed to be opened again: writing
+//! borrows the store mutably, every reader borrows it.
 //!
-//! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and whoever supervises it
-//! starts it again. Nothing here decides what to store: the core does.
+//! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and
+//! whoever supervises it starts it again. Nothing here decides what to store: the core does.
 
 #![allow(
     unsafe_code,
@@ -26,7 +27,7 @@ use hypernode_core::types::hash::Hash;
 
 pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
-use self::layout::Part;
+use self::layout::TableLayout;
 pub use self::reader::StoreReader;
 pub(crate) use self::replacement::Replacement;
 pub(crate) use self::snapshot::Snapshot;
@@ -68,7 +69,7 @@ const PREALLOCATE_BYTES: u64 = 1024 * 1024;
 static ZEROS: [u8; 16 * 1024] = [0; 16 * 1024];
 
 /// The file that LMDB keeps everything in.
-const DATA: &str = "data.mdb";
+const DATA_FILE: &str = "data.mdb";
 
 /// The version of the database's format.
 pub const FORMAT: u32 = 4;
@@ -103,13 +104,13 @@ struct OpenStore {
 }
 
 impl Store {
-    /// Opens or makes the database in `<dir>/chain`. `map_bytes` is the size of the map to begin with, rounded up
-    /// to whole 64 KiB; it grows when it has to.
+    /// Opens or makes the database in `<dir>/chain`. `map_bytes` is the size of the map to begin
+    /// with, rounded up to whole 64 KiB; it grows when it has to.
     pub fn open(dir: &Path, network_id: Hash, map_bytes: u64) -> Result<Store, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
-        make::make_once(&dir, MAP_SPARE_BYTES)?;
+        make::create_if_missing(&dir, MAP_SPARE_BYTES)?;
         // The remains of an import only waste space, so a failure is ignored.
         let _ = replacement::delete_unfinished(&dir);
         let mut store = Store {
@@ -140,7 +141,9 @@ impl Store {
 
     /// The mirror of the sign state that was written last, if any.
     pub fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        self.opened()?.mark(SIGNED_NAME).map_err(|error| StoreError::heed(&self.dir, "read", error))
+        self.opened()?
+            .read_metadata(SIGNED_NAME)
+            .map_err(|error| StoreError::heed(&self.dir, "read", error))
     }
 
     /// Sets whether the map may grow by `HEADROOM_BYTES` beyond its limit.
@@ -149,11 +152,11 @@ impl Store {
     }
 
     /// Whether another process reads the database. Also frees the pages of readers that died.
-    pub(crate) fn has_snapshot(&self) -> bool {
+    pub(crate) fn has_other_reader(&self) -> bool {
         self.opened().is_ok_and(|open| {
             // If it fails, the file grows until the next call.
             let _ = open.env.clear_stale_readers();
-            make::unless_read(&open.file, || ()).is_none()
+            make::run_if_no_readers(&open.file, || ()).is_none()
         })
     }
 
@@ -185,8 +188,8 @@ impl Store {
         StoreReader::new(&self.dir, self.opened())
     }
 
-    /// Opens the database again, as after a start, without letting go of the directory. LMDB refuses everything
-    /// once the last step of a write has failed.
+    /// Opens the database again, as after a start, without letting go of the directory. LMDB
+    /// refuses everything once the last step of a write has failed.
     pub fn recover(&mut self) -> Result<(), StoreError> {
         self.open_environment().map(|_| ())
     }
@@ -196,7 +199,7 @@ impl Store {
         let open = self.opened()?;
         let mark = |open: &OpenStore| {
             let mut txn = open.env.write_txn()?;
-            open.tree.put(&mut txn, &layout::meta(CLEAN_NAME), &[1])?;
+            open.tree.put(&mut txn, &layout::metadata_key(CLEAN_NAME), &[1])?;
             open.put_mirror(&mut txn, self.signed.as_deref())?;
             txn.commit()
         };
@@ -207,7 +210,7 @@ impl Store {
     fn open_environment(&mut self) -> Result<bool, StoreError> {
         // Close first, because a process can have an environment open only once.
         self.open = None;
-        let length = fs::metadata(self.dir.join(DATA)).map_or(0, |file| file.len());
+        let length = fs::metadata(self.dir.join(DATA_FILE)).map_or(0, |file| file.len());
         let bytes = self.map_bytes.max(length.saturating_add(MAP_SPARE_BYTES));
         self.map_bytes = bytes.next_multiple_of(MAP_UNIT_BYTES);
         let open = OpenStore::open(&self.dir, self.map_bytes)?;
@@ -239,15 +242,16 @@ impl OpenStore {
             .map_err(|_| StoreError::MapFull { dir: dir.to_path_buf(), bytes: map_bytes })?;
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         options.map_size(map_size);
-        // SAFETY: the map is valid while nobody else changes the file. The lock file, which the store holds for longer
-        // than this environment lives, keeps other writers out; heed refuses a second environment in this one. No flag
-        // is set, so LMDB locks and writes in its safe way.
+        // SAFETY: the map is valid while nobody else changes the file. The lock file, which the
+        // store holds for longer than this environment lives, keeps other writers out; heed refuses
+        // a second environment in this one. No flag is set, so LMDB locks and writes in its safe
+        // way.
         let env = unsafe { options.open(dir) }.map_err(failed)?;
         let begin = || {
             let mut txn = env.write_txn()?;
             let tree: Tree = env.create_database(&mut txn, None)?;
             let page_bytes = u64::from(tree.stat(&txn)?.page_size);
-            let file = OpenOptions::new().write(true).open(dir.join(DATA))?;
+            let file = OpenOptions::new().write(true).open(dir.join(DATA_FILE))?;
             txn.commit()?;
             Ok((tree, page_bytes, file))
         };
@@ -257,9 +261,9 @@ impl OpenStore {
         Ok(open)
     }
 
-    fn mark(&self, name: &str) -> heed::Result<Option<Vec<u8>>> {
+    fn read_metadata(&self, name: &str) -> heed::Result<Option<Vec<u8>>> {
         let txn = self.env.read_txn()?;
-        Ok(self.tree.get(&txn, &layout::meta(name))?.map(<[u8]>::to_vec))
+        Ok(self.tree.get(&txn, &layout::metadata_key(name))?.map(<[u8]>::to_vec))
     }
 
     /// Bytes of the file that LMDB may have pages in.
@@ -298,14 +302,15 @@ impl OpenStore {
     fn init_or_check_metadata(&self, dir: &Path, network_id: Hash) -> Result<bool, StoreError> {
         let failed = |error| StoreError::heed(dir, "open", error);
         let mut txn = self.env.write_txn().map_err(failed)?;
-        let clean = layout::meta(CLEAN_NAME);
+        let clean = layout::metadata_key(CLEAN_NAME);
         let was_clean = if self.tree.is_empty(&txn).map_err(failed)? {
-            let mut put = |name, value: &[u8]| self.tree.put(&mut txn, &layout::meta(name), value);
+            let mut put =
+                |name, value: &[u8]| self.tree.put(&mut txn, &layout::metadata_key(name), value);
             put(FORMAT_NAME, &FORMAT.to_be_bytes()).map_err(failed)?;
             put(NETWORK_NAME, &network_id.0).map_err(failed)?;
             true
         } else {
-            self.check_marks(dir, &txn, network_id)?;
+            self.check_metadata(dir, &txn, network_id)?;
             self.tree.get(&txn, &clean).map_err(failed)? == Some(&[1])
         };
         if was_clean {
@@ -315,14 +320,14 @@ impl OpenStore {
         Ok(was_clean)
     }
 
-    fn check_marks(
+    fn check_metadata(
         &self,
         dir: &Path,
         txn: &RoTxn<'_, AnyTls>,
         network_id: Hash,
     ) -> Result<(), StoreError> {
         let mark = |name| {
-            let value = self.tree.get(txn, &layout::meta(name));
+            let value = self.tree.get(txn, &layout::metadata_key(name));
             value.map_err(|error| StoreError::heed(dir, "read", error))
         };
         let format = mark(FORMAT_NAME)?.and_then(|bytes| bytes.try_into().ok());
@@ -351,7 +356,8 @@ impl OpenStore {
         let mut writes = BTreeMap::new();
         for ((table, key), value) in &batch.0 {
             // This fails only if the core has left the height out of a key of the chain.
-            let tree_key = Part::of(*table).tree_key(key).ok_or(MdbError::BadValSize)?;
+            let tree_key =
+                TableLayout::for_table(*table).tree_key(key).ok_or(MdbError::BadValSize)?;
             writes.insert(tree_key, (*table, key, value));
         }
         let mut txn = self.env.write_txn()?;
@@ -362,7 +368,7 @@ impl OpenStore {
                 self.tree.delete(&mut txn, &tree_key)?;
                 continue;
             };
-            let stored = value::seal(table, key, value);
+            let stored = value::add_checksum(table, key, value);
             // Appending fills pages whole, where inserting leaves them half empty.
             let at_end = self.tree.last(&txn)?.is_none_or(|(last, _)| last < tree_key.as_slice());
             let flags = if at_end { PutFlags::APPEND } else { PutFlags::empty() };
@@ -373,7 +379,7 @@ impl OpenStore {
     }
 
     fn put_mirror(&self, txn: &mut RwTxn<'_>, signed: Option<&[u8]>) -> heed::Result<()> {
-        signed.map_or(Ok(()), |bytes| self.tree.put(txn, &layout::meta(SIGNED_NAME), bytes))
+        signed.map_or(Ok(()), |bytes| self.tree.put(txn, &layout::metadata_key(SIGNED_NAME), bytes))
     }
 }
 

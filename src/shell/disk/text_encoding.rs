@@ -1,4 +1,5 @@
-//! Text files as people save them: Windows puts a byte-order mark in front of UTF-8, and its PowerShell writes UTF-16.
+//! Text files as people save them: Windows puts a byte-order mark in front of UTF-8, and its
+//! PowerShell writes UTF-16.
 
 use std::io::{self, ErrorKind};
 

@@ -24,17 +24,18 @@ const PREFIX: &str = "hnt_";
 
 /// The file of a node's tokens.
 #[derive(Debug, Clone)]
-pub struct Tokens {
+pub(crate) struct Tokens {
     dir: PathBuf,
 }
 
 /// An access token's name and permissions, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Token {
+pub(crate) struct Token {
     pub name: String,
     /// Whether the token may do everything in the member's name: write, vote and invite.
     pub write: bool,
-    /// Whether it may write records and the store, although `write` is false. Release 0.2.0 ignores this, so there the token only reads.
+    /// Whether it may write records and the store, although `write` is false. Release 0.2.0 ignores
+    /// this, so there the token only reads.
     #[serde(default)]
     pub write_data: bool,
     pub created: Timestamp,
@@ -50,7 +51,7 @@ struct Stored {
 
 /// Why tokens cannot be read or changed.
 #[derive(Debug)]
-pub enum TokenError {
+pub(crate) enum TokenError {
     BadName,
     Taken(String),
     Unknown(String),
@@ -60,32 +61,34 @@ pub enum TokenError {
 
 impl Tokens {
     /// The token file in a node's data directory.
-    pub fn of(data_dir: &Path) -> Tokens {
+    pub(crate) fn in_dir(data_dir: &Path) -> Tokens {
         Tokens { dir: data_dir.to_owned() }
     }
 
     /// The hash under which a secret is stored. Secrets are random, so a fast hash is enough.
-    pub fn digest(secret: &str) -> Hash {
+    pub(crate) fn digest(secret: &str) -> Hash {
         hash("token", &[Tokens::unquoted(secret).as_bytes()])
     }
 
-    /// A token without the blanks and quotes that get around it when it is copied, or read from a file of variables.
-    pub fn unquoted(secret: &str) -> &str {
+    /// A token without the blanks and quotes that get around it when it is copied, or read from a
+    /// file of variables.
+    pub(crate) fn unquoted(secret: &str) -> &str {
         secret.trim_matches(|it: char| it.is_whitespace() || "\"'“”„‘’".contains(it))
     }
 
     /// All tokens, the oldest first.
-    pub fn list(&self) -> Result<Vec<Token>, TokenError> {
+    pub(crate) fn list(&self) -> Result<Vec<Token>, TokenError> {
         Ok(self.read()?.into_iter().map(|stored| stored.token).collect())
     }
 
-    /// The token with this digest. The file is read each time, so a revoked one stops working at once.
-    pub fn find(&self, digest: Hash) -> Result<Option<Token>, TokenError> {
+    /// The token with this digest. The file is read each time, so a revoked one stops working at
+    /// once.
+    pub(crate) fn find(&self, digest: Hash) -> Result<Option<Token>, TokenError> {
         Ok(self.read()?.into_iter().find(|it| it.hash == digest).map(|stored| stored.token))
     }
 
     /// Makes a token, and returns its secret.
-    pub fn add(&self, token: Token) -> Result<String, TokenError> {
+    pub(crate) fn add(&self, token: Token) -> Result<String, TokenError> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
         if !(1..=NAME_MAX).contains(&token.name.len()) || !token.name.bytes().all(is_plain) {
             return Err(TokenError::BadName);
@@ -106,7 +109,7 @@ impl Tokens {
     }
 
     /// Deletes the token with this name, and returns it.
-    pub fn revoke(&self, name: &str) -> Result<Token, TokenError> {
+    pub(crate) fn revoke(&self, name: &str) -> Result<Token, TokenError> {
         self.change(|all| {
             let at = all.iter().position(|it| it.token.name.eq_ignore_ascii_case(name));
             Ok(all.remove(at.ok_or_else(|| TokenError::Unknown(name.to_owned()))?).token)
@@ -151,7 +154,7 @@ impl Tokens {
 
 impl TokenError {
     /// The error's code in JSON output.
-    pub fn code(&self) -> &'static str {
+    pub(crate) fn code(&self) -> &'static str {
         match self {
             TokenError::BadName => "bad_name",
             TokenError::Taken(_) => "name_taken",
@@ -162,7 +165,7 @@ impl TokenError {
     }
 
     /// Advice on how to fix this error.
-    pub fn action(&self) -> &'static str {
+    pub(crate) fn action(&self) -> &'static str {
         match self {
             TokenError::BadName => "choose a name such as phone or backup-script",
             TokenError::Taken(_) => "choose another name, or revoke that token first",

@@ -41,7 +41,9 @@ impl RunError {
     pub fn exit_code(&self) -> u8 {
         match self {
             RunError::Key(error) => error.exit_code(),
-            RunError::Store(error) | RunError::Engine(EngineError::Store(error)) => store(error),
+            RunError::Store(error) | RunError::Engine(EngineError::Store(error)) => {
+                store_exit_code(error)
+            }
             RunError::Engine(EngineError::Core(_)) => 65,
             RunError::SignStateFile(error) => match error {
                 SignStateError::Damaged { .. } => 65,
@@ -115,7 +117,7 @@ impl RunError {
     }
 }
 
-fn store(error: &StoreError) -> u8 {
+fn store_exit_code(error: &StoreError) -> u8 {
     match error {
         StoreError::Damaged { .. } => 65,
         StoreError::OtherNetwork { .. } | StoreError::NewerFormat { .. } => 78,

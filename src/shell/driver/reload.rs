@@ -25,18 +25,18 @@ impl Driver {
     /// Reloads the configuration. If it is invalid, the node logs why and keeps the old one.
     pub(super) fn reload(&mut self) {
         self.service.reloading();
-        let fresh = (self.reload)().and_then(|fresh| match self.refusal(&fresh.network) {
+        let fresh = (self.reload)().and_then(|fresh| match self.rejection_reason(&fresh.network) {
             Some(why) => Err(why),
             None => Ok(fresh),
         });
         match fresh {
-            Ok(fresh) => self.renew(fresh),
+            Ok(fresh) => self.apply_config(fresh),
             Err(why) => log::error!("not reloaded, the node goes on as it was: {why}"),
         }
         self.service.ready();
     }
 
-    fn renew(&mut self, fresh: Fresh) {
+    fn apply_config(&mut self, fresh: Fresh) {
         let now = self.clock.now();
         let Fresh { network, log, later } = fresh;
         logging::set_level(log);
@@ -49,12 +49,12 @@ impl Driver {
             return;
         }
         // Let the old core shut down cleanly before a new one replaces it.
-        self.give(Input::Stopping);
+        self.handle_input(Input::Stopping);
         let renewed = self.engine.borrow_mut().renew(Rc::new(network), now);
         match renewed {
             Ok(step) => {
                 if step.is_lost {
-                    self.forget();
+                    self.drop_connections_and_requests();
                 }
                 log::info!(
                     "reloaded: the node goes on with the new network file, the log is {log}"
@@ -65,7 +65,7 @@ impl Driver {
     }
 
     /// Returns why the node cannot switch to this network file, or `None` if it can.
-    fn refusal(&self, network: &Network) -> Option<String> {
+    fn rejection_reason(&self, network: &Network) -> Option<String> {
         let engine = self.engine.borrow();
         let held = engine.network();
         (network.id() != held.id()).then(|| {

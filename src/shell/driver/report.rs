@@ -8,25 +8,25 @@ use log::Level;
 
 use super::Driver;
 use crate::shell::engine::Engine;
-use crate::shell::http::document::health_of;
+use crate::shell::http::document::judge_health;
 use crate::shell::telemetry::log_throttle::LogThrottle;
-use crate::shell::telemetry::parts::ASKED;
+use crate::shell::telemetry::parts::STATUS_REPORT;
 
 /// Says in the log when the health of the node or its reasons change.
 #[derive(Default)]
 pub(super) struct Reporter {
     /// The health and the reason codes that were logged last.
-    said: Option<(Health, Vec<String>)>,
+    last_logged: Option<(Health, Vec<String>)>,
     /// Throttles the health lines, since peers can make some reasons flap.
     log_throttle: LogThrottle,
 }
 
 impl Reporter {
     /// Returns the node's status as one line, and logs the health if it has changed.
-    pub(super) fn line(&mut self, engine: &Engine, now: Now) -> String {
+    pub(super) fn status_line(&mut self, engine: &Engine, now: Now) -> String {
         let status = engine.status(now);
-        let verdict = health_of(engine, &status);
-        self.tell(&verdict, now.mono);
+        let verdict = judge_health(engine, &status);
+        self.log_health_change(&verdict, now.mono);
         let health = verdict.health.name();
         match (&status, verdict.reasons.first()) {
             (Ok(status), None) => format!("{health}, {}", summary(status)),
@@ -39,14 +39,14 @@ impl Reporter {
         }
     }
 
-    fn tell(&mut self, verdict: &Verdict, now: Monotonic) {
+    fn log_health_change(&mut self, verdict: &Verdict, now: Monotonic) {
         let health = verdict.health;
         let codes = verdict.reasons.iter().map(|reason| reason.code.clone()).collect();
         let current = Some((health, codes));
-        if self.said == current {
+        if self.last_logged == current {
             return;
         }
-        self.said = current;
+        self.last_logged = current;
         let level = match self.log_throttle.count(health.name(), now) {
             None => Level::Debug,
             Some(_) if health >= Health::Degraded => Level::Warn,
@@ -66,14 +66,14 @@ impl Driver {
     pub(super) fn report(&self) {
         let engine = self.engine.borrow();
         let status = engine.status(self.clock.now());
-        let verdict = health_of(&engine, &status);
-        log::info!(target: ASKED, "status: {}", verdict.health.name());
+        let verdict = judge_health(&engine, &status);
+        log::info!(target: STATUS_REPORT, "status: {}", verdict.health.name());
         for reason in verdict.reasons {
-            log::info!(target: ASKED, "status: {}: {}", reason.code, reason.text);
+            log::info!(target: STATUS_REPORT, "status: {}: {}", reason.code, reason.text);
         }
-        let tasks = self.tasks.reports().into_iter().filter_map(|it| it.sentence());
-        for line in status.iter().flat_map(lines).chain(tasks) {
-            log::info!(target: ASKED, "status: {line}");
+        let tasks = self.tasks.reports().into_iter().filter_map(|it| it.describe());
+        for line in status.iter().flat_map(report_lines).chain(tasks) {
+            log::info!(target: STATUS_REPORT, "status: {line}");
         }
     }
 }
@@ -84,7 +84,7 @@ fn summary(status: &Status) -> String {
     format!("height {height}, seal {}, {peers} peers", seal.newest_index())
 }
 
-fn lines(status: &Status) -> Vec<String> {
+fn report_lines(status: &Status) -> Vec<String> {
     let mut lines = vec![summary(status)];
     let at = match (status.round, status.slot) {
         (Some(round), Some(slot)) => format!("round {round} slot {slot}"),

@@ -12,7 +12,8 @@ use hypernode_core::types::network::Network;
 use super::*;
 use crate::shell::memory::MemoryClass;
 
-/// Founders on loopback addresses of this process and test, in slots of one second that begin in the next.
+/// Founders on loopback addresses of this process and test, in slots of one second that begin in
+/// the next.
 fn network(place: u8, count: u8) -> Network {
     let process = std::process::id().to_be_bytes();
     let origin = SystemClock::start().now().wall.0 / 1000 + 1;

@@ -10,18 +10,18 @@ use crate::shell::telemetry::logging;
 
 impl Driver {
     /// Updates the state of the database, log and recorder jobs. Called on each loop iteration.
-    pub(super) fn watch_jobs(&self) {
+    pub(super) fn update_jobs(&self) {
         let engine = self.engine.borrow();
         self.tasks.set(Job::Database, engine.node().err().map(|it| it.cause.as_str()));
         let lost = logging::is_losing_lines().then_some("nobody reads it, or its disk is full");
         self.tasks.set(Job::Log, lost);
         if let Some(recorder) = engine.recorder() {
-            self.tasks.set(Job::Recorder, recorder.ended());
+            self.tasks.set(Job::Recorder, recorder.stop_reason());
         }
     }
 
     /// Updates the state of the dialler and ledger jobs from an event, before the core gets it.
-    pub(super) fn watch_event(&self, event: &Event) {
+    pub(super) fn update_jobs_from_event(&self, event: &Event) {
         match event {
             Event::DialFailed { why: why @ DialFailure::Busy, .. } => {
                 self.tasks.set(Job::Dialler, Some(&why.to_string()));
@@ -51,6 +51,6 @@ impl Driver {
         let Ok(node) = engine.node() else { return watch.rest() };
         let event = watch.look(node.ledger());
         drop(engine);
-        self.give(event);
+        self.handle_input(event);
     }
 }

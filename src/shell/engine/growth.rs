@@ -16,7 +16,7 @@ const CATCH_UP_ROUNDS: u64 = 3;
 
 /// The size of the database at one moment, and the round of the newest seal then.
 #[derive(Debug, Clone, Copy)]
-pub struct Sample {
+pub(crate) struct Sample {
     pub at: Monotonic,
     pub bytes: u64,
     pub sealed: Round,
@@ -25,20 +25,20 @@ pub struct Sample {
 /// Estimates a growth rate from samples of a size. Invariant: there are at most `SAMPLES_MAX`
 /// samples, oldest first.
 #[derive(Default)]
-pub struct Growth {
+pub(crate) struct Growth {
     samples: VecDeque<Sample>,
     step_ms: u64,
 }
 
 impl Growth {
     /// Whether it is time for a sample.
-    pub fn is_due(&self, now: Monotonic, round_ms: u64) -> bool {
+    pub(crate) fn is_due(&self, now: Monotonic, round_ms: u64) -> bool {
         let step_ms = self.step_ms.max(round_ms.min(HOUR_MS / 4));
         self.samples.back().is_none_or(|last| now.since(last.at) >= step_ms)
     }
 
     /// Adds a sample, and drops those that are no longer needed.
-    pub fn add(&mut self, sample: Sample, round_ms: u64) {
+    pub(crate) fn add(&mut self, sample: Sample, round_ms: u64) {
         let has_caught_up = |last: &Sample| {
             sample.sealed.0 > last.sealed.0 + sample.at.since(last.at) / round_ms + CATCH_UP_ROUNDS
         };
@@ -58,7 +58,7 @@ impl Growth {
 
     /// The growth in bytes per day, or `None` if it is too early to say. `pass_ms` is the time
     /// between two pruning passes, if the node prunes.
-    pub fn per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
+    pub(crate) fn per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
         let (first, last) = (self.samples.front()?, self.samples.back()?);
         let measured = last.at.since(first.at);
         if measured < (ROUNDS_MIN * round_ms).min(HOUR_MS).max(2 * pass_ms.unwrap_or(round_ms)) {

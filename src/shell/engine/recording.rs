@@ -1,7 +1,8 @@
-//! The files of a recording: all that the core is given, and a digest of each effect (`docs/operate/replay.md`).
+//! The files of a recording: all that the core is given, and a digest of each effect
+//! (`docs/operate/replay.md`).
 //!
-//! Each start of the process has a file. After its first line come entries: a length, a checksum, and postcard. Rare values are
-//! JSON within that, whose names let a newer program read them.
+//! Each start of the process has a file. After its first line come entries: a length, a checksum,
+//! and postcard. Rare values are JSON within that, whose names let a newer program read them.
 
 mod recorder;
 mod replay;
@@ -22,15 +23,16 @@ use hypernode_core::types::key::{KeyResult, PublicKey};
 use hypernode_core::types::sign::SignState;
 use serde::{Deserialize, Serialize};
 
-pub use recorder::{Noting, Recorder};
-pub use replay::{Difference, Replay, ReplayError};
+pub(crate) use recorder::{Recorder, RecordingReader};
+pub(crate) use replay::{Difference, Replay, ReplayError};
 
 const FIRST_LINE: &[u8] = b"hypernode recording 1\n";
 const EXTENSION: &str = "recording";
 
 #[derive(Serialize, Deserialize)]
 enum Entry {
-    /// The core is about to be opened. The rows of its database follow, by the names of their tables.
+    /// The core is about to be opened. The rows of its database follow, by the names of their
+    /// tables.
     Begin,
     Row(String, Vec<u8>, Vec<u8>),
     /// The core is opened. The string is a `Start` in JSON.

@@ -17,7 +17,8 @@ fn now(mono: u64) -> Now {
     Now { wall: Timestamp(1_000_000 + mono), mono: Monotonic(mono), synchronised: true }
 }
 
-/// The parts of an engine that knows no block, with its database and its sign state in these directories.
+/// The parts of an engine that knows no block, with its database and its sign state in these
+/// directories.
 pub fn parts(data: &Path, sign: &Path) -> Parts {
     let network = Rc::new(Network::test());
     let key = SecretKey::from_seed([1; 32]);

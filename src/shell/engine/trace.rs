@@ -14,7 +14,7 @@ const STEPS_MAX: usize = 12;
 /// What can happen to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stage {
+pub(crate) enum Stage {
     Accepted,
     Announced,
     InBlock,
@@ -25,7 +25,7 @@ pub enum Stage {
 /// One event in the life of a message. `height` is that of its block, and is set for `InBlock`,
 /// `LostInFork` and `Sealed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TraceStep {
+pub(crate) struct TraceStep {
     pub at: Timestamp,
     pub step: Stage,
     pub height: Option<Height>,
@@ -33,7 +33,7 @@ pub struct TraceStep {
 
 /// The history of recent messages, from acceptance to seal.
 #[derive(Default)]
-pub struct Trace {
+pub(crate) struct Trace {
     steps: BTreeMap<TxId, Vec<TraceStep>>,
     /// The eviction order, oldest first. Invariant: it holds each key of `steps` exactly once.
     order: VecDeque<TxId>,
@@ -44,7 +44,7 @@ pub struct Trace {
 
 impl Trace {
     /// Records a note of the core, if it says that messages were accepted or moved.
-    pub fn note(&mut self, at: Timestamp, note: &Note) {
+    pub(crate) fn record_note(&mut self, at: Timestamp, note: &Note) {
         if let Note::MessageAccepted { id } = note {
             self.add(*id, TraceStep { at, step: Stage::Accepted, height: None });
         }
@@ -56,13 +56,13 @@ impl Trace {
     }
 
     /// Records that these messages were announced to a peer.
-    pub fn announce(&mut self, at: Timestamp, ids: &[TxId]) {
+    pub(crate) fn record_announced(&mut self, at: Timestamp, ids: &[TxId]) {
         ids.iter()
             .for_each(|id| self.add(*id, TraceStep { at, step: Stage::Announced, height: None }));
     }
 
     /// Records the time if the sealed height has risen. Called after each event.
-    pub fn seal(&mut self, at: Timestamp, height: Height) {
+    pub(crate) fn record_sealed_height(&mut self, at: Timestamp, height: Height) {
         if let Some(before) = self.sealed.replace(height).filter(|it| *it < height) {
             if self.seals.len() == MESSAGES_MAX {
                 self.seals.pop_front();
@@ -72,7 +72,7 @@ impl Trace {
     }
 
     /// The recorded steps of a message, oldest first.
-    pub fn steps(&self, id: &TxId) -> Vec<TraceStep> {
+    pub(crate) fn steps(&self, id: &TxId) -> Vec<TraceStep> {
         let mut steps = self.steps.get(id).cloned().unwrap_or_default();
         let last_move = steps.iter().rfind(|it| it.height.is_some());
         let height = last_move.filter(|it| it.step == Stage::InBlock).and_then(|it| it.height);
@@ -117,21 +117,21 @@ mod tests {
             let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
             Note::MessagesMoved { point, ids: vec![id], is_undone }
         };
-        trace.seal(Timestamp(0), Height(4));
-        trace.note(Timestamp(1), &Note::MessageAccepted { id });
-        (2..4).for_each(|at| trace.announce(Timestamp(at), &[id]));
-        trace.note(Timestamp(4), &moved(5, false));
-        trace.note(Timestamp(5), &moved(5, true));
-        trace.seal(Timestamp(6), Height(5));
+        trace.record_sealed_height(Timestamp(0), Height(4));
+        trace.record_note(Timestamp(1), &Note::MessageAccepted { id });
+        (2..4).for_each(|at| trace.record_announced(Timestamp(at), &[id]));
+        trace.record_note(Timestamp(4), &moved(5, false));
+        trace.record_note(Timestamp(5), &moved(5, true));
+        trace.record_sealed_height(Timestamp(6), Height(5));
         assert_eq!(trace.steps(&id).last().unwrap().step, Stage::LostInFork);
-        trace.note(Timestamp(7), &moved(6, false));
-        trace.seal(Timestamp(8), Height(7));
+        trace.record_note(Timestamp(7), &moved(6, false));
+        trace.record_sealed_height(Timestamp(8), Height(7));
         assert_eq!(
             trace.steps(&id).iter().map(|it| it.at.0).collect::<Vec<_>>(),
             [1, 2, 4, 5, 7, 8]
         );
         for number in 0..MESSAGES_MAX {
-            trace.announce(Timestamp(9), &[TxId(hash("other", &[&number.to_be_bytes()]))]);
+            trace.record_announced(Timestamp(9), &[TxId(hash("other", &[&number.to_be_bytes()]))]);
         }
         assert_eq!((trace.steps(&id), trace.steps.len()), (Vec::new(), MESSAGES_MAX));
     }

@@ -11,12 +11,12 @@ use smol::{Async, Timer};
 
 /// The delay before a child's exit is reported. A signal to our process group ends the child just
 /// before us, which should not be logged as a failure.
-const QUIET: Duration = Duration::from_millis(200);
+const EXIT_REPORT_DELAY: Duration = Duration::from_millis(200);
 
 /// A child process that is killed on drop.
-struct Running(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Running {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // Ignore errors: the child may have exited already.
         let _ = self.0.kill().and_then(|()| self.0.wait());
@@ -24,10 +24,10 @@ impl Drop for Running {
 }
 
 /// Runs a command until it ends or the future is dropped, and returns how it has ended.
-pub async fn run_once(command: &mut Command) -> String {
+pub(crate) async fn run_once(command: &mut Command) -> String {
     let how =
         run(command).await.map_or_else(|error| error.to_string(), |status| status.to_string());
-    Timer::after(QUIET).await;
+    Timer::after(EXIT_REPORT_DELAY).await;
     format!("its process has ended ({how})")
 }
 
@@ -39,7 +39,7 @@ async fn run(command: &mut Command) -> io::Result<ExitStatus> {
     let started = command.stdin(OwnedFd::from(theirs)).spawn();
     // `command` still holds the child's end of the socket, which would prevent EOF.
     command.stdin(Stdio::null());
-    let mut running = Running(started?);
+    let mut running = KillOnDrop(started?);
     while ours.read(&mut [0]).await? > 0 {}
     running.0.wait()
 }

@@ -1,5 +1,5 @@
-//! The clocks of the machine: wall time, monotonic time, and whether the kernel or systemd calls the wall time
-//! synchronised (`docs/protocol.md` §3). What follows from that, the core decides.
+//! The clocks of the machine: wall time, monotonic time, and whether the kernel or systemd calls
+//! the wall time synchronised (`docs/protocol.md` §3). What follows from that, the core decides.
 
 #![allow(unsafe_code, reason = "the kernel's clock state is read by one call to the C library")]
 
@@ -68,8 +68,8 @@ unsafe extern "C" {
 
 fn kernel_is_synchronised() -> bool {
     let mut timex = Timex([0; 512]);
-    // SAFETY: the call writes a `struct timex`, for which there is room. Its first field, the modes, is 0: nothing is
-    // set. All that is read of it is the return value.
+    // SAFETY: the call writes a `struct timex`, for which there is room. Its first field, the
+    // modes, is 0: nothing is set. All that is read of it is the return value.
     let state = unsafe { adjtimex(&mut timex) };
     (0..TIME_ERROR).contains(&state)
 }

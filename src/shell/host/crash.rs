@@ -1,13 +1,15 @@
 //! Crash injection: lets a test kill the process at each write to disk, one after another.
 //!
-//! [`point`] stands before, within and after each write of the store and of the sign state, and in the driver between
-//! what is written and what is sent. A process started with `HYPERNODE_CRASH_AT=k` aborts at the k-th point that it
-//! comes to, from 1, as a power cut or a kill would end it: nothing is closed, flushed or dropped. A test runs the same
-//! work with k = 1, 2, 3 … until one run ends by itself. Builds without debug assertions, which is all that is
+//! [`point`] stands before, within and after each write of the store and of the sign state, and in
+//! the driver between what is written and what is sent. A process started with
+//! `HYPERNODE_CRASH_AT=k` aborts at the k-th point that it comes to, from 1, as a power cut or a
+//! kill would end it: nothing is closed, flushed or dropped. A test runs the same work with k = 1,
+//! 2, 3 … until one run ends by itself. Builds without debug assertions, which is all that is
 //! released, have none of this.
 //!
-//! A node also writes when it starts and stops, to note its outage. With `HYPERNODE_CRASH_AFTER=FILE`, points count only while that
-//! file exists, so a test can leave those writes out.
+//! A node also writes when it starts and stops, to note its outage. With
+//! `HYPERNODE_CRASH_AFTER=FILE`, points count only while that file exists, so a test can leave
+//! those writes out.
 
 use std::path::Path;
 use std::sync::OnceLock;

@@ -1,4 +1,5 @@
-//! The process of a node: its limit of open files, the signals that control it, and its tie to another process.
+//! The process of a node: its limit of open files, the signals that control it, and its tie to
+//! another process.
 
 use std::fs;
 use std::io;
@@ -18,7 +19,7 @@ pub fn open_files_max() -> Option<u64> {
 /// The bytes that this process has written to disk, which measure the wear on an SD card. The file
 /// system's own writes are not included. `None` if the kernel does not count them.
 pub fn bytes_written() -> Option<u64> {
-    written(&fs::read_to_string("/proc/self/io").ok()?)
+    parse_write_bytes(&fs::read_to_string("/proc/self/io").ok()?)
 }
 
 /// Milliseconds of CPU time that this process has used.
@@ -28,14 +29,15 @@ pub(crate) fn cpu_ms() -> u64 {
         + u64::try_from(used.tv_nsec).unwrap_or(0) / 1_000_000
 }
 
-/// The memory of this process, without the pages of files, which the kernel takes back when it needs them.
+/// The memory of this process, without the pages of files, which the kernel takes back when it
+/// needs them.
 pub(crate) fn memory_bytes() -> Option<u64> {
     let text = fs::read_to_string("/proc/self/status").ok()?;
     let kib = text.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     kib.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
-fn written(text: &str) -> Option<u64> {
+fn parse_write_bytes(text: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
 }
 
@@ -81,9 +83,11 @@ pub enum Tie {
 }
 
 impl Tie {
-    /// Ties this process to another: killed with it when that is the parent, asked to stop otherwise.
+    /// Ties this process to another: killed with it when that is the parent, asked to stop
+    /// otherwise.
     ///
-    /// The kernel acts when the *thread* that started us ends: a parent starts its nodes from its main thread.
+    /// The kernel acts when the *thread* that started us ends: a parent starts its nodes from its
+    /// main thread.
     pub fn to(process: u32) -> io::Result<Tie> {
         let Some(pid) = i32::try_from(process).ok().and_then(Pid::from_raw) else {
             return Ok(Tie::None);
@@ -120,7 +124,7 @@ mod tests {
     #[test]
     fn written_bytes_are_those_that_reach_a_disk() {
         let text = "wchar: 900\nwrite_bytes: 4096\ncancelled_write_bytes: 7\n";
-        assert_eq!(written(text), Some(4096));
-        assert_eq!(written("wchar: 900\n"), None);
+        assert_eq!(parse_write_bytes(text), Some(4096));
+        assert_eq!(parse_write_bytes("wchar: 900\n"), None);
     }
 }

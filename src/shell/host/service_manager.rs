@@ -1,4 +1,5 @@
-//! The service manager (systemd): tells it when the node is ready or stops, answers its watchdog, and shows a line of status.
+//! The service manager (systemd): tells it when the node is ready or stops, answers its watchdog,
+//! and shows a line of status.
 
 use std::io;
 use std::os::unix::net::UnixDatagram;
@@ -15,7 +16,7 @@ const START_STEP_TIMEOUT_US: u32 = 300_000_000;
 pub struct ServiceManager {
     watchdog_interval_ms: Option<u64>,
     last_watchdog_ping: Option<Monotonic>,
-    shown: Option<Monotonic>,
+    last_status_update: Option<Monotonic>,
     line: String,
     is_ready_sent: bool,
 }
@@ -31,7 +32,7 @@ impl ServiceManager {
         ServiceManager {
             watchdog_interval_ms,
             last_watchdog_ping: None,
-            shown: None,
+            last_status_update: None,
             line,
             is_ready_sent: true,
         }
@@ -39,24 +40,24 @@ impl ServiceManager {
 
     /// Reports that a start-up step begins, and extends systemd's timeout for it.
     pub fn starting(&self, step: &str) {
-        tell(NotifyState::Status(step));
-        tell(NotifyState::ExtendTimeoutUsec(START_STEP_TIMEOUT_US));
+        notify(NotifyState::Status(step));
+        notify(NotifyState::ExtendTimeoutUsec(START_STEP_TIMEOUT_US));
     }
 
     /// Reports that the node is ready. This is retried until delivered, since systemd would
     /// otherwise kill the node.
     pub fn ready(&mut self) {
-        self.is_ready_sent = tell(NotifyState::Ready);
+        self.is_ready_sent = notify(NotifyState::Ready);
     }
 
     /// Reports that the configuration is being reloaded. Call [`ServiceManager::ready`] afterwards.
     pub fn reloading(&self) {
-        tell(NotifyState::Reloading);
+        notify(NotifyState::Reloading);
     }
 
     /// Reports that the node is shutting down.
     pub fn stopping(&self) {
-        tell(NotifyState::Stopping);
+        notify(NotifyState::Stopping);
     }
 
     /// Pings the watchdog and updates the status line, each if it is due. Called on each iteration
@@ -69,13 +70,13 @@ impl ServiceManager {
             |last: Option<Monotonic>, every| last.is_none_or(|last| now.since(last) >= every);
         if self.watchdog_interval_ms.is_some_and(|every| is_due(self.last_watchdog_ping, every)) {
             self.last_watchdog_ping = Some(now);
-            tell(NotifyState::Watchdog);
+            notify(NotifyState::Watchdog);
         }
-        if is_due(self.shown, STATUS_EVERY_MS) {
-            self.shown = Some(now);
+        if is_due(self.last_status_update, STATUS_EVERY_MS) {
+            self.last_status_update = Some(now);
             let line = line();
             if self.line != line {
-                tell(NotifyState::Status(&line));
+                notify(NotifyState::Status(&line));
                 self.line = line;
             }
         }
@@ -91,7 +92,7 @@ impl Default for ServiceManager {
 /// Notifies the service manager, if there is one. Returns false if its socket is full. Unlike
 /// `sd_notify::notify` this never blocks, so a hung manager cannot stall the node.
 #[allow(clippy::disallowed_methods, reason = "the service manager names its socket there")]
-fn tell(state: NotifyState<'_>) -> bool {
+fn notify(state: NotifyState<'_>) -> bool {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return true };
     let send = || {
         let socket = UnixDatagram::unbound()?;

@@ -1,4 +1,5 @@
-//! Supervises what runs beside the core. Each job has one policy, and a row in `docs/internals/failures.md`.
+//! Supervises what runs beside the core. Each job has one policy, and a row in
+//! `docs/internals/failures.md`.
 //!
 //! A task can only end by returning the cause, so none ends unnoticed. A panic ends the process.
 
@@ -14,7 +15,7 @@ use super::clock::SystemClock;
 
 /// A supervised part of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Job {
+pub(crate) enum Job {
     Listener,
     Handshakes,
     Dialler,
@@ -46,7 +47,7 @@ enum Policy {
 
 /// The status of a supervised job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TaskReport {
+pub(crate) struct TaskReport {
     pub name: String,
     /// How often the job was restarted since the process started.
     pub restarts: u64,
@@ -56,11 +57,11 @@ pub struct TaskReport {
 
 /// The supervisor of a node's jobs. Clones share their state.
 #[derive(Clone, Default)]
-pub struct Tasks(Rc<RefCell<BTreeMap<Job, TaskReport>>>);
+pub(crate) struct Tasks(Rc<RefCell<BTreeMap<Job, TaskReport>>>);
 
 impl Job {
     /// The job's name in reports, and what happens when it fails.
-    fn rule(self) -> (&'static str, Policy) {
+    fn name_and_policy(self) -> (&'static str, Policy) {
         let accepting = Policy::Restart { pause_ms: 100, budget: 4 };
         let slowly = Policy::Restart { pause_ms: 1_000, budget: 6 };
         match self {
@@ -83,7 +84,7 @@ impl Job {
 
 impl Tasks {
     /// Runs a job on an executor, until the task is dropped.
-    pub fn spawn(
+    pub(crate) fn spawn(
         &self,
         executor: &LocalExecutor<'static>,
         job: Job,
@@ -94,8 +95,9 @@ impl Tasks {
     }
 
     /// Runs a job as its policy says. An attempt returns why it has ended.
-    pub async fn run(&self, job: Job, mut attempt: impl AsyncFnMut() -> String) {
-        let ((name, policy), clock, mut in_a_row) = (job.rule(), SystemClock::start(), 0);
+    pub(crate) async fn run(&self, job: Job, mut attempt: impl AsyncFnMut() -> String) {
+        let ((name, policy), clock, mut in_a_row) =
+            (job.name_and_policy(), SystemClock::start(), 0);
         loop {
             self.set(job, None);
             let begun = clock.now().mono;
@@ -121,8 +123,8 @@ impl Tasks {
 
     /// Marks a job as down with a cause, or as working with `None`. Jobs without a task of their
     /// own call only this.
-    pub fn set(&self, job: Job, down: Option<&str>) {
-        let ((name, policy), mut reports) = (job.rule(), self.0.borrow_mut());
+    pub(crate) fn set(&self, job: Job, down: Option<&str>) {
+        let ((name, policy), mut reports) = (job.name_and_policy(), self.0.borrow_mut());
         let new = || TaskReport { name: name.to_owned(), restarts: 0, down: None };
         let report = reports.entry(job).or_insert_with(new);
         if report.down.as_deref() != down {
@@ -132,21 +134,21 @@ impl Tasks {
     }
 
     /// Describes the failure of a job without which the node must exit, if there is one.
-    pub fn fatal(&self) -> Option<String> {
+    pub(crate) fn fatal_failure(&self) -> Option<String> {
         let reports = self.0.borrow();
-        let mut needed = reports.iter().filter(|(job, _)| job.rule().1 == Policy::End);
-        needed.find_map(|(_, it)| it.down.as_ref().and(it.sentence()))
+        let mut needed = reports.iter().filter(|(job, _)| job.name_and_policy().1 == Policy::End);
+        needed.find_map(|(_, it)| it.down.as_ref().and(it.describe()))
     }
 
     /// The status of each job of this node.
-    pub fn reports(&self) -> Vec<TaskReport> {
+    pub(crate) fn reports(&self) -> Vec<TaskReport> {
         self.0.borrow().values().cloned().collect()
     }
 }
 
 impl TaskReport {
     /// Describes the job's failure or restarts for the owner. `None` if there is neither.
-    pub fn sentence(&self) -> Option<String> {
+    pub(crate) fn describe(&self) -> Option<String> {
         let TaskReport { name, restarts, down } = self;
         match down {
             Some(cause) => Some(format!("{name} is down: {cause}")),
@@ -173,10 +175,10 @@ mod tests {
         };
         let begun = async { has_begun.recv().await.unwrap_or_default() };
         smol::block_on(smol::future::or(tasks.run(Job::Listener, fails_twice), begun));
-        assert_eq!(tasks.reports()[0].sentence().unwrap(), "listener runs; restarts: 2");
-        assert_eq!(tasks.fatal(), None);
+        assert_eq!(tasks.reports()[0].describe().unwrap(), "listener runs; restarts: 2");
+        assert_eq!(tasks.fatal_failure(), None);
         smol::block_on(tasks.run(Job::Uplink, async || "a bug".to_owned()));
-        assert_eq!(tasks.fatal().unwrap(), "uplink is down: a bug");
+        assert_eq!(tasks.fatal_failure().unwrap(), "uplink is down: a bug");
     }
 
     #[test]
@@ -192,7 +194,7 @@ mod tests {
         // The match names each job, so its text is their list.
         let rules = source.lines().filter(|it| it.trim_start().starts_with("Job::"));
         let names: Vec<&str> = rules.filter_map(|it| it.split('"').nth(1)).collect();
-        assert!(names.contains(&Job::Recorder.rule().0));
+        assert!(names.contains(&Job::Recorder.name_and_policy().0));
         for name in names {
             assert!(rows.iter().any(|row| row[0].contains(&format!("`{name}`"))), "no row: {name}");
         }

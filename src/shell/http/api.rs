@@ -231,7 +231,7 @@ impl Api {
     }
 
     /// Records a message between this node and a peer, for the page's picture of the traffic.
-    pub(crate) fn saw(&self, peer: PeerId, message: &Message, is_sent: bool) {
+    pub(crate) fn record_traffic(&self, peer: PeerId, message: &Message, is_sent: bool) {
         if self.port.accepting.is_some() {
             let clock = &self.service.context.clock;
             self.service.traffic.borrow_mut().record(clock, peer, is_sent, message);

@@ -16,7 +16,7 @@ use rustix::process::Pid;
 /// The longest answer that a command reads. 512 headers take 0.5 MiB.
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The default time limit of a whole request.
-pub(crate) const TIME: Duration = Duration::from_secs(10);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the node answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub enum ClientError {
 
 /// Sends a GET to a node's socket.
 pub fn get(socket: &Path, path: &str) -> Result<Answer, ClientError> {
-    ask(socket, path, None, None, TIME)
+    ask(socket, path, None, None, DEFAULT_TIMEOUT)
 }
 
 /// Sends a POST to a node's socket. Requests with the same idempotency `key` take effect once.
@@ -54,7 +54,7 @@ pub fn post(
     key: Option<&str>,
     body: &[u8],
 ) -> Result<Answer, ClientError> {
-    ask(socket, path, key, Some(body), TIME)
+    ask(socket, path, key, Some(body), DEFAULT_TIMEOUT)
 }
 
 /// Sends a GET, or a POST if there is a body, and waits at most `time` for the answer.
@@ -80,7 +80,7 @@ pub(crate) struct Remote {
 
 impl Remote {
     /// The address to connect to, as `HOST:PORT`. The default port is 80.
-    pub(crate) fn place(&self) -> String {
+    pub(crate) fn host_and_port(&self) -> String {
         let has_port = self.host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
         if has_port { self.host.clone() } else { format!("{}:80", self.host) }
     }
@@ -94,10 +94,11 @@ impl Remote {
         body: Option<&[u8]>,
         time: Duration,
     ) -> Result<Answer, ClientError> {
-        let (deadline, place) = (Instant::now() + time, self.place());
+        let (deadline, place) = (Instant::now() + time, self.host_and_port());
         let mut stream = Err(io::ErrorKind::NotFound.into());
         for address in place.to_socket_addrs().map_err(ClientError::Io)? {
-            stream = stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIME / 2));
+            stream = stream
+                .or_else(|_: io::Error| TcpStream::connect_timeout(&address, DEFAULT_TIMEOUT / 2));
         }
         let bearer = self.token.as_ref().map(|it| format!("Bearer {it}"));
         let mut headers = vec![("Host", self.host.as_str())];
@@ -144,8 +145,8 @@ fn exchange(
 }
 
 /// The process that answers on a socket.
-pub(crate) fn process_of(socket: &Path) -> Result<Pid, ClientError> {
-    let peer = sockopt::socket_peercred(connect(socket, TIME)?);
+pub(crate) fn server_pid(socket: &Path) -> Result<Pid, ClientError> {
+    let peer = sockopt::socket_peercred(connect(socket, DEFAULT_TIMEOUT)?);
     Ok(peer.map_err(io::Error::from)?.pid)
 }
 

@@ -53,17 +53,17 @@ pub use members::{
     RequestDocument,
 };
 pub(crate) use outages::{OutageDocument, OutagesDocument, UndecidedDocument};
-pub(crate) use overview::{OverviewDocument, Sighting, TrafficKind, without_places};
+pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
 pub(crate) use presence::DaysDocument;
 pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
-pub(crate) use record_search::{Part, RecordSearch, RecordsPage};
+pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage};
 pub(crate) use round::{JudgedRound, JudgedSlot, SlotOutcome};
 pub use round::{RoundDocument, SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
 pub(crate) use space::{RootDocument, SpaceDocument, SpacesDocument};
-pub(crate) use vote::called;
+pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 
@@ -211,7 +211,8 @@ impl<T: Serialize> Document<T> {
     }
 }
 
-/// The health of a node with this status, or with this failure of its storage. Its document is `hypernode.health/1`.
+/// The health of a node with this status, or with this failure of its storage. Its document is
+/// `hypernode.health/1`.
 pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
     match status {
         Ok(status) => health::judge(status),
@@ -221,7 +222,7 @@ pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
 
 /// Like [`verdict`], but also judges what [`Status`] has no field for: a newcomer's admission, open
 /// ports, the disk's reserve, and the tasks that run beside the core.
-pub(crate) fn health_of(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
+pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
     match (status, engine.node()) {
         (Ok(status), Ok(node)) => {
             let mut verdict =

@@ -1,8 +1,8 @@
 //! One established connection: a task that reads and one that writes (`docs/protocol.md` §11).
 //!
-//! Reading waits while the driver has not taken the last message, so that a fast peer fills its own socket and not our
-//! memory. It also waits as `read_rate_limit` says, so that no peer keeps us busy. Writing never makes the driver wait: a peer
-//! that does not read what we send is closed.
+//! Reading waits while the driver has not taken the last message, so that a fast peer fills its own
+//! socket and not our memory. It also waits as `read_rate_limit` says, so that no peer keeps us
+//! busy. Writing never makes the driver wait: a peer that does not read what we send is closed.
 
 use std::cell::Cell;
 use std::net::Shutdown;
@@ -119,7 +119,8 @@ impl Drop for QueuedBytes {
 }
 
 impl Connection {
-    /// Starts the tasks of a connection. Its events go to `events`, with its number. Extensions are skipped.
+    /// Starts the tasks of a connection. Its events go to `events`, with its number. Extensions are
+    /// skipped.
     pub fn start(
         executor: &LocalExecutor<'static>,
         peer: PeerId,

@@ -1,12 +1,14 @@
 //! Connection limits for peers that have not identified themselves yet, and the record of failed
 //! connection attempts.
 //!
-//! Anybody can open TCP connections and say nothing. Each takes a socket and some memory, so their number has a limit. But when
-//! newcomers are turned away at the limit, some dozens of idle connections keep everybody else out: masternodes lose their
-//! peers one by one and the network stops sealing. Who is a masternode is known only after the handshake and the signed hello.
-//! So an accepted connection passes three stages, each with a limit of its own. A newcomer always gets in, and when there are
-//! too many in a stage one of the others is evicted (`p2p::peers::eviction` says which: not the newest connection from the
-//! address of a registered masternode, and else the oldest).
+//! Anybody can open TCP connections and say nothing. Each takes a socket and some memory, so their
+//! number has a limit. But when newcomers are turned away at the limit, some dozens of idle
+//! connections keep everybody else out: masternodes lose their peers one by one and the network
+//! stops sealing. Who is a masternode is known only after the handshake and the signed hello. So an
+//! accepted connection passes three stages, each with a limit of its own. A newcomer always gets
+//! in, and when there are too many in a stage one of the others is evicted (`p2p::peers::eviction`
+//! says which: not the newest connection from the address of a registered masternode, and else the
+//! oldest).
 //!
 //! | stage | ends with | limit | deadline | counted by |
 //! |---|---|---|---|---|
@@ -14,15 +16,18 @@
 //! | no hello yet | signature holds: comes with the end of the handshake | `Limits::greeting`: 32 or 64 | 10 s | core |
 //! | observer; masternode | - | `Limits::observers`; `Limits::accepted` | - | core |
 //!
-//! What that gives an honest peer: say 1,000 addresses keep one idle connection each, and come back 10 s after we closed it. With
-//! T seconds between accepting a connection and evicting it, 1,000 · T / (T + 10) are pending. At the limit of 256, T is 3.4 s. That
-//! is enough for a masternode that comes from another address than the registered one, over a slow line (0.3 s for a round trip)
-//! and on a slow board: it needs some 0.7 s. If they finish the handshake and say no hello, T is 0.7 s with a limit of 64 and
-//! 0.3 s with 32, for what takes no round trip. If they come back at once, 1,280 connections a second leave 0.2 s; a
-//! masternode that fails tries again after 0.5 s, then 1 s, up to every 30 s. Masternodes that come from their registered
-//! address do not depend on any of this.
+//! What that gives an honest peer: say 1,000 addresses keep one idle connection each, and come back
+//! 10 s after we closed it. With T seconds between accepting a connection and evicting it, 1,000 ·
+//! T / (T + 10) are pending. At the limit of 256, T is 3.4 s. That is enough for a masternode that
+//! comes from another address than the registered one, over a slow line (0.3 s for a round trip)
+//! and on a slow board: it needs some 0.7 s. If they finish the handshake and say no hello, T is
+//! 0.7 s with a limit of 64 and 0.3 s with 32, for what takes no round trip. If they come back at
+//! once, 1,280 connections a second leave 0.2 s; a masternode that fails tries again after 0.5 s,
+//! then 1 s, up to every 30 s. Masternodes that come from their registered address do not depend on
+//! any of this.
 //!
-//! Dialled connections are counted apart, so that nobody outside can use up what we need to reach others.
+//! Dialled connections are counted apart, so that nobody outside can use up what we need to reach
+//! others.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -70,7 +75,7 @@ pub struct PendingHandshake {
     limits: Rc<ConnectionLimits>,
     number: u64,
     ip: IpAddr,
-    stands: Receiver<Infallible>,
+    eviction: Receiver<Infallible>,
 }
 
 /// The record of connection attempts that have failed since the process started.
@@ -131,7 +136,7 @@ impl ConnectionLimits {
                 pending.remove(&evicted);
             }
         }
-        PendingHandshake { limits: Rc::clone(self), number, ip, stands }
+        PendingHandshake { limits: Rc::clone(self), number, ip, eviction: stands }
     }
 }
 
@@ -150,7 +155,7 @@ impl PendingHandshake {
     /// Completes when this handshake is evicted in favour of another.
     pub async fn evicted(&self) {
         // Nothing is ever sent: this returns when the sender is dropped.
-        let _ = self.stands.recv().await;
+        let _ = self.eviction.recv().await;
     }
 }
 
@@ -219,7 +224,7 @@ mod tests {
     }
 
     fn is_evicted(handshake: &PendingHandshake) -> bool {
-        handshake.stands.is_closed()
+        handshake.eviction.is_closed()
     }
 
     #[test]

@@ -1,8 +1,10 @@
-//! Finds out for the core what it needs to reach other nodes and to be reached: the addresses of names, of this machine and of its
-//! neighbours, and whether the router opens our port (`docs/protocol.md` §18).
+//! Finds out for the core what it needs to reach other nodes and to be reached: the addresses of
+//! names, of this machine and of its neighbours, and whether the router opens our port
+//! (`docs/protocol.md` §18).
 //!
-//! All of it runs in tasks beside the driver's loop, which only receives the results. Nothing here fails for good: after a power cut the
-//! board is up minutes before its router, so everything is simply tried again.
+//! All of it runs in tasks beside the driver's loop, which only receives the results. Nothing here
+//! fails for good: after a power cut the board is up minutes before its router, so everything is
+//! simply tried again.
 
 mod neighbours;
 pub mod port_mapping;
@@ -53,7 +55,8 @@ pub struct Discoverer {
 }
 
 impl Discoverer {
-    /// Starts the tasks for the node with this key. A node that listens on loopback has neither router nor neighbours.
+    /// Starts the tasks for the node with this key. A node that listens on loopback has neither
+    /// router nor neighbours.
     pub fn start(
         executor: &Rc<LocalExecutor<'static>>,
         options: DiscoveryOptions,
@@ -118,7 +121,8 @@ impl Drop for Discoverer {
     }
 }
 
-/// Reports our address in one family and the router's answer. It repeats the report, because a core that was opened again has forgotten it.
+/// Reports our address in one family and the router's answer. It repeats the report, because a core
+/// that was opened again has forgotten it.
 async fn watch_uplink(
     listen: Endpoint,
     family: Family,
@@ -162,7 +166,7 @@ async fn watch_uplink(
 
 async fn ask_router(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {
     match mapper.zip(route::router(Family::of(local), port_mapping::ROUTER_PORT)) {
-        Some((mapper, router)) => mapper.keep(local, router).await,
+        Some((mapper, router)) => mapper.renew_if_due(local, router).await,
         None => Mapping::NotAsked,
     }
 }

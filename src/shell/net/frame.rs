@@ -20,7 +20,8 @@ const SEALS: u8 = 23;
 const STATE: u8 = 25;
 const PAST: u8 = 101;
 
-/// The large answers that a peer owes us. Shared between the side that sends and the side that reads.
+/// The large answers that a peer owes us. Shared between the side that sends and the side that
+/// reads.
 #[derive(Clone, Default)]
 pub struct Owed(Rc<Counts>);
 
@@ -62,50 +63,20 @@ impl Owed {
     /// If an outgoing message requests a large response, allows the peer to send one.
     pub fn asked(&self, message: &Message) {
         match message {
-            Message::WantHeaders { .. } | Message::WantAncestors { .. } => add(&self.0.headers),
-            Message::WantBodies { .. } => add(&self.0.bodies),
-            Message::WantSeals { .. } => add(&self.0.seals),
-            Message::WantState { .. } => add(&self.0.states),
-            Message::WantPast { .. } => add(&self.0.past),
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::Messages(_)
-            | Message::NewBlock { .. }
-            | Message::Bodies { .. }
-            | Message::Find { .. }
-            | Message::Intersect { .. }
-            | Message::Headers { .. }
-            | Message::Gone { .. }
-            | Message::Proposal(_)
-            | Message::Vote(_)
-            | Message::WantVotes { .. }
-            | Message::Votes(_)
-            | Message::Prepared(_)
-            | Message::Seals { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::Past { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_) => {}
+            Message::WantHeaders { .. } | Message::WantAncestors { .. } => {
+                increment(&self.0.headers)
+            }
+            Message::WantBodies { .. } => increment(&self.0.bodies),
+            Message::WantSeals { .. } => increment(&self.0.seals),
+            Message::WantState { .. } => increment(&self.0.states),
+            Message::WantPast { .. } => increment(&self.0.past),
+            _ => {}
         }
     }
 
     /// Counts a large response against our outstanding requests. Returns false if it is
     /// unsolicited. Other kinds of frames always pass.
-    fn settle(&self, kind: u8) -> bool {
+    fn accept_response(&self, kind: u8) -> bool {
         let count = match kind {
             BODIES => &self.0.bodies,
             HEADERS => &self.0.headers,
@@ -120,7 +91,7 @@ impl Owed {
     }
 }
 
-fn add(count: &Cell<u32>) {
+fn increment(count: &Cell<u32>) {
     count.set(count.get().saturating_add(1));
 }
 
@@ -140,7 +111,8 @@ impl FrameDecoder {
         self.buffer.extend_from_slice(plain);
     }
 
-    /// The next message and the bytes of its frame; nothing when more plaintext is needed. Extensions are skipped.
+    /// The next message and the bytes of its frame; nothing when more plaintext is needed.
+    /// Extensions are skipped.
     pub fn take(&mut self) -> Result<Option<(Message, u32)>, DecodeError> {
         loop {
             match self.take_frame()? {
@@ -151,7 +123,8 @@ impl FrameDecoder {
         }
     }
 
-    /// The content and the bytes of the next frame of a known kind; nothing when more plaintext is needed.
+    /// The content and the bytes of the next frame of a known kind; nothing when more plaintext is
+    /// needed.
     pub(super) fn take_frame(&mut self) -> Result<Option<(Decoded, u32)>, DecodeError> {
         loop {
             debug_assert!(self.skip == 0 || self.head.is_none());
@@ -168,7 +141,7 @@ impl FrameDecoder {
             let Some((kind, length)) = self.head else {
                 let Some(head) = rest.first_chunk::<FRAME_HEAD>() else { return Ok(None) };
                 let (kind, length) = message::parse_head(*head).map_err(DecodeError::Frame)?;
-                if !self.owed.settle(kind) {
+                if !self.owed.accept_response(kind) {
                     return Err(DecodeError::Unasked(kind));
                 }
                 self.used += FRAME_HEAD;

@@ -1,13 +1,15 @@
 //! The queue of handshakes that wait to be computed, and its order.
 //!
-//! A handshake takes a node half a millisecond on a fast machine and ten on a small board. Whoever asks for one pays next to nothing: he may
-//! send random bytes and hang up. A thousand connections a second, which any machine can open, would keep a node from its blocks and
-//! votes. So handshakes of those who come to us are computed at a bounded rate, and begin only when the peer has sent its part: idle
-//! connections take nobody's turn.
+//! A handshake takes a node half a millisecond on a fast machine and ten on a small board. Whoever
+//! asks for one pays next to nothing: he may send random bytes and hang up. A thousand connections
+//! a second, which any machine can open, would keep a node from its blocks and votes. So handshakes
+//! of those who come to us are computed at a bounded rate, and begin only when the peer has sent
+//! its part: idle connections take nobody's turn.
 //!
 //! When several are waiting, opening more connections must not gain an advantage. The order is:
 //!
-//! 1. first from the group that has had the fewest turns lately: a /24 or /56, or the address of a registered masternode;
+//! 1. first from the group that has had the fewest turns lately: a /24 or /56, or the address of a
+//!    registered masternode;
 //! 2. among those, masternodes first;
 //! 3. among those, at random. Ordering by age would starve the same peers again and again: the
 //!    oldest have timed out when their turn comes, and there is always a newer one.
@@ -27,11 +29,12 @@ use super::token_bucket::{Rate, TokenBucket, now};
 
 /// The rate of inbound handshakes: at most a fifth of a small board's CPU. The burst covers all
 /// peers reconnecting after a power cut.
-const TURNS: Rate = Rate { units_per_second: 20, burst: 100 };
+const HANDSHAKE_RATE: Rate = Rate { units_per_second: 20, burst: 100 };
 /// The interval at which the turn counts of all groups are reset, which also bounds their memory.
 const RESET_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Addresses that share their turns: a registered masternode's is a group of its own, all others are grouped by their /24 or /56.
+/// Addresses that share their turns: a registered masternode's is a group of its own, all others
+/// are grouped by their /24 or /56.
 type AddressGroup = (bool, IpAddr);
 
 /// Handshakes that wait to be computed.
@@ -39,17 +42,22 @@ pub struct HandshakeQueue {
     /// The waiting handshakes by connection number, each with the channel that wakes it.
     waiting: RefCell<BTreeMap<u64, (IpAddr, Sender<()>)>>,
     /// Turns that each group has had lately.
-    had: RefCell<BTreeMap<AddressGroup, u32>>,
+    recent_turns: RefCell<BTreeMap<AddressGroup, u32>>,
     /// Hashes connection numbers into an unpredictable order, to break ties.
-    lots: RandomState,
+    tie_breaker: RandomState,
     /// Wakes the scheduler when a handshake joins the queue.
-    bell: (Sender<()>, Receiver<()>),
+    wakeup: (Sender<()>, Receiver<()>),
 }
 
 impl Default for HandshakeQueue {
     fn default() -> HandshakeQueue {
         let (waiting, had) = (RefCell::default(), RefCell::default());
-        HandshakeQueue { waiting, had, lots: RandomState::new(), bell: smol::channel::bounded(1) }
+        HandshakeQueue {
+            waiting,
+            recent_turns: had,
+            tie_breaker: RandomState::new(),
+            wakeup: smol::channel::bounded(1),
+        }
     }
 }
 
@@ -59,7 +67,7 @@ impl HandshakeQueue {
         let (sender, turn) = smol::channel::bounded(1);
         self.waiting.borrow_mut().insert(number, (ip, sender));
         // If the channel is full, a wake-up is already pending.
-        let _ = self.bell.0.try_send(());
+        let _ = self.wakeup.0.try_send(());
         let _ = turn.recv().await;
     }
 
@@ -71,18 +79,18 @@ impl HandshakeQueue {
     /// Lets waiting handshakes proceed at a limited rate, and never returns. `members` returns the
     /// registered addresses of masternodes.
     pub async fn give(&self, members: impl Fn() -> MemberAddresses) {
-        let mut bucket = TokenBucket::new(now(), TURNS.burst);
+        let mut bucket = TokenBucket::new(now(), HANDSHAKE_RATE.burst);
         let mut forget_at = now() + RESET_INTERVAL;
         loop {
-            let _ = self.bell.1.recv().await;
+            let _ = self.wakeup.1.recv().await;
             while let Some(turn) = self.next(&members()) {
                 let _ = turn.try_send(());
-                let wait = bucket.spend(now(), 1, TURNS);
+                let wait = bucket.spend(now(), 1, HANDSHAKE_RATE);
                 if !wait.is_zero() {
                     Timer::after(wait).await;
                 }
                 if now() >= forget_at {
-                    self.had.borrow_mut().clear();
+                    self.recent_turns.borrow_mut().clear();
                     forget_at = now() + RESET_INTERVAL;
                 }
             }
@@ -94,11 +102,11 @@ impl HandshakeQueue {
             true => (true, *ip),
             false => (false, subnet(*ip)),
         };
-        let (mut waiting, mut had) = (self.waiting.borrow_mut(), self.had.borrow_mut());
+        let (mut waiting, mut had) = (self.waiting.borrow_mut(), self.recent_turns.borrow_mut());
         let next = waiting.iter().map(|(number, (ip, _))| (*number, group(ip)));
         let (number, group) = next.min_by_key(|(number, group)| {
             let turns = had.get(group).copied().unwrap_or(0);
-            (turns, !group.0, self.lots.hash_one(number))
+            (turns, !group.0, self.tie_breaker.hash_one(number))
         })?;
         *had.entry(group).or_default() += 1;
         waiting.remove(&number).map(|(_, turn)| turn)

@@ -1,9 +1,11 @@
-//! The encrypted channel between two nodes, on byte buffers (`docs/protocol.md` §11): preambles in the clear, then
-//! Noise XX with both preambles as prologue, then records `u16 length ‖ ciphertext`.
+//! The encrypted channel between two nodes, on byte buffers (`docs/protocol.md` §11): preambles in
+//! the clear, then Noise XX with both preambles as prologue, then records
+//! `u16 length ‖ ciphertext`.
 //!
-//! No sockets and no time here. Who a peer is, is not settled here either: static keys are fresh in each process, and
-//! the identity is signed over the hash of the handshake. A [`Sealer`] and an [`Opener`] of one channel count their own
-//! records, so that reading and writing need not take turns.
+//! No sockets and no time here. Who a peer is, is not settled here either: static keys are fresh in
+//! each process, and the identity is signed over the hash of the handshake. A [`Sealer`] and an
+//! [`Opener`] of one channel count their own records, so that reading and writing need not take
+//! turns.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -67,7 +69,8 @@ pub enum NoiseError {
 #[derive(Clone)]
 pub struct StaticKey(Rc<Vec<u8>>);
 
-/// A handshake under way. Take `output` after each `input`, also after one that failed: the other side learns why.
+/// A handshake under way. Take `output` after each `input`, also after one that failed: the other
+/// side learns why.
 pub struct Handshake {
     role: Role,
     ours: Preamble,
@@ -97,7 +100,8 @@ pub struct Sealer {
     records: u64,
 }
 
-/// Turns records, in whatever pieces they come, into plaintext. Holds at most one record beyond what it was given.
+/// Turns records, in whatever pieces they come, into plaintext. Holds at most one record beyond
+/// what it was given.
 pub struct Opener {
     state: Rc<StatelessTransportState>,
     records: u64,
@@ -184,8 +188,9 @@ impl Handshake {
         }
     }
 
-    /// Lets a dialler deal with another dialler. Two dials between the same two ports that cross on the way make one connection,
-    /// and neither side learns that from TCP. Then both send a first message, and the one whose message is lower stays the dialler.
+    /// Lets a dialler deal with another dialler. Two dials between the same two ports that cross on
+    /// the way make one connection, and neither side learns that from TCP. Then both send a first
+    /// message, and the one whose message is lower stays the dialler.
     pub(super) fn allow_crossed_dials(&mut self) {
         self.may_be_crossed = self.role == Role::Dialler;
     }
@@ -204,7 +209,7 @@ impl Handshake {
     /// further bytes are passed on to the channel.
     pub fn input(&mut self, bytes: &[u8]) -> Result<Option<Channel>, NoiseError> {
         self.input.extend_from_slice(bytes);
-        if self.noise.is_none() && !self.meet()? {
+        if self.noise.is_none() && !self.read_preamble()? {
             return Ok(None);
         }
         loop {
@@ -222,7 +227,7 @@ impl Handshake {
 
     /// Checks as much of the peer's preamble as has arrived. Once it is complete, starts Noise and
     /// returns true.
-    fn meet(&mut self) -> Result<bool, NoiseError> {
+    fn read_preamble(&mut self) -> Result<bool, NoiseError> {
         if let Some(magic) = self.input.first_chunk::<4>() {
             let theirs = u32::from_be_bytes(*magic);
             if theirs != self.ours.magic {

@@ -1,15 +1,18 @@
 //! The read-rate limit: how fast each connection is read.
 //!
-//! The core counts the messages that a peer sends (`p2p::peers::Peer::spend`), but most of what a message costs a node is spent
-//! before the core sees it: waking up, asking the system for the bytes, opening records. And some of it the core never sees: a frame of a
-//! later version is skipped, however long it is, and may come as 65,536 records of one byte. So one stranger could keep a whole processor
-//! busy without sending a single message.
+//! The core counts the messages that a peer sends (`p2p::peers::Peer::spend`), but most of what a
+//! message costs a node is spent before the core sees it: waking up, asking the system for the
+//! bytes, opening records. And some of it the core never sees: a frame of a later version is
+//! skipped, however long it is, and may come as 65,536 records of one byte. So one stranger could
+//! keep a whole processor busy without sending a single message.
 //!
-//! Therefore each read is paid for when it is done, in units, and the next read waits until they are earned:
+//! Therefore each read is paid for when it is done, in units, and the next read waits until they
+//! are earned:
 //!
-//! 1. Strangers together earn a fixed amount, each an equal part of it. More strangers cost a node no more than one.
-//! 2. Those that have to wait are read together, ten times a second. A node that wakes up once for ten messages does a fraction of the
-//!    work that it has when each wakes it.
+//! 1. Strangers together earn a fixed amount, each an equal part of it. More strangers cost a node
+//!    no more than one.
+//! 2. Those that have to wait are read together, ten times a second. A node that wakes up once for
+//!    ten messages does a fraction of the work that it has when each wakes it.
 //! 3. A masternode earns more than it needs, for itself. It is read at once, unless it floods.
 //! 4. An inbound peer that has not identified itself gets just enough to do so, and no share of the
 //!    strangers' budget. Such connections are free to open, and a hundred of them would leave
@@ -88,7 +91,7 @@ impl Strangers {
     }
 
     /// Rounds `at` up to the next multiple of [`TICK`].
-    fn tick(&self, at: Instant) -> Instant {
+    fn round_up_to_tick(&self, at: Instant) -> Instant {
         let passed = at.saturating_duration_since(self.start).as_millis();
         let ticks = u32::try_from(passed.div_ceil(TICK.as_millis())).unwrap_or(u32::MAX);
         self.start + TICK * ticks
@@ -123,7 +126,8 @@ impl ReadRateLimit {
         } else if before == PeerClass::Stranger {
             self.strangers.count.set(count - 1);
         } else if class == PeerClass::Masternode {
-            // Its first messages come together with its hello, and may have been charged at the rate for unknown peers.
+            // Its first messages come together with its hello, and may have been charged at the
+            // rate for unknown peers.
             let _ = self.recognised.0.try_send(());
         }
     }
@@ -148,7 +152,7 @@ impl ReadRateLimit {
         let mut bucket = self.bucket.get();
         let wait = bucket.spend(now, units, rate);
         self.bucket.set(bucket);
-        (!wait.is_zero()).then(|| self.strangers.tick(now + wait))
+        (!wait.is_zero()).then(|| self.strangers.round_up_to_tick(now + wait))
     }
 }
 
@@ -168,7 +172,8 @@ mod tests {
         rate_limit
     }
 
-    /// Messages read in so many seconds from connections on which one always waits, and how often each was read.
+    /// Messages read in so many seconds from connections on which one always waits, and how often
+    /// each was read.
     fn read(strangers: u32, seconds: u64) -> (u64, u64) {
         let all = Rc::new(Strangers::default());
         let limits: Vec<ReadRateLimit> = (0..strangers).map(|_| stranger(&all)).collect();

@@ -1,7 +1,8 @@
-//! Connections over TCP: listens, dials, shakes hands, and turns what happens into events of the core.
+//! Connections over TCP: listens, dials, shakes hands, and turns what happens into events of the
+//! core.
 //!
-//! Until the handshake is done, `connection_limits` bounds what comes in. From then on the core decides who stays, and why a
-//! connection ends.
+//! Until the handshake is done, `connection_limits` bounds what comes in. From then on the core
+//! decides who stays, and why a connection ends.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -52,8 +53,8 @@ pub const CONNECTION_EVENTS_BYTES: usize = CONNECTION_EVENTS_MAX * QUORUM_BYTES_
 pub const ANSWER_BYTES: usize = 2 * BODIES_BYTES_MAX;
 /// The most events of accepting and dialling that may queue for the driver.
 const SETUP_EVENTS_MAX: usize = 16;
-/// Connections that we are closing, each for up to a second so that the peer hears why. When there are more, the oldest is
-/// closed at once.
+/// Connections that we are closing, each for up to a second so that the peer hears why. When there
+/// are more, the oldest is closed at once.
 const CLOSING_MAX: usize = 64;
 /// The memory budget of closing connections: one outgoing record each, as ciphertext and plaintext.
 /// Their send queues are counted elsewhere.
@@ -84,7 +85,7 @@ pub struct Tcp {
     /// The id of the newest connection. Ids are never reused.
     last_peer: u64,
     /// Failed dials and disconnections that we caused ourselves and have yet to report.
-    due: VecDeque<Event>,
+    pending_events: VecDeque<Event>,
     closing: Vec<Task<()>>,
 }
 
@@ -115,7 +116,7 @@ impl Tcp {
             waiting: Rc::default(),
             waiting_max: bounds.sending_bytes,
             last_peer: 0,
-            due: VecDeque::new(),
+            pending_events: VecDeque::new(),
             closing: Vec::new(),
         }
     }
@@ -195,8 +196,8 @@ impl Tcp {
             let setup_events = async { Arrival::Setup(self.setup_events.recv().await) };
             let events = async { Arrival::Connection(self.events.recv().await) };
             let event = match setup_events.or(events).await {
-                Arrival::Setup(Ok(event)) => self.setup_event(event),
-                Arrival::Connection(Ok((peer, event))) => self.connection_event(peer, event),
+                Arrival::Setup(Ok(event)) => self.on_setup_event(event),
+                Arrival::Connection(Ok((peer, event))) => self.on_connection_event(peer, event),
                 Arrival::Setup(Err(_)) | Arrival::Connection(Err(_)) => {
                     unreachable!("we hold a sender of both")
                 }
@@ -210,14 +211,14 @@ impl Tcp {
     /// Returns the next input for the core if one is ready.
     pub(crate) fn try_next_input(&mut self) -> Option<Input> {
         loop {
-            if let Some(event) = self.due.pop_front() {
+            if let Some(event) = self.pending_events.pop_front() {
                 return Some(event.into());
             }
             let event = match self.setup_events.try_recv() {
-                Ok(event) => self.setup_event(event),
+                Ok(event) => self.on_setup_event(event),
                 Err(_) => {
                     let (peer, event) = self.events.try_recv().ok()?;
-                    self.connection_event(peer, event)
+                    self.on_connection_event(peer, event)
                 }
             };
             if event.is_some() {
@@ -231,7 +232,8 @@ impl Tcp {
         self.dial_from(Source { listening: None, ..self.source(endpoint) }, endpoint);
     }
 
-    /// Like [`Tcp::dial`], but also tries to get through a closed port, by dialling from the port on which we listen.
+    /// Like [`Tcp::dial`], but also tries to get through a closed port, by dialling from the port
+    /// on which we listen.
     pub(crate) fn dial_member(&mut self, endpoint: Endpoint) {
         self.dial_from(self.source(endpoint), endpoint);
     }
@@ -248,7 +250,14 @@ impl Tcp {
         let Some(slot) = self.limits.dial() else { return };
         let role = if is_dialler { Role::Dialler } else { Role::Acceptor };
         let from = self.source(relay);
-        self.attempt(setup::dial_relay(Rc::clone(&self.context), from, relay, ticket, role, slot));
+        self.spawn_attempt(setup::dial_relay(
+            Rc::clone(&self.context),
+            from,
+            relay,
+            ticket,
+            role,
+            slot,
+        ));
     }
 
     /// Relays between the two members that show this ticket.
@@ -258,8 +267,12 @@ impl Tcp {
 
     fn dial_from(&mut self, from: Source, endpoint: Endpoint) {
         match self.limits.dial() {
-            Some(slot) => self.attempt(setup::dial(Rc::clone(&self.context), from, endpoint, slot)),
-            None => self.due.push_back(Event::DialFailed { endpoint, why: DialFailure::Busy }),
+            Some(slot) => {
+                self.spawn_attempt(setup::dial(Rc::clone(&self.context), from, endpoint, slot))
+            }
+            None => self
+                .pending_events
+                .push_back(Event::DialFailed { endpoint, why: DialFailure::Busy }),
         }
     }
 
@@ -273,7 +286,8 @@ impl Tcp {
         Source { ip, listening: self.listens_at.filter(|_| !to.ip.is_loopback()) }
     }
 
-    /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected` follows.
+    /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected`
+    /// follows.
     pub fn send(&mut self, peers: &[PeerId], message: &Message) {
         let frame: Frame = Rc::new(message.to_frame());
         self.queue(peers, |connection| connection.send(message, &frame));
@@ -303,14 +317,14 @@ impl Tcp {
     fn drop_stuck(&mut self, peer: PeerId) {
         if let Some((connection, _)) = self.connections.remove(&peer) {
             connection.abandon();
-            self.due.push_back(Event::Disconnected { peer, fault: Fault::Stuck });
+            self.pending_events.push_back(Event::Disconnected { peer, fault: Fault::Stuck });
         }
     }
 
     /// Sends what is queued for up to a second, and closes. No further event of this peer is
     /// reported.
     pub fn close(&mut self, peer: PeerId) {
-        self.due.retain(|event| !concerns_peer(event, peer));
+        self.pending_events.retain(|event| !concerns_peer(event, peer));
         if let Some((connection, slot)) = self.connections.remove(&peer) {
             self.closing.retain(|task| !task.is_finished());
             if self.closing.len() >= CLOSING_MAX {
@@ -320,8 +334,9 @@ impl Tcp {
         }
     }
 
-    /// Like [`Tcp::close`], for a peer that does not answer any more. The connection ends with a reset, or the system and the routers
-    /// would keep it for minutes, and no new one could be made between the same two ports.
+    /// Like [`Tcp::close`], for a peer that does not answer any more. The connection ends with a
+    /// reset, or the system and the routers would keep it for minutes, and no new one could be made
+    /// between the same two ports.
     pub(crate) fn reset(&mut self, peer: PeerId) {
         if let Some((connection, _)) = self.connections.get(&peer) {
             connection.reset_on_close();
@@ -335,7 +350,7 @@ impl Tcp {
         self.relays = Relays::default();
         while self.setup_events.try_recv().is_ok() {}
         self.connections.clear();
-        self.due.clear();
+        self.pending_events.clear();
     }
 
     /// The peers with an established connection.
@@ -353,20 +368,20 @@ impl Tcp {
         }
     }
 
-    fn attempt(&mut self, task: impl Future<Output = ()> + 'static) {
+    fn spawn_attempt(&mut self, task: impl Future<Output = ()> + 'static) {
         self.attempts.retain(|task| !task.is_finished());
         self.attempts.push(self.executor.spawn(task));
     }
 
-    fn setup_event(&mut self, event: SetupEvent) -> Option<Input> {
+    fn on_setup_event(&mut self, event: SetupEvent) -> Option<Input> {
         match event {
             SetupEvent::Accepted { from, stream } => {
                 let pending = self.limits.begin_handshake(from.ip);
-                self.attempt(setup::admit(Rc::clone(&self.context), stream, from, pending));
+                self.spawn_attempt(setup::admit(Rc::clone(&self.context), stream, from, pending));
                 None
             }
             SetupEvent::Ticket { from, ticket, stream } => {
-                if !self.relays.arrive(ticket, stream) {
+                if !self.relays.attach(ticket, stream) {
                     let why = "it shows a ticket that is unknown, used or too old";
                     self.context.refused.count("ticket", &why, from, false);
                 }
@@ -401,7 +416,7 @@ impl Tcp {
     }
 
     /// Events of a connection that was dropped meanwhile are ignored.
-    fn connection_event(&mut self, peer: PeerId, input: Input) -> Option<Input> {
+    fn on_connection_event(&mut self, peer: PeerId, input: Input) -> Option<Input> {
         if !self.connections.contains_key(&peer) {
             return None;
         }

@@ -1,7 +1,9 @@
-//! A token bucket: how much of a node's time others may take. Units are earned at a steady rate and may be saved up to a burst.
+//! A token bucket: how much of a node's time others may take. Units are earned at a steady rate and
+//! may be saved up to a burst.
 //!
-//! A peer that has spent more than it had must wait until the missing units are earned. Its connection is not closed for that:
-//! while we do not read, TCP makes the sender wait, and that costs us nothing.
+//! A peer that has spent more than it had must wait until the missing units are earned. Its
+//! connection is not closed for that: while we do not read, TCP makes the sender wait, and that
+//! costs us nothing.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Clone, Copy)]
 pub struct TokenBucket {
     /// The balance in thousandths of a unit. It is negative while the bucket is in debt.
-    saved: i64,
+    balance: i64,
     at: Instant,
 }
 
@@ -31,7 +33,7 @@ pub fn now() -> Instant {
 impl TokenBucket {
     /// Creates a bucket that holds `units`.
     pub fn new(now: Instant, units: u32) -> TokenBucket {
-        TokenBucket { saved: 1_000 * i64::from(units), at: now }
+        TokenBucket { balance: 1_000 * i64::from(units), at: now }
     }
 
     /// Charges `units` for work already done. Returns how long it takes until the bucket is out of
@@ -42,9 +44,9 @@ impl TokenBucket {
         // Advance by whole milliseconds, so that the remainder counts in the next call.
         self.at += Duration::from_millis(passed.into());
         let per_second = i64::from(rate.units_per_second.max(1));
-        let earned = self.saved.saturating_add(i64::from(passed).saturating_mul(per_second));
-        self.saved = earned.min(1_000 * i64::from(rate.burst)) - 1_000 * i64::from(units);
-        let debt = self.saved.min(0).unsigned_abs();
+        let earned = self.balance.saturating_add(i64::from(passed).saturating_mul(per_second));
+        self.balance = earned.min(1_000 * i64::from(rate.burst)) - 1_000 * i64::from(units);
+        let debt = self.balance.min(0).unsigned_abs();
         Duration::from_millis(debt.div_ceil(per_second.unsigned_abs()))
     }
 }

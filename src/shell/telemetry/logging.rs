@@ -1,5 +1,6 @@
-//! The log: to stderr as lines with time and level, or under systemd with the priorities of its journal. Facts of the
-//! core become one line each; nobody parses them. A reader who stops reading does not stop the node (`nonblocking_writer`).
+//! The log: to stderr as lines with time and level, or under systemd with the priorities of its
+//! journal. Facts of the core become one line each; nobody parses them. A reader who stops reading
+//! does not stop the node (`nonblocking_writer`).
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,8 +30,8 @@ static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 pub fn start(level: LevelFilter) -> io::Result<()> {
     let writer = NonblockingWriter::new(io::stderr())?;
     let logger: Box<dyn Log> = match is_journal() {
-        true => Box::new(JournalLog(Mutex::new(Lines(LineWriter::new(writer, "<4>"))))),
-        false => with_time(Lines(LineWriter::new(writer, ""))),
+        true => Box::new(JournalLog(Mutex::new(LogWriter(LineWriter::new(writer, "<4>"))))),
+        false => with_time(LogWriter(LineWriter::new(writer, ""))),
     };
     log::set_boxed_logger(Box::new(EscapingLog(logger))).map_err(io::Error::other)?;
     set_level(level);
@@ -56,9 +57,9 @@ pub(crate) fn is_losing_lines() -> bool {
 }
 
 /// The log's writer. On each flush it publishes whether lines are being dropped.
-struct Lines(LineWriter);
+struct LogWriter(LineWriter);
 
-impl Write for Lines {
+impl Write for LogWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes)
     }
@@ -68,7 +69,7 @@ impl Write for Lines {
     }
 }
 
-fn with_time(lines: Lines) -> Box<dyn Log> {
+fn with_time(lines: LogWriter) -> Box<dyn Log> {
     let config = ConfigBuilder::new()
         .set_time_format_custom(format_description!(
             "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"
@@ -98,7 +99,8 @@ struct EscapingLog(Box<dyn Log>);
 
 impl Log for EscapingLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= Levels::current().of(metadata.target()) && self.0.enabled(metadata)
+        metadata.level() <= Levels::current().level_for(metadata.target())
+            && self.0.enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
@@ -118,7 +120,7 @@ impl Log for EscapingLog {
 
 /// A logger for systemd's journal. Each line starts with its priority `<N>`, and the journal adds
 /// the time.
-struct JournalLog(Mutex<Lines>);
+struct JournalLog(Mutex<LogWriter>);
 
 impl Log for JournalLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
@@ -139,7 +141,7 @@ impl Log for JournalLog {
 }
 
 impl JournalLog {
-    fn lines(&self) -> MutexGuard<'_, Lines> {
+    fn lines(&self) -> MutexGuard<'_, LogWriter> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -212,10 +214,10 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
     match note {
         Note::BlockStored { point, round, slot, forger, messages } => {
             let what = format!("of round {round} slot {slot} by {forger:?}");
-            (Level::Debug, format!("block {} {what} with {messages} messages", name(point)))
+            (Level::Debug, format!("block {} {what} with {messages} messages", block_label(point)))
         }
         Note::TipChanged { tip, round, slot, undone } => {
-            let line = format!("tip {}, round {round} slot {slot}", name(tip));
+            let line = format!("tip {}, round {round} slot {slot}", block_label(tip));
             match undone {
                 0 => (Level::Debug, line),
                 1.. => (Level::Warn, format!("{line}, blocks taken back: {undone}")),
@@ -223,7 +225,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::Forged { point, round, slot, messages } => {
             let what = format!("for round {round} slot {slot} with {messages} messages");
-            (Level::Debug, format!("forged block {} {what}", name(point)))
+            (Level::Debug, format!("forged block {} {what}", block_label(point)))
         }
         Note::SlotMissed { round, slot, why } => {
             (Level::Warn, format!("missed our slot {slot} of round {round}: {why}"))
@@ -246,7 +248,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::Halted { code: _, index } => (Level::Error, halted_line(*index)),
         Note::BlockRefused { point, why } => {
-            (Level::Warn, format!("block {} refused: {why}", name(point)))
+            (Level::Warn, format!("block {} refused: {why}", block_label(point)))
         }
         Note::Equivocation(offence) => equivocation_line(offence),
         Note::MessageAccepted { id } => (Level::Debug, format!("accepted message {id}")),
@@ -256,7 +258,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             (Level::Debug, format!("connection {} with {endpoint} is {key:?}", peer.0))
         }
         Note::PeerClosed { peer, key, reason } => {
-            (Level::Debug, format!("connection {}{} closed: {reason}", peer.0, whose(*key)))
+            (Level::Debug, format!("connection {}{} closed: {reason}", peer.0, key_suffix(*key)))
         }
         Note::PeerBanned { key, endpoint, reason, for_ms } => {
             banned_line(*key, endpoint, reason, *for_ms)
@@ -290,11 +292,14 @@ fn pruned_line(below: u64) -> (Level, String) {
 
 fn moved_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
     let what = if is_undone { "left" } else { "joined" };
-    (Level::Debug, format!("block {} has {what} the best chain; messages: {count}", name(point)))
+    (
+        Level::Debug,
+        format!("block {} has {what} the best chain; messages: {count}", block_label(point)),
+    )
 }
 
 fn sealed_line(index: u64, round: Round, point: &Point, delay_ms: Option<u64>) -> (Level, String) {
-    let line = format!("seal {index} of round {round}: block {}", name(point));
+    let line = format!("seal {index} of round {round}: block {}", block_label(point));
     match delay_ms {
         Some(ms) => (Level::Info, format!("{line}, {ms} ms after its last slot")),
         // A new node fetches all old seals, which would flood the log at a higher level.
@@ -313,11 +318,11 @@ fn banned_line(
         // The peer had not identified itself, so there is no key to ban.
         None => "dropped".to_owned(),
     };
-    (Level::Warn, format!("{endpoint}{} {fate}: {reason}", whose(key)))
+    (Level::Warn, format!("{endpoint}{} {fate}: {reason}", key_suffix(key)))
 }
 
 fn jumped_line(from: u64, index: u64, point: &Point) -> (Level, String) {
-    (Level::Info, format!("jumped from seal {from} to seal {index}, block {}", name(point)))
+    (Level::Info, format!("jumped from seal {from} to seal {index}, block {}", block_label(point)))
 }
 
 fn disputed_line(index: u64) -> (Level, String) {
@@ -382,7 +387,7 @@ fn sign_state_line(protection: ProtectionState, record: Option<&SignRecord>) -> 
     }
 }
 
-fn name(point: &Point) -> String {
+fn block_label(point: &Point) -> String {
     format!("{} {}", point.height, point.hash.0.short())
 }
 
@@ -392,19 +397,19 @@ fn equivocation_line(Offence { kind, offender }: &Offence) -> (Level, String) {
 
 fn away_line(names: Names<'_>, member: &PublicKey, is_leaving: bool) -> (Level, String) {
     let why = if is_leaving { "was switched off" } else { "has vanished" };
-    (Level::Warn, format!("{} {why}", called(names, member)))
+    (Level::Warn, format!("{} {why}", display_name(names, member)))
 }
 
 fn back_line(names: Names<'_>, member: &PublicKey) -> (Level, String) {
-    (Level::Info, format!("{} is back", called(names, member)))
+    (Level::Info, format!("{} is back", display_name(names, member)))
 }
 
-fn called(names: Names<'_>, key: &PublicKey) -> String {
+fn display_name(names: Names<'_>, key: &PublicKey) -> String {
     let (address, name) = names.of(key);
     title(name, &address)
 }
 
-fn whose(key: Option<PublicKey>) -> String {
+fn key_suffix(key: Option<PublicKey>) -> String {
     key.map(|key| format!(" ({key:?})")).unwrap_or_default()
 }
 

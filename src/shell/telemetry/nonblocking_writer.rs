@@ -1,16 +1,20 @@
 //! Writes to a reader that may have stopped reading, and never waits for it.
 //!
-//! The log goes to standard error: a terminal, a pipe to another program, or the socket of systemd's journal. Each keeps what
-//! its reader has not taken yet. When that buffer is full, a plain write waits: so one Ctrl-S in a terminal, or a logger that
-//! hangs, would stop a node that has a single thread.
+//! The log goes to standard error: a terminal, a pipe to another program, or the socket of
+//! systemd's journal. Each keeps what its reader has not taken yet. When that buffer is full, a
+//! plain write waits: so one Ctrl-S in a terminal, or a logger that hangs, would stop a node that
+//! has a single thread.
 //!
-//! Setting `O_NONBLOCK` on the descriptor is no remedy. The flag belongs to the open file, which we share with the shell that
-//! started us and with everybody else who writes there: their writes would fail. Instead:
+//! Setting `O_NONBLOCK` on the descriptor is no remedy. The flag belongs to the open file, which we
+//! share with the shell that started us and with everybody else who writes there: their writes
+//! would fail. Instead:
 //!
-//! 1. A pipe or a terminal is opened once more, by its name in `/proc`. That open file is ours alone and has the flag.
+//! 1. A pipe or a terminal is opened once more, by its name in `/proc`. That open file is ours
+//!    alone and has the flag.
 //! 2. A socket can be asked with each message not to wait.
-//! 3. Where opening is refused (after `su` the terminal is another user's) we first ask whether there is room, and write
-//!    no more at a time than then fits. Only a program that fills the same room in between could still make us wait.
+//! 3. Where opening is refused (after `su` the terminal is another user's) we first ask whether
+//!    there is room, and write no more at a time than then fits. Only a program that fills the same
+//!    room in between could still make us wait.
 //! 4. A file has no reader to wait for.
 
 use std::fs::File;
@@ -29,7 +33,7 @@ mod lines;
 
 /// The most bytes per write (`PIPE_BUF`). A writable pipe takes this many atomically, without
 /// blocking.
-const PIECE: usize = 4096;
+const CHUNK_BYTES: usize = 4096;
 /// The bytes that a writable terminal takes without blocking, even if each newline becomes two.
 const TERMINAL_CHUNK_BYTES: usize = 128;
 
@@ -47,7 +51,7 @@ enum Target {
     Open(File),
     Socket(OwnedFd),
     /// A blocking descriptor. We poll it first, and then write at most this many bytes.
-    Ask(File, usize),
+    PollFirst(File, usize),
 }
 
 impl NonblockingWriter {
@@ -62,8 +66,8 @@ impl NonblockingWriter {
                 let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
                 match open(name, flags, Mode::empty()) {
                     Ok(own) => Target::Open(own.into()),
-                    Err(_) if kind == FileType::Fifo => Target::Ask(to.into(), PIECE),
-                    Err(_) => Target::Ask(to.into(), TERMINAL_CHUNK_BYTES),
+                    Err(_) if kind == FileType::Fifo => Target::PollFirst(to.into(), CHUNK_BYTES),
+                    Err(_) => Target::PollFirst(to.into(), TERMINAL_CHUNK_BYTES),
                 }
             }
             _ => Target::Open(to.into()),
@@ -71,8 +75,9 @@ impl NonblockingWriter {
         Ok(NonblockingWriter { target, rest: Vec::new() })
     }
 
-    /// Writes a text; false when there is no room for it, and then nothing of it is written. One that is begun will be
-    /// finished. An error means that there is no reader any more, or that the disk is full.
+    /// Writes a text; false when there is no room for it, and then nothing of it is written. One
+    /// that is begun will be finished. An error means that there is no reader any more, or that the
+    /// disk is full.
     pub fn offer(&mut self, text: &[u8]) -> io::Result<bool> {
         let rest = std::mem::take(&mut self.rest);
         let written = self.write(&rest)?;
@@ -105,12 +110,12 @@ impl NonblockingWriter {
     fn write_piece(&self, text: &[u8]) -> io::Result<usize> {
         let most = |most: usize| &text[..text.len().min(most)];
         match &self.target {
-            Target::Open(file) => (&mut &*file).write(most(PIECE)),
+            Target::Open(file) => (&mut &*file).write(most(CHUNK_BYTES)),
             Target::Socket(socket) => {
-                Ok(send(socket, most(PIECE), SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?)
+                Ok(send(socket, most(CHUNK_BYTES), SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?)
             }
-            Target::Ask(file, _) if !has_room(file, Duration::ZERO) => Ok(0),
-            Target::Ask(file, piece) => (&mut &*file).write(most(*piece)),
+            Target::PollFirst(file, _) if !has_room(file, Duration::ZERO) => Ok(0),
+            Target::PollFirst(file, piece) => (&mut &*file).write(most(*piece)),
         }
     }
 }
@@ -144,7 +149,10 @@ mod tests {
         let pipe = File::from(pipe);
         let (socket, other) = UnixStream::pair().expect("a pair");
         let plain = NonblockingWriter {
-            target: Target::Ask(File::from(input.try_clone().expect("one more")), PIECE),
+            target: Target::PollFirst(
+                File::from(input.try_clone().expect("one more")),
+                CHUNK_BYTES,
+            ),
             rest: Vec::new(),
         };
         let text = [&[b'x'; 999][..], b"\n"].concat();

@@ -7,7 +7,7 @@ use hypernode_core::contract::note::Note;
 use log::LevelFilter;
 
 /// The log target of the status report on SIGUSR1. No log level hides it.
-pub(crate) const ASKED: &str = "hypernode/asked";
+pub(crate) const STATUS_REPORT: &str = "hypernode/asked";
 /// The log target of the notes about single messages, which all have the level `debug`.
 pub(super) const MEMPOOL: &str = "hypernode/mempool";
 
@@ -28,7 +28,7 @@ const PARTS: [(&str, &[&str]); 11] = [
 
 /// The general log level, and the overrides for single parts of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Levels {
+pub(crate) struct Levels {
     pub general: LevelFilter,
     parts: [Option<LevelFilter>; PARTS.len()],
 }
@@ -37,12 +37,12 @@ static LEVELS: RwLock<Levels> = RwLock::new(Levels::new(LevelFilter::Info));
 
 impl Levels {
     /// Uses one log level for all parts.
-    pub const fn new(general: LevelFilter) -> Levels {
+    pub(crate) const fn new(general: LevelFilter) -> Levels {
         Levels { general, parts: [None; PARTS.len()] }
     }
 
     /// Gives a part its own level.
-    pub fn set(&mut self, part: &str, level: LevelFilter) -> Result<(), String> {
+    pub(crate) fn set(&mut self, part: &str, level: LevelFilter) -> Result<(), String> {
         let names = PARTS.map(|it| it.0);
         let at = names.iter().position(|it| it.eq_ignore_ascii_case(part));
         let at = at.ok_or_else(|| format!("{part:?} is none of the parts {}", names.join(", ")))?;
@@ -51,19 +51,21 @@ impl Levels {
     }
 
     /// The log levels now in effect.
-    pub fn current() -> Levels {
+    pub(crate) fn current() -> Levels {
         *LEVELS.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Puts these log levels into effect for the whole process.
-    pub fn apply(self) {
+    pub(crate) fn apply(self) {
         *LEVELS.write().unwrap_or_else(PoisonError::into_inner) = self;
-        log::set_max_level(self.parts.into_iter().flatten().fold(self.of(ASKED), Ord::max));
+        log::set_max_level(
+            self.parts.into_iter().flatten().fold(self.level_for(STATUS_REPORT), Ord::max),
+        );
     }
 
     /// The level for the lines of a target.
-    pub fn of(&self, target: &str) -> LevelFilter {
-        if target == ASKED {
+    pub(crate) fn level_for(&self, target: &str) -> LevelFilter {
+        if target == STATUS_REPORT {
             return self.general.max(LevelFilter::Info);
         }
         let part = PARTS.iter().position(|it| it.1.iter().any(|start| target.starts_with(start)));
@@ -81,7 +83,7 @@ impl fmt::Display for Levels {
 }
 
 /// The log target for a note of the core.
-pub fn target(note: &Note) -> &'static str {
+pub(crate) fn target(note: &Note) -> &'static str {
     match note {
         Note::MessageAccepted { .. } | Note::MessagesMoved { .. } => MEMPOOL,
         Note::BlockStored { .. }

@@ -146,7 +146,8 @@ fn each_route_answers_only_those_who_may_ask() {
     let (host, origin) = (with("Host: evil.example"), with("Origin: http://evil.example"));
     let (null, own) = (with("Origin: null"), with(&format!("Origin: http://{}", port.at)));
     let proxied = with("Host: node.example.org\r\nOrigin: https://node.example.org");
-    // For open routes, those that read, those that write data, those that act in the member's name, and those for tokens. 0 stands for being let in.
+    // For open routes, those that read, those that write data, those that act in the member's name,
+    // and those for tokens. 0 stands for being let in.
     let table = [
         ("", [0, 401, 401, 401, 401]),
         (&revoked, [0, 401, 401, 401, 401]),

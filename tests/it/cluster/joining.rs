@@ -9,7 +9,8 @@ struct Member {
 }
 
 impl Member {
-    /// Runs a command that makes a node and starts it. `number` is the last part of the address on which it listens.
+    /// Runs a command that makes a node and starts it. `number` is the last part of the address on
+    /// which it listens.
     fn start(folder: &Path, name: &str, number: u8, command: &[&str]) -> Member {
         let dir = folder.join(name);
         let process = Command::new(env!("CARGO_BIN_EXE_hypernode"))
@@ -93,7 +94,8 @@ fn friends_make_a_network_and_join_it() {
     let answer = anna.ask("members", &[]);
     assert_eq!(answer["requests"], serde_json::json!([]));
 
-    // A member invites as well as the founder does. The newcomer takes only a history with the seal that it was told.
+    // A member invites as well as the founder does. The newcomer takes only a history with the seal
+    // that it was told.
     let line = ben.invite();
     let cleo = Member::start(folder.path(), "cleo", 3, &["join", &line, "--name", "cleo"]);
     wait_for("the request of cleo", || {

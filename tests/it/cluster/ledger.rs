@@ -1,5 +1,6 @@
-//! A devnet whose HNs are registered on a PoW ledger: people join and leave while it runs, the ledger rolls back, stands
-//! still, lags, is missing, differs. Blocks and seals go on throughout, and all nodes agree.
+//! A devnet whose HNs are registered on a PoW ledger: people join and leave while it runs, the
+//! ledger rolls back, stands still, lags, is missing, differs. Blocks and seals go on throughout,
+//! and all nodes agree.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -205,7 +206,8 @@ fn controller(net: &Devnet) -> String {
     line.expect("a line").trim_end_matches('"').to_owned()
 }
 
-/// A devnet whose nodes may each have a ledger of their own: what they are told is read at their second start.
+/// A devnet whose nodes may each have a ledger of their own: what they are told is read at their
+/// second start.
 fn devnet_with_ledgers(drop_ins: &[(usize, &str)]) -> Devnet {
     let slots = ["--nodes", "5", "--slot", "1s", "--slots", "3"];
     let mut net = Devnet::start(&[&slots[..], &["--ledger", "--rounds", "1", "--json"]].concat());
@@ -217,7 +219,8 @@ fn devnet_with_ledgers(drop_ins: &[(usize, &str)]) -> Devnet {
     net
 }
 
-/// Five founders with a ledger that grows by itself. The fourth has a copy of it, and the fifth has none.
+/// Five founders with a ledger that grows by itself. The fourth has a copy of it, and the fifth has
+/// none.
 fn devnet_with_late_ledger() -> (Devnet, PathBuf, Miner) {
     let mut net = devnet_with_ledgers(&[(4, "ledger = \"../late.db\""), (5, "ledger = \"\"")]);
     let (ledger, late) = (net.ledger(), net.dir.join("late.db"));
@@ -228,7 +231,8 @@ fn devnet_with_late_ledger() -> (Devnet, PathBuf, Miner) {
     (net, ledger, miner)
 }
 
-/// Waits until these nodes have one newest block, and ends the network. Nobody may have halted or signed twice.
+/// Waits until these nodes have one newest block, and ends the network. Nobody may have halted or
+/// signed twice.
 fn end_in_agreement(mut net: Devnet, nodes: &[usize]) {
     net.wait("one tip", |net| {
         let tip = |node: &usize| Some(net.ask(*node)?["tip"]["hash"].clone());
@@ -244,7 +248,8 @@ fn end_in_agreement(mut net: Devnet, nodes: &[usize]) {
     assert!(net.finish().status.success(), "the nodes agree");
 }
 
-/// The second and the third founder have left. They get their part, whatever the periods are, at nodes with and without a ledger.
+/// The second and the third founder have left. They get their part, whatever the periods are, at
+/// nodes with and without a ledger.
 fn leavers_are_paid(net: &mut Devnet, owners: [&str; 3]) {
     let last = net.wait_for_seals(2)["seal"]["round"].as_u64().expect("a number");
     net.wait("that seal everywhere", |net| {
@@ -299,7 +304,8 @@ fn registrations_follow_a_ledger_that_two_of_five_lack() {
     let (mut net, ledger, miner) = devnet_with_late_ledger();
     let sixth = Newcomer::start(&net, 6);
     let before = net.wait_until_answering(1)["round"].as_u64().expect("a number");
-    // While the copy is old, three of five have the registration. That is not enough, and seals go on.
+    // While the copy is old, three of five have the registration. That is not enough, and seals go
+    // on.
     miner.hold_copy_back(true);
     net.wait_for_seals(0);
     sixth.register(&ledger);

@@ -110,7 +110,8 @@ fn read_without_enough_voters_fails_and_writes_nothing() {
     assert_eq!(net.ask("anna", &["write", "after"])["number"], before + 1);
 }
 
-/// Answers like a node that believes its voters to be away, and yet has the record sealed at the third look.
+/// Answers like a node that believes its voters to be away, and yet has the record sealed at the
+/// third look.
 fn serve_worried_node(listener: &UnixListener) {
     let reason = json!({"code": "votes_missing", "health": "degraded", "text": "they are away"});
     let status = json!({"health": "degraded", "reasons": [reason], "refused_connections": {}, "process_ms": 1});

@@ -1,10 +1,11 @@
-//! Round seals of a devnet: with all nodes, without one, without two, and again with all. How fast they come is measured
-//! by `tests/system/cluster-faults`.
+//! Round seals of a devnet: with all nodes, without one, without two, and again with all. How fast
+//! they come is measured by `tests/system/cluster-faults`.
 
 use super::*;
 
 impl Devnet {
-    /// The status of a node as soon as it has a seal of a round or a later one, whose block it holds.
+    /// The status of a node as soon as it has a seal of a round or a later one, whose block it
+    /// holds.
     fn wait_for_seal(&mut self, node: usize, round: u64) -> Value {
         let is_sealed = |status: &Value| {
             let seal = &status["seal"];

@@ -1,4 +1,5 @@
-//! Members learn where they stand: when they are dropped, still needed, declined, or the last ones left.
+//! Members learn where they stand: when they are dropped, still needed, declined, or the last ones
+//! left.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 

@@ -16,7 +16,8 @@ pub struct Village {
 }
 
 impl Village {
-    /// Makes the files of these founders, each with a network file of its own. Rounds take three seconds.
+    /// Makes the files of these founders, each with a network file of its own. Rounds take three
+    /// seconds.
     pub fn new(names: &[&str]) -> Village {
         let village = Village { folder: tempfile::tempdir().unwrap(), processes: BTreeMap::new() };
         let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();

@@ -1,4 +1,5 @@
-//! Strangers with a channel and a throwaway identity: what they send in it, and what they have the node send.
+//! Strangers with a channel and a throwaway identity: what they send in it, and what they have the
+//! node send.
 
 use std::time::Duration;
 
@@ -119,7 +120,8 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
         let points = vec![full_block(attack); BODIES_MAX];
         let mut not_reading: Vec<_> =
             (0..SLOW).map(|number| observer_that_does_not_read(attack, number)).collect();
-        // Each asks until it is dropped. All strangers together are sent so little that the node never holds much for them.
+        // Each asks until it is dropped. All strangers together are sent so little that the node
+        // never holds much for them.
         wait_for("that all are dropped", || {
             let ask = |stranger: &mut Stranger| {
                 stranger.send(&Message::WantBodies { request: 0, points: points.clone() })

@@ -84,7 +84,8 @@ fn slow_handshakes_are_closed() {
         let bytes = preamble(attack.network());
         let mut handshakes: Vec<TcpStream> =
             (0..2 * PENDING_MAX).map(|_| connect(attack.from, attack.at())).collect();
-        // The slow ones have all handshakes that may be pending; another address gets in, and one of them goes.
+        // The slow ones have all handshakes that may be pending; another address gets in, and one
+        // of them goes.
         let elsewhere = connect(ELSEWHERE, attack.at());
         assert!(Stranger::handshake(elsewhere, attack.network()).is_some(), "{:?}", attack.ends());
         let all = u64::from(SLOW_GREETINGS) + u64::try_from(handshakes.len()).unwrap();

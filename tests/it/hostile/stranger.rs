@@ -1,4 +1,5 @@
-//! A client that speaks the peer protocol as far as an attack needs it: preamble, Noise, identity, frames. It blocks.
+//! A client that speaks the peer protocol as far as an attack needs it: preamble, Noise, identity,
+//! frames. It blocks.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};

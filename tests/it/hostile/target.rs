@@ -1,4 +1,5 @@
-//! The target of the attacks: a network of honest nodes, one of which is attacked. Checks what must hold during each attack.
+//! The target of the attacks: a network of honest nodes, one of which is attacked. Checks what must
+//! hold during each attack.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -14,9 +15,11 @@ use crate::cluster::wait_for;
 use crate::sample::Sample;
 use crate::test_node::TestNode;
 
-/// Anonymous memory of the node, in whatever attack: the 32 MiB that may wait for peers, and half of that for all else.
+/// Anonymous memory of the node, in whatever attack: the 32 MiB that may wait for peers, and half
+/// of that for all else.
 const ANONYMOUS_KIB_MAX: u64 = 48 * 1024;
-/// Connections of strangers that a node holds at once: pending handshakes, without a hello, observers, being closed.
+/// Connections of strangers that a node holds at once: pending handshakes, without a hello,
+/// observers, being closed.
 const CONNECTIONS_MAX: usize = 256 + 64 + 48 + 64;
 /// The node's descriptors for anything but connections of strangers.
 const OTHERS_MAX: usize = 64;

@@ -4,8 +4,9 @@
 //! changes, a card may keep a prefix, any subset, or single sectors, some of them torn. It may also
 //! keep a file's length without its bytes.
 //!
-//! Not here: cards that lie about a flush, that damage what was safe before (neighbours in flash), or that leave a sector
-//! neither old nor new; and LMDB's lock file, which is written through a map and made anew by whoever opens first.
+//! Not here: cards that lie about a flush, that damage what was safe before (neighbours in flash),
+//! or that leave a sector neither old nor new; and LMDB's lock file, which is written through a map
+//! and made anew by whoever opens first.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +19,8 @@ use crate::disk;
 /// What a disk writes whole or, when it stops in the middle, up to a byte.
 const SECTOR: usize = 512;
 
-/// One thing that a process did to a file or directory, by its path in the directory that was watched.
+/// One thing that a process did to a file or directory, by its path in the directory that was
+/// watched.
 #[derive(Debug, Clone)]
 pub struct Operation {
     pub path: String,

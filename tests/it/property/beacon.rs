@@ -16,7 +16,8 @@ use crate::sample::Sample;
 /// How many secrets the cheating forger tries.
 const SECRETS: u64 = 10_000;
 
-/// A chain up to the last slot of round 3, in which its juror is to reveal a secret; that slot is still empty.
+/// A chain up to the last slot of round 3, in which its juror is to reveal a secret; that slot is
+/// still empty.
 fn before_the_last(sample: &Sample) -> History<'_> {
     let mut history = History::new(sample);
     let all: Vec<Tx> = sample.keys().iter().map(|key| committed(sample, key, 1)).collect();
@@ -73,7 +74,8 @@ fn private_forger_cannot_choose_plans_by_trying_secrets() {
             let ids: Vec<_> = messages.iter().map(Tx::id).collect();
             header.messages_root = messages_root(&ids);
             assert_eq!(rules.check_body(header, &messages.to_vec().into(), &history.state), Ok(()));
-            // A penalty is no draw: who is proven to have signed twice loses its tickets, and nobody chooses who wins.
+            // A penalty is no draw: who is proven to have signed twice loses its tickets, and
+            // nobody chooses who wins.
             if number < 2 {
                 assert_eq!(plans_after(&history, Some(&block)), expected);
             }
@@ -89,7 +91,8 @@ fn forger_that_withholds_its_secret_gets_only_one_alternative_plan() {
     let without = plans_after(&history, None);
     let with = plans_after(&history, Some(&good));
     assert_ne!(with, without);
-    // All that it can do: forge, with the one secret, or not forge; without the secret its block is refused.
+    // All that it can do: forge, with the one secret, or not forge; without the secret its block is
+    // refused.
     let mut silent = good.header.header.clone();
     silent.reveal = None;
     let verdict = sample.rules().check_body(&silent, &vec![].into(), &history.state);

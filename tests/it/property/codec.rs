@@ -1,4 +1,5 @@
-//! Whatever is encoded is read back; whatever is read is canonical; nothing that comes from outside stops a node.
+//! Whatever is encoded is read back; whatever is read is canonical; nothing that comes from outside
+//! stops a node.
 
 use hypernode_core::contract::tables::{
     self, DutyRecord, MainRecord, StoredHeader, parse_point_key, point_key,
@@ -33,7 +34,8 @@ use super::arbitrary::{self, Damage};
 use super::cases;
 use crate::sample::{Sample, network_text};
 
-/// Reads a frame as a connection does: head, then body. Nothing when it is refused or for a later version.
+/// Reads a frame as a connection does: head, then body. Nothing when it is refused or for a later
+/// version.
 fn read(frame: &[u8]) -> Option<Message> {
     let (head, body) = frame.split_at_checked(FRAME_HEAD)?;
     let (kind, length) = parse_head(head.try_into().ok()?).ok()?;

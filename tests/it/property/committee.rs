@@ -12,7 +12,8 @@ use super::cases;
 use crate::history::{History, committed, equivocation, proof};
 use crate::sample::Sample;
 
-/// So many members of weight 1; they lose their tickets after two full seals, their votes after four.
+/// So many members of weight 1; they lose their tickets after two full seals, their votes after
+/// four.
 fn sample_of(members: usize) -> Sample {
     Sample::edited(
         &vec![1; members],
@@ -23,8 +24,8 @@ fn sample_of(members: usize) -> Sample {
     )
 }
 
-/// A round in which only these members are there: they fill their slots, and the first block has their heartbeats. It is
-/// sealed, unless none of them is a juror.
+/// A round in which only these members are there: they fill their slots, and the first block has
+/// their heartbeats. It is sealed, unless none of them is a juror.
 fn round(history: &mut History, number: u64, there: &[usize]) {
     let sample = history.sample;
     let keys: Vec<&SecretKey> = there.iter().map(|at| &sample.keys()[*at]).collect();

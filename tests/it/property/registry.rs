@@ -1,5 +1,6 @@
-//! Registration on random ledgers, in a file and read from it, against reference rules that are written down as
-//! `docs/protocol.md` §5 has them: at once, block by block, over restarts, and when the ledger rolls back.
+//! Registration on random ledgers, in a file and read from it, against reference rules that are
+//! written down as `docs/protocol.md` §5 has them: at once, block by block, over restarts, and when
+//! the ledger rolls back.
 
 mod made;
 mod reference;
@@ -24,7 +25,8 @@ use world::{LOOKS_MAX, Reader, World, steps};
 /// More blocks than the follower can take back.
 const LONG: u64 = 8_200;
 
-/// A network with the main network's rules but for the height, depth and step; and what counts there.
+/// A network with the main network's rules but for the height, depth and step; and what counts
+/// there.
 fn network(is_main: bool) -> (Rc<Network>, Parameters) {
     let mut text = Network::main().to_toml();
     let name = if is_main { "main" } else { "other" };

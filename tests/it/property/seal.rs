@@ -1,5 +1,5 @@
-//! What a seal changes, against slow sums over the whole chain that are written down as `docs/protocol.md` §6 and §10
-//! have them; and that what is taken back leaves no trace.
+//! What a seal changes, against slow sums over the whole chain that are written down as
+//! `docs/protocol.md` §6 and §10 have them; and that what is taken back leaves no trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +83,8 @@ fn two_votes(sample: &Sample, who: usize, index: u64) -> Evidence {
     Evidence::of_votes(&vote(Some(hash("sample", &[]))), &vote(None)).expect("they differ")
 }
 
-/// Plays what happens; everything said goes into the first block that can hold it, at least in its slot.
+/// Plays what happens; everything said goes into the first block that can hold it, at least in its
+/// slot.
 fn play<'a>(sample: &'a Sample, all: &[Events]) -> History<'a> {
     let mut history = History::new(sample);
     let mut round = 1;
@@ -196,7 +197,8 @@ impl Slow<'_> {
         beacon
     }
 
-    /// All who were heard at the last four full seals, if the network could lose any one of them; or the voters before.
+    /// All who were heard at the last four full seals, if the network could lose any one of them;
+    /// or the voters before.
     fn voters_after(&self, seal: usize) -> Vec<Voter> {
         let heard = self.heard(seal);
         let registry = &self.sample.anchor.state.registry;

@@ -1,7 +1,8 @@
-//! Whatever the registry does, and whoever is away for a while: as long as enough machines run, there are blocks, and
-//! the voters that are there can seal them (`docs/protocol.md` §6).
+//! Whatever the registry does, and whoever is away for a while: as long as enough machines run,
+//! there are blocks, and the voters that are there can seal them (`docs/protocol.md` §6).
 //!
-//! Only the rules run here, on many histories in little time. The simulator plays some of them with whole nodes.
+//! Only the rules run here, on many histories in little time. The simulator plays some of them with
+//! whole nodes.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +66,8 @@ fn no_change_of_the_registry_stops_a_network_whose_machines_run() {
         let edits = [("voting_rounds = 20", "voting_rounds = 3"), source, rules];
         let sample = Sample::edited(&weights, &edits).with_others(6);
         let mut history = History::new(&sample);
-        // On a ledger network nobody is registered at first: whoever comes first drops all founders.
+        // On a ledger network nobody is registered at first: whoever comes first drops all
+        // founders.
         let mut registry: Vec<Registered> = Vec::new();
         let pace = 1 + rng.below(4);
         for number in 1..40 {

@@ -1,4 +1,5 @@
-//! Exports and pushes whose receiver is slow or refuses. `tests/interop/s3.rs` has a real S3 server.
+//! Exports and pushes whose receiver is slow or refuses. `tests/interop/s3.rs` has a real S3
+//! server.
 
 #![allow(clippy::disallowed_methods, reason = "a server runs beside the command")]
 
@@ -25,7 +26,8 @@ fn with_long_records(count: u64) -> Mesh {
 
 #[test]
 fn export_into_a_stalled_pipe_does_not_grow_the_database() {
-    // Both are more than a pipe holds. The first is read in one transaction, and the second in many.
+    // Both are more than a pipe holds. The first is read in one transaction, and the second in
+    // many.
     for records in [10, 100] {
         let mut mesh = with_long_records(records);
         let mut export = mesh.command(0, &["db", "export"]);
@@ -95,7 +97,8 @@ fn error(code: &str) -> Vec<u8> {
     format!("<Error><Code>{code}</Code><Message>Come back later.</Message></Error>").into_bytes()
 }
 
-/// Starts a server, and returns its URL. `answer` gets the head of each request, and returns a status and a body.
+/// Starts a server, and returns its URL. `answer` gets the head of each request, and returns a
+/// status and a body.
 fn serve(answer: impl Fn(&str) -> (u16, Vec<u8>) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -1,4 +1,5 @@
-//! The snapshots of programs in exports and archives. `tests/system/test_backup.py` does it with real programs.
+//! The snapshots of programs in exports and archives. `tests/system/test_backup.py` does it with
+//! real programs.
 
 use std::fs;
 use std::path::PathBuf;

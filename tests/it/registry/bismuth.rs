@@ -1,4 +1,5 @@
-//! Ledgers as Bismuth makes them, and what its owners bring: its fee, its addresses, its coloured lists.
+//! Ledgers as Bismuth makes them, and what its owners bring: its fee, its addresses, its coloured
+//! lists.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
@@ -18,7 +19,8 @@ use super::*;
 
 const FIRST: i64 = 773_801;
 const CONTROLLER: &str = "cf2562488992997dff3658e455701589678d0e966a79e2a037cbb2ff";
-/// The first was paid on Bismuth's chain. The second is an Ed25519 address, built as the library polysign does.
+/// The first was paid on Bismuth's chain. The second is an Ed25519 address, built as the library
+/// polysign does.
 const BIS1: [&str; 2] = [
     "Bis1X9VbC9cPGy4i3kyUHCLyg27aZRmbdpKiA",
     "Bis11ts5cGHRMjfxG9eshT2sSaFBTofqkFbRCYSB6KtyQ3gfFiGaVW",
@@ -153,7 +155,8 @@ fn compressed_ledger_is_refused_at_the_first_look() {
     }
 }
 
-/// In batches of ten blocks, each sorted by the signed height, as `db_to_drive` in Bismuth's dbhandler.py does it.
+/// In batches of ten blocks, each sorted by the signed height, as `db_to_drive` in Bismuth's
+/// dbhandler.py does it.
 fn add_blocks(ledger: &Ledger, first: i64, count: i64) {
     let sql = "WITH RECURSIVE blocks(at) AS (SELECT ?1 UNION ALL SELECT at + 1 FROM blocks LIMIT ?2), \
                rows(at, height) AS (SELECT at, at FROM blocks UNION ALL SELECT at, -at FROM blocks WHERE at % 10 = 0) \

@@ -231,7 +231,8 @@ fn pipe_in_the_place_of_the_journal_is_not_opened() {
     let mode = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
     rustix::fs::mknodat(rustix::fs::CWD, &pipe, rustix::fs::FileType::Fifo, mode, 0)
         .expect("a pipe");
-    // With a writer, opening it does not wait: then this test fails without the check, and does not hang.
+    // With a writer, opening it does not wait: then this test fails without the check, and does not
+    // hang.
     let mut writer = fs::OpenOptions::new().read(true).write(true).open(&pipe).expect("both ends");
     std::io::Write::write_all(&mut writer, &[1; 4096]).expect("there is room");
     let (exit, out) = explain(&ledger.path(), &[]);

@@ -1,4 +1,5 @@
-//! The vectors of the Python hypernode, row by row. Where it decided otherwise its verdict stays here, on record.
+//! The vectors of the Python hypernode, row by row. Where it decided otherwise its verdict stays
+//! here, on record.
 
 use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
@@ -77,7 +78,8 @@ fn ledgers_of_the_python_vectors_give_expected_registry() {
         for part in ["rows", "dropped", "registry"] {
             assert_eq!(found[part], expected[part], "{name}: {part}");
         }
-        // Not a test of the Python node: it records where the two part, and that they part nowhere else.
+        // Not a test of the Python node: it records where the two part, and that they part nowhere
+        // else.
         let python = &scenario["python"];
         let same = registered(&found["registry"]) == registered(&python["registry"]);
         assert_eq!(!same, scenario["deliberately_different"] == true, "{name}: {python}");

@@ -56,7 +56,8 @@ impl Village {
         Decision::Drop { member: self.address(number) }
     }
 
-    /// All members vote for these settings, one round after the other. Returns whether each was carried out.
+    /// All members vote for these settings, one round after the other. Returns whether each was
+    /// carried out.
     fn set(&mut self, settings: &[Setting]) -> Vec<bool> {
         let outcome = |(round, setting): (u64, &Setting)| {
             let before = self.decided.clone();

@@ -1,4 +1,5 @@
-//! Records in blocks: each number once and without a gap, and no more of a member than it may write.
+//! Records in blocks: each number once and without a gap, and no more of a member than it may
+//! write.
 
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::codec;

@@ -55,7 +55,8 @@ fn header_with_unknown_or_older_seal_is_refused() {
     assert_eq!(check(other, &parent), Err(Refusal::Seal), "another one of this index");
     let later = SealRef { index: 2, ..other };
     assert_eq!(check(later, &parent), Err(Refusal::UnknownSeal));
-    // On a parent that names genesis still, both are possible, unless the sealed block is not below it.
+    // On a parent that names genesis still, both are possible, unless the sealed block is not below
+    // it.
     let mut parent = Parent { seal: genesis, anchor: genesis, ..parent };
     let juror = sample.juror(3, 0).public();
     for seal in [genesis, anchor.seal] {
@@ -110,7 +111,8 @@ fn block_in_a_sealed_round_is_refused() {
     history.forge(2, 0, &[]);
 }
 
-/// The verdict on the reveal of a block of slot 0 of round 3, when somebody's heartbeat committed in round 1.
+/// The verdict on the reveal of a block of slot 0 of round 3, when somebody's heartbeat committed
+/// in round 1.
 fn reveal(history: &History, reveal: Option<Hash>) -> Verdict {
     let block = history.build(3, 0, &[]);
     let signed = changed(history.sample, &block, |header| header.reveal = reveal);

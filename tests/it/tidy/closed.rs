@@ -1,11 +1,14 @@
-//! Matches on the enums of the contract name every kind, so that a new one must be looked at everywhere.
+//! Matches on the enums of the contract name every kind, so that a new one must be looked at
+//! everywhere.
 
 use super::source::{Source, has_word};
 
-/// The enums whose matches may have no wildcard arm.
-const CLOSED: [&str; 5] = ["Event::", "Effect::", "Message::", "Note::", "Body::"];
+/// The enums whose matches may have no wildcard arm. `Message` is not among them, since new frames
+/// go into `Extension`.
+const CLOSED: [&str; 5] = ["Event::", "Effect::", "Extension::", "Note::", "Body::"];
 
-/// An open block of a match: whether an arm names a closed enum, and the line of an arm that takes everything.
+/// An open block of a match: whether an arm names a closed enum, and the line of an arm that takes
+/// everything.
 struct Block {
     is_match: bool,
     closed: bool,
@@ -39,7 +42,8 @@ fn wild_arms(code: &str) -> Vec<usize> {
             '}' | ')' | ']' => {
                 let block = blocks.pop();
                 found.extend(block.filter(|block| block.closed).and_then(|block| block.wild));
-                // After the braces of an arm comes the next arm; after those of a pattern comes its `=>`.
+                // After the braces of an arm comes the next arm; after those of a pattern comes its
+                // `=>`.
                 let pattern = code[at + 1..].trim_start().starts_with("=>")
                     || code[at + 1..].trim_start().starts_with("if ")
                     || code[at + 1..].trim_start().starts_with('|');

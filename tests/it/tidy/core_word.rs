@@ -2,8 +2,8 @@
 
 use super::source::{Source, has_word};
 
-/// What the core must not touch, and why (contract 5). Crates for IO, logs or tasks need no word here: the core does not depend
-/// on them.
+/// What the core must not touch, and why (contract 5). Crates for IO, logs or tasks need no word
+/// here: the core does not depend on them.
 const CORE_WORDS: [(&str, &str); 20] = [
     ("HashMap", "its order differs from run to run"),
     ("HashSet", "its order differs from run to run"),

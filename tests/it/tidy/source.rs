@@ -1,5 +1,6 @@
-//! The files of the repository as `tidy` reads them: Rust with comments and text blanked out, so that a word in a
-//! sentence is not taken for code. Just enough of the language for that, no parser.
+//! The files of the repository as `tidy` reads them: Rust with comments and text blanked out, so
+//! that a word in a sentence is not taken for code. Just enough of the language for that, no
+//! parser.
 
 use std::fs;
 use std::path::Path;
@@ -31,7 +32,8 @@ pub struct Source {
     /// The path relative to the repository's root, separated by `/`.
     pub path: String,
     pub text: String,
-    /// The text of a Rust file without comments and the insides of literals; lines stay where they are.
+    /// The text of a Rust file without comments and the insides of literals; lines stay where they
+    /// are.
     pub code: String,
 }
 

@@ -1,15 +1,17 @@
 //! Switching to the best chain, a bounded number of steps in each event.
 //!
-//! A better chain may leave ours hundreds of blocks back. If we changed over at once, the node could not answer or vote for
-//! all that time, and would write everything in one large batch. So each event does some steps: one block undone, one block
-//! applied, or one seal adopted. After each step the state is that of a whole chain. While there is more to do (`has_work`),
-//! the node calls `advance` again at once.
+//! A better chain may leave ours hundreds of blocks back. If we changed over at once, the node
+//! could not answer or vote for all that time, and would write everything in one large batch. So
+//! each event does some steps: one block undone, one block applied, or one seal adopted. After each
+//! step the state is that of a whole chain. While there is more to do (`has_work`), the node calls
+//! `advance` again at once.
 //!
-//! The messages of a block are checked here, and not when the block comes, because only the state after its parent says
-//! whether they are valid. A block with an invalid message is dropped with all that stands on it, and the best of the
-//! remaining chains is next.
+//! The messages of a block are checked here, and not when the block comes, because only the state
+//! after its parent says whether they are valid. A block with an invalid message is dropped with
+//! all that stands on it, and the best of the remaining chains is next.
 //!
-//! What comes first: a rollback that a seal demands, then the adoption of seals, then the better chain.
+//! What comes first: a rollback that a seal demands, then the adoption of seals, then the better
+//! chain.
 
 use std::rc::Rc;
 
@@ -48,10 +50,12 @@ impl Chain {
             let Some(target) = self.target.filter(|_| self.finality.breach.is_none()) else {
                 break;
             };
-            // The reorganisation is kept from step to step. To compute it each time would cost the square of its length.
+            // The reorganisation is kept from step to step. To compute it each time would cost the
+            // square of its length.
             let known = reorg.take().filter(|reorg| reorg.target == target);
             let Some(next) = known.or_else(|| self.reorg_to(&target, db)) else {
-                // A block on the way cannot be read, so the target cannot be reached. The next best chain may be.
+                // A block on the way cannot be read, so the target cannot be reached. The next best
+                // chain may be.
                 self.reject(target, None, db, &mut change);
                 continue;
             };
@@ -67,8 +71,8 @@ impl Chain {
         change
     }
 
-    /// One step of a reorganisation: undoes a block or applies one. Returns what is left of it, or `None` when no more can be
-    /// done in this event.
+    /// One step of a reorganisation: undoes a block or applies one. Returns what is left of it, or
+    /// `None` when no more can be done in this event.
     fn step_reorg(
         &mut self,
         mut reorg: Reorg,
@@ -78,8 +82,8 @@ impl Chain {
     ) -> Option<Reorg> {
         if self.tip.point != reorg.fork {
             let Some(undone) = self.undo_one(db) else {
-                // The database could not be read, which the driver notices after this event, or its record is damaged, or the
-                // block is sealed and must stay.
+                // The database could not be read, which the driver notices after this event, or its
+                // record is damaged, or the block is sealed and must stay.
                 self.target = None;
                 return None;
             };
@@ -105,8 +109,8 @@ impl Chain {
         Some(reorg)
     }
 
-    /// One step of a rollback (`Finality::rollback`): undoes the last block. False when the event must end, because the block
-    /// cannot be read or is sealed.
+    /// One step of a rollback (`Finality::rollback`): undoes the last block. False when the event
+    /// must end, because the block cannot be read or is sealed.
     fn roll_back(&mut self, to: &Point, db: &mut Overlay, change: &mut Change) -> bool {
         if self.tip.point == *to {
             self.finality.rollback = None;
@@ -119,8 +123,9 @@ impl Chain {
         true
     }
 
-    /// Like `Rules::check_body`, but returns `None` when this event may verify no more signatures. The verifier remembers the good
-    /// ones, so the next event goes on from there. It has room for more signatures than a block may hold.
+    /// Like `Rules::check_body`, but returns `None` when this event may verify no more signatures.
+    /// The verifier remembers the good ones, so the next event goes on from there. It has room for
+    /// more signatures than a block may hold.
     fn check_body_within(
         &self,
         header: &Header,
@@ -161,7 +166,8 @@ impl Chain {
         Moved { point: tip.point, body }
     }
 
-    /// Undoes the last block of the best chain. `None` when that is sealed, or a record of it cannot be read.
+    /// Undoes the last block of the best chain. `None` when that is sealed, or a record of it
+    /// cannot be read.
     fn undo_one(&mut self, db: &mut Overlay) -> Option<Moved> {
         let point = self.tip.point;
         if point == self.adopted().point() {
@@ -171,9 +177,10 @@ impl Chain {
         let record = tables::main_record(db, point.height)?;
         let (header, body) = (self.header_at(&point, db)?, db.body(&point)?);
         let parent = self.parent_of(&header.header, db)?;
-        self.state.undo_in(
+        self.state.undo_with_beats(
             self.block_beats(header.header.round),
-            (&header.header, &body.messages),
+            &header.header,
+            &body.messages,
             record.undo,
         );
         db.delete(Table::Main, tables::height_key(point.height));
@@ -182,8 +189,8 @@ impl Chain {
         Some(Moved { point, body })
     }
 
-    /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is `None` when the block is
-    /// not invalid, but cannot be read: then it may be fetched again.
+    /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is
+    /// `None` when the block is not invalid, but cannot be read: then it may be fetched again.
     fn reject(
         &mut self,
         point: Point,
@@ -228,7 +235,8 @@ impl Chain {
         db.delete(Table::Bodies, tables::point_key(point));
     }
 
-    /// Makes a full block the target if its chain is better than the present target's, or than ours when there is none.
+    /// Makes a full block the target if its chain is better than the present target's, or than ours
+    /// when there is none.
     pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn Reader) {
         let Some(entry) = self.tree.get(&point.hash) else { return };
         let candidate = entry.as_tip();

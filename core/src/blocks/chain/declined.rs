@@ -1,13 +1,15 @@
-//! Valid blocks that this node does not follow, because they have records that it refuses (`node/reserve.rs`).
+//! Valid blocks that this node does not follow, because they have records that it refuses
+//! (`node/reserve.rs`).
 //!
-//! Such a block stays in the tree, but neither it nor a descendant becomes our tip. So we forge beside it, and do not prepare it.
-//! This is our own choice and no rule: once a seal covers the block, we follow it like any other.
+//! Such a block stays in the tree, but neither it nor a descendant becomes our tip. So we forge
+//! beside it, and do not prepare it. This is our own choice and no rule: once a seal covers the
+//! block, we follow it like any other.
 
 use std::collections::BTreeSet;
 
 use super::{Chain, ChainTip};
 use crate::contract::tables::Reader;
-use crate::rules::written::number_of;
+use crate::rules::written::record_number;
 use crate::types::clock::Height;
 use crate::types::extension::reserve::Refused;
 use crate::types::point::Point;
@@ -23,9 +25,9 @@ pub(super) struct DeclinedBlocks {
 
 impl DeclinedBlocks {
     /// Declines a new block if it is above the `sealed` height and has a refused writer's record.
-    pub fn screen_block(&mut self, point: Point, messages: &[Tx], sealed: Height) {
+    pub(crate) fn screen_block(&mut self, point: Point, messages: &[Tx], sealed: Height) {
         let is_refused = |tx: &Tx| {
-            number_of(tx).is_some() && self.writers.iter().any(|it| it.covers(&tx.sender))
+            record_number(tx).is_some() && self.writers.iter().any(|it| it.covers(&tx.sender))
         };
         if point.height > sealed && messages.iter().any(is_refused) {
             self.blocks.insert(point);
@@ -33,7 +35,7 @@ impl DeclinedBlocks {
     }
 
     /// Stops declining the blocks up to a sealed height. Returns whether there were any.
-    pub fn forget_up_to(&mut self, sealed: Height) -> bool {
+    pub(crate) fn forget_up_to(&mut self, sealed: Height) -> bool {
         let before = self.blocks.len();
         self.blocks.retain(|it| it.height > sealed);
         self.blocks.len() < before
@@ -42,7 +44,7 @@ impl DeclinedBlocks {
 
 impl Chain {
     /// Declines the blocks that come with records of these writers from now on.
-    pub(crate) fn decline(&mut self, writers: BTreeSet<Refused>, db: &dyn Reader) {
+    pub(crate) fn set_declined_writers(&mut self, writers: BTreeSet<Refused>, db: &dyn Reader) {
         let is_relaxed =
             !writers.is_superset(&self.declined.writers) && !writers.contains(&Refused::Everybody);
         self.declined.writers = writers;

@@ -1,6 +1,5 @@
 //! Which rounds are beats, and when other rounds need blocks (`docs/protocol/19-rules-2.md`).
 
-use crate::types::network::RuleSet;
 use super::Chain;
 use crate::contract::tables::Reader;
 use crate::rules::beats::{Beats, BlockBeats};
@@ -8,6 +7,7 @@ use crate::rules::sealed::SealedState;
 use crate::rules::state::ChainState;
 use crate::types::block::messages_root;
 use crate::types::clock::Round;
+use crate::types::network::RuleSet;
 use crate::types::point::SealRef;
 
 /// How many rounds of unsealed blocks are searched for messages. Longer chains always need blocks.
@@ -19,7 +19,8 @@ impl Chain {
         self.beats_by(&self.state.anchor_of(round))
     }
 
-    /// Whether a round with this anchor is a beat. `None` if the anchor's state is gone, since the members can change the beats.
+    /// Whether a round with this anchor is a beat. `None` if the anchor's state is gone, since the
+    /// members can change the beats.
     pub(crate) fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
         let is_known = !self.rule_set().has_idle_rounds() || self.plans.anchor(anchor).is_some();
         is_known.then(|| self.beats_by(anchor).has(round))
@@ -27,10 +28,13 @@ impl Chain {
 
     /// Whether the newest adopted seal has rules 2.
     pub fn has_rules_2(&self) -> bool {
-        self.sealed().state.has_rules_2() }
+        self.sealed().state.has_rules_2()
+    }
 
-/// The rules that hold after the newest adopted seal.
-pub(crate) fn rule_set(&self) -> RuleSet { self.sealed().state.rule_set() }
+    /// The rules that hold after the newest adopted seal.
+    pub(crate) fn rule_set(&self) -> RuleSet {
+        self.sealed().state.rule_set()
+    }
 
     /// The schedules of beats for a block of `round` that is our tip or follows it.
     pub(super) fn block_beats(&self, round: Round) -> BlockBeats {
@@ -71,7 +75,8 @@ pub(crate) fn rule_set(&self) -> RuleSet { self.sealed().state.rule_set() }
         true
     }
 
-    /// Whether the newest seal has changed something that comes into force only when a block names it.
+    /// Whether the newest seal has changed something that comes into force only when a block names
+    /// it.
     pub fn has_unnamed_change(&self) -> bool {
         let (newest, named) = (self.sealed(), self.plans.anchor(&self.tip.seal));
         newest.seal != self.tip.seal

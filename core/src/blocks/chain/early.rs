@@ -1,31 +1,33 @@
 //! Blocks of slots that are still to come.
 //!
-//! A node whose clock was ahead may have forged one, or taken one from a peer whose clock was ahead too, and then it is the end
-//! of its best chain. Nobody else takes it before its time. Until then the node could forge nothing on it, and in a small
-//! network neither could the others, since too few would share their tip. So when the clock is right again such blocks leave
-//! the best chain.
+//! A node whose clock was ahead may have forged one, or taken one from a peer whose clock was ahead
+//! too, and then it is the end of its best chain. Nobody else takes it before its time. Until then
+//! the node could forge nothing on it, and in a small network neither could the others, since too
+//! few would share their tip. So when the clock is right again such blocks leave the best chain.
 //!
-//! They stay in the database, because the node may have voted for one while its clock was wrong. Votes that somebody kept back
-//! can seal that block hours later, when its slot has begun, and then nobody else may have it. That is also when the blocks
-//! come back into the tree, like any other fork.
+//! They stay in the database, because the node may have voted for one while its clock was wrong.
+//! Votes that somebody kept back can seal that block hours later, when its slot has begun, and then
+//! nobody else may have it. That is also when the blocks come back into the tree, like any other
+//! fork.
 
 use super::{Chain, ChainTip};
 use crate::contract::tables::{self, Reader};
-use crate::rules::validity::FUTURE_MS;
+use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::header::Header;
 use crate::types::network::Network;
 
 /// Early blocks that are in the database only: the height of the lowest, and the first slot of any.
 #[derive(Debug, Clone, Copy)]
-pub struct EarlyBlocks {
+pub(crate) struct EarlyBlocks {
     height: Height,
     at: (Round, Slot),
 }
 
 impl Chain {
-    /// Takes the blocks in again that `leave_early` took back, when the slot of the first has begun. While a certified seal is not
-    /// adopted yet, they may conflict with it and stay away: its adoption deletes them then.
+    /// Takes the blocks in again that `leave_early` took back, when the slot of the first has
+    /// begun. While a certified seal is not adopted yet, they may conflict with it and stay away:
+    /// its adoption deletes them then.
     pub fn readmit_early(&mut self, now: Timestamp, db: &dyn Reader) {
         if self.awaits_seal() {
             return;
@@ -38,9 +40,10 @@ impl Chain {
         }
     }
 
-    /// Has `advance` take back the blocks that are more than a slot ahead of our clock. Only to be called when this clock can be
-    /// trusted, and is not behind those of the others. Sealed blocks stay, and so does everything while a certified seal is not adopted
-    /// yet: the early blocks may be the ones that it seals.
+    /// Has `advance` take back the blocks that are more than a slot ahead of our clock. Only to be
+    /// called when this clock can be trusted, and is not behind those of the others. Sealed blocks
+    /// stay, and so does everything while a certified seal is not adopted yet: the early blocks may
+    /// be the ones that it seals.
     pub fn leave_early(&mut self, now: Timestamp, db: &dyn Reader) {
         if self.awaits_seal() || self.has_work() {
             return;
@@ -50,15 +53,17 @@ impl Chain {
         }
         let Some(parent) = self.last_begun(now, db) else { return };
         self.finality.roll_back_to(parent.point);
-        // The chain to follow instead may have left the memory long ago, while the early one was better. So may the block to which we go
-        // back: we must find it again when a better fork turns out to be invalid.
+        // The chain to follow instead may have left the memory long ago, while the early one was
+        // better. So may the block to which we go back: we must find it again when a better fork
+        // turns out to be invalid.
         self.load_tree(self.lowest_rival(&parent, db), db);
         self.forget_early(now);
         self.trim();
     }
 
-    /// Leaves out early blocks when the node starts. They are in the database, and often make the best chain, which `advance` would
-    /// follow until `leave_early` takes it back. If the tip itself is early, the clock may be wrong, and they stay.
+    /// Leaves out early blocks when the node starts. They are in the database, and often make the
+    /// best chain, which `advance` would follow until `leave_early` takes it back. If the tip
+    /// itself is early, the clock may be wrong, and they stay.
     pub fn skip_early(&mut self, now: Timestamp, db: &dyn Reader) {
         let is_early = |at| !has_begun(&self.network, at, now);
         if self.awaits_seal() || self.tip.at.is_some_and(is_early) {
@@ -97,7 +102,8 @@ impl Chain {
         self.target = None;
     }
 
-    /// The last block of the best chain whose slot has begun. `None` when the newest sealed block is too early, too.
+    /// The last block of the best chain whose slot has begun. `None` when the newest sealed block
+    /// is too early, too.
     fn last_begun(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = self.tip;
         while tip.at.is_some_and(|at| !has_begun(&self.network, at, now)) {
@@ -113,13 +119,13 @@ impl Chain {
 /// Whether a slot has begun, or begins within a slot.
 fn has_begun(network: &Network, (round, slot): (Round, Slot), now: Timestamp) -> bool {
     let clock = &network.clock;
-    clock.start_of(round, slot) <= now.plus(FUTURE_MS + clock.slot_ms)
+    clock.start_of(round, slot) <= now.plus(CLOCK_SKEW_MS_MAX + clock.slot_ms)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::finality::certificates::SealVerdict;
+    use crate::finality::certificates::AddSealResult;
     use crate::fixture;
     use crate::fixture::single_node::SingleNode;
     use crate::types::block::Block;
@@ -199,8 +205,8 @@ mod tests {
         assert_eq!(node.chain.tip().point, early[1].header.point());
     }
 
-    /// A node that has taken six early blocks back, and the last of these. Its chain has grown far higher since, but is lighter: a
-    /// forger counts once in each round.
+    /// A node that has taken six early blocks back, and the last of these. Its chain has grown far
+    /// higher since, but is lighter: a forger counts once in each round.
     fn above_a_heavier_early_chain() -> (SingleNode, Point) {
         let mut node = SingleNode::new(fixture::network(1, &[("slots = 19", "slots = 3")]));
         (EARLY..EARLY + 6).for_each(|round| drop(node.round(round, &[0], &[1])));
@@ -233,7 +239,7 @@ mod tests {
         let seal = node.seal_of(&early[1].header.point());
         clock_says(&mut node, 2);
         node.round(2, &[0, 1, 2], &[1]);
-        assert_eq!(node.certify(&seal), SealVerdict::Added);
+        assert_eq!(node.certify(&seal), AddSealResult::Added);
         assert_eq!(node.chain.sealed().checkpoint, seal.certificate.checkpoint);
         clock_says(&mut node, EARLY);
         assert_eq!(node.chain.tip().point, early[1].header.point());
@@ -248,7 +254,7 @@ mod tests {
         let now = node.builder.network.clock.start_of(Round(2), Slot(0));
         node.event(1, |it, db| it.chain.leave_early(now, db));
         assert!(node.chain.is_rolling_back(), "there is more to take back than one event may");
-        assert_eq!(node.certify(&seal), SealVerdict::Added);
+        assert_eq!(node.certify(&seal), AddSealResult::Added);
         assert_eq!(node.chain.sealed().checkpoint, seal.certificate.checkpoint);
     }
 }

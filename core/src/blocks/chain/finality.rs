@@ -1,20 +1,22 @@
-//! Finality: what the tree of blocks has to do when a seal is certified (`docs/protocol.md` §8, §9).
+//! Finality: what the tree of blocks has to do when a seal is certified
+//! (`docs/protocol.md` §8, §9).
 //!
-//! A certificate often comes before the block that it is about. The voters may have sealed a block that we have never seen,
-//! while our best chain has another block at its height. If we went on until the sealed block is here, we would build on a
-//! chain that can never win. So a seal binds us before we have its block:
+//! A certificate often comes before the block that it is about. The voters may have sealed a block
+//! that we have never seen, while our best chain has another block at its height. If we went on
+//! until the sealed block is here, we would build on a chain that can never win. So a seal binds us
+//! before we have its block:
 //!
 //! 1. It is **certified** when `finality/certificates.rs` has verified its certificate. From now on
 //!    the best chain must go through its block. Conflicting blocks leave the tree with all their
 //!    descendants, and `advance` undoes those that are on the best chain (`enforce_seal`).
-//! 2. Sync fetches the headers up to the sealed block. Its hash proves them, so nothing else of them is checked (`unproven`,
-//!    `add_proven`).
-//! 3. `advance` applies these blocks. When the sealed block is on the best chain, and our own state there is the one that
-//!    was signed, the seal is **adopted** (§10). Nothing at or below its block is ever undone.
-//!    Jurors, voters and the random seed now come from its state.
+//! 2. Sync fetches the headers up to the sealed block. Its hash proves them, so nothing else of
+//!    them is checked (`unproven`, `add_proven`).
+//! 3. `advance` applies these blocks. When the sealed block is on the best chain, and our own state
+//!    there is the one that was signed, the seal is **adopted** (§10). Nothing at or below its
+//!    block is ever undone. Jurors, voters and the random seed now come from its state.
 //!
-//! Between certified and adopted the node forges nothing. No peer is blamed for a block that had to leave: it broke no rule.
-//! Its messages return to the mempool.
+//! Between certified and adopted the node forges nothing. No peer is blamed for a block that had to
+//! leave: it broke no rule. Its messages return to the mempool.
 //!
 //! Blocks that left the tree stay in the database until the seal is adopted.
 //!
@@ -38,7 +40,7 @@ use std::rc::Rc;
 
 use super::path::{Path, previous_of};
 use super::{Chain, ChainTip, Change, Entry, HeaderVerdict};
-use crate::contract::tables::{self, Extra, Overlay, Reader, StoredHeader, Table};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
@@ -52,12 +54,14 @@ use crate::types::point::{Point, SealRef};
 /// How many final further blocks (§19) stay in memory, because peers may still announce them.
 const FURTHER_BLOCKS_KEPT: u64 = 4;
 
-/// Why this node must stop: two thirds of the voters have signed what its own rules contradict (§10).
+/// Why this node must stop: two thirds of the voters have signed what its own rules contradict
+/// (§10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Breach {
     /// Our rules refuse a block that the seal of this index, or an earlier one, has made final.
     Refused { index: u64, why: Refusal },
-    /// Our own state at the sealed block is not the one that was signed: we get one with the digest `ours`.
+    /// Our own state at the sealed block is not the one that was signed: we get one with the digest
+    /// `ours`.
     State { index: u64, ours: Hash },
 }
 
@@ -70,14 +74,15 @@ pub struct Discarded {
 }
 
 /// What the certified seals above the newest adopted one still require of the tree.
-pub struct Finality {
+pub(crate) struct Finality {
     /// The newest certified seal whose header we have had, with all its ancestors. It is never
     /// older than the adopted seal. `Chain::newest_known_seal` checks for the header.
     newest_known: Checkpoint,
-    /// The best chain is to be rolled back to this block: those above it conflict with a seal, or are of slots that are
-    /// still to come (`early.rs`).
+    /// The best chain is to be rolled back to this block: those above it conflict with a seal, or
+    /// are of slots that are still to come (`early.rs`).
     pub rollback: Option<Point>,
-    /// Whether the records for the next adoption could not be read. Then nothing more is adopted before a restart.
+    /// Whether the records for the next adoption could not be read. Then nothing more is adopted
+    /// before a restart.
     cannot_adopt: bool,
     pub breach: Option<Breach>,
     /// The seals that were discarded last, until `take_discarded` reports them.
@@ -85,7 +90,7 @@ pub struct Finality {
 }
 
 impl Finality {
-    pub fn new(adopted: Checkpoint) -> Finality {
+    pub(crate) fn new(adopted: Checkpoint) -> Finality {
         Finality {
             newest_known: adopted,
             rollback: None,
@@ -108,7 +113,7 @@ impl Finality {
     }
 
     /// Has `advance` roll the best chain back to this block, unless it goes back further already.
-    pub fn roll_back_to(&mut self, to: Point) {
+    pub(crate) fn roll_back_to(&mut self, to: Point) {
         if self.rollback.is_none_or(|before| to.height < before.height) {
             self.rollback = Some(to);
         }
@@ -136,19 +141,20 @@ impl Chain {
         self.seals.certified().seal()
     }
 
-    /// The newest seal that the best chain has to go through: certified, or listed in the network file.
+    /// The newest seal that the best chain has to go through: certified, or listed in the network
+    /// file.
     pub fn awaited_seal(&self) -> &Checkpoint {
         self.seals.awaited()
     }
 
-    /// Whether a certified or listed seal is not adopted yet. Until it is, this node does not forge, and it cannot check
-    /// headers that name the seal.
+    /// Whether a certified or listed seal is not adopted yet. Until it is, this node does not
+    /// forge, and it cannot check headers that name the seal.
     pub fn awaits_seal(&self) -> bool {
         self.adopted().index < self.awaited_seal().index
     }
 
-    /// Whether the best chain is being rolled back. Until that is done, our tip may not go through the newest certified
-    /// seal.
+    /// Whether the best chain is being rolled back. Until that is done, our tip may not go through
+    /// the newest certified seal.
     pub fn is_rolling_back(&self) -> bool {
         self.finality.rollback.is_some()
     }
@@ -158,8 +164,9 @@ impl Chain {
         self.finality.breach.as_ref()
     }
 
-    /// Adds a certified seal. From now on the best chain has to go through its block. Seals come in the order of their
-    /// indices, without gaps; `advance` does the rollback and the adoption that follow.
+    /// Adds a certified seal. From now on the best chain has to go through its block. Seals come in
+    /// the order of their indices, without gaps; `advance` does the rollback and the adoption that
+    /// follow.
     pub fn certified(&mut self, seal: &Checkpoint, db: &dyn Reader) {
         if !self.seals.certify(seal) {
             return;
@@ -173,9 +180,9 @@ impl Chain {
         }
     }
 
-    /// Which headers sync has to fetch next: from the block of the first checkpoint, which is here, up to that of the
-    /// second, which is not. The second is the next certified seal. `None` when no
-    /// certified block is missing, or this version could not adopt it.
+    /// Which headers sync has to fetch next: from the block of the first checkpoint, which is here,
+    /// up to that of the second, which is not. The second is the next certified seal. `None` when
+    /// no certified block is missing, or this version could not adopt it.
     pub fn unproven(&self, db: &dyn Reader) -> Option<(Checkpoint, Checkpoint)> {
         if self.needs_update() {
             return None;
@@ -198,8 +205,8 @@ impl Chain {
         self.seals.after(index, db)
     }
 
-    /// Adds headers that sync has found to be proven: each is the parent of the next, and the last is a certified block
-    /// or an ancestor of one. Nothing else of them is checked.
+    /// Adds headers that sync has found to be proven: each is the parent of the next, and the last
+    /// is a certified block or an ancestor of one. Nothing else of them is checked.
     pub fn add_proven(&mut self, now: Monotonic, headers: Vec<SignedHeader>, db: &dyn Reader) {
         self.finality.newest_known = self.newest_known_seal(db);
         for header in headers {
@@ -229,7 +236,8 @@ impl Chain {
         }
     }
 
-    /// Called for each new header while a certified seal is not adopted: the header may be the sealed block that we lack.
+    /// Called for each new header while a certified seal is not adopted: the header may be the
+    /// sealed block that we lack.
     pub(super) fn enforce_if_sealed(&mut self, point: &Point, db: &dyn Reader) {
         if let Some(seal) =
             self.seals.at_height(point.height, db).filter(|it| it.block == point.hash)
@@ -238,8 +246,8 @@ impl Chain {
         }
     }
 
-    /// Checks a header against the seals, before its other checks. Returns a verdict when it cannot be taken, and nothing
-    /// when no seal is against it.
+    /// Checks a header against the seals, before its other checks. Returns a verdict when it cannot
+    /// be taken, and nothing when no seal is against it.
     pub(super) fn check_against_seals(
         &self,
         point: &Point,
@@ -266,9 +274,10 @@ impl Chain {
         if self.tree.get(&parent.hash).is_some() {
             return None;
         }
-        // A parent in memory is good: whatever conflicts with a seal leaves the memory when the seal is certified. A parent
-        // that is only in the database may be left over from a chain that was dropped. It is good when it is on the best
-        // chain and is not about to be rolled back.
+        // A parent in memory is good: whatever conflicts with a seal leaves the memory when the
+        // seal is certified. A parent that is only in the database may be left over from a chain
+        // that was dropped. It is good when it is on the best chain and is not about to be rolled
+        // back.
         let kept = self.finality.rollback.is_none_or(|to| parent.height <= to.height);
         match self.is_main(parent, db) {
             true if kept => None,
@@ -277,8 +286,9 @@ impl Chain {
         }
     }
 
-    /// Corrects which seal a block names. The block of a listed checkpoint that brings voters was forged before anybody
-    /// listed it, but counts as naming that checkpoint (§2), so that the next round is planned with the new voters.
+    /// Corrects which seal a block names. The block of a listed checkpoint that brings voters was
+    /// forged before anybody listed it, but counts as naming that checkpoint (§2), so that the next
+    /// round is planned with the new voters.
     pub(super) fn with_listed_seal(&self, mut tip: ChainTip) -> ChainTip {
         let mut listed = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
         if let Some(found) = listed.find(|it| it.checkpoint.point() == tip.point) {
@@ -302,8 +312,9 @@ impl Chain {
         Ok(())
     }
 
-    /// Called for each block that our rules refuse. When it is an ancestor of a certified block, or that block itself, the
-    /// voters have made final what we hold to be invalid, and the node cannot go on.
+    /// Called for each block that our rules refuse. When it is an ancestor of a certified block, or
+    /// that block itself, the voters have made final what we hold to be invalid, and the node
+    /// cannot go on.
     pub(super) fn record_breach_if_sealed(&mut self, point: &Point, why: Refusal, db: &dyn Reader) {
         let newest_known = self.finality.newest_known;
         let mut at = newest_known.point();
@@ -317,7 +328,8 @@ impl Chain {
         }
     }
 
-    /// Drops the blocks that conflict with a certified seal, and sets how far the best chain is rolled back.
+    /// Drops the blocks that conflict with a certified seal, and sets how far the best chain is
+    /// rolled back.
     fn enforce_seal(&mut self, seal: &Checkpoint, db: &dyn Reader) {
         let path = self.path_to(&seal.point(), db);
         let is_followed = path.as_ref().is_some_and(|path| path.fork == seal.point());
@@ -333,8 +345,9 @@ impl Chain {
             let has_left = self.tree.get(&seal.block).is_none() && path.fork != seal.point();
             let is_cut_short = is_followed && self.is_rolling_back();
             if self.tree.take_trimmed() || has_left || is_cut_short {
-                // The sealed block, or blocks above it, may be in the database only: they left the memory while other chains were
-                // better, or were too old to be read at the last start. They are candidates for the best chain now.
+                // The sealed block, or blocks above it, may be in the database only: they left the
+                // memory while other chains were better, or were too old to be read at the last
+                // start. They are candidates for the best chain now.
                 self.load_tree(path.fork.height.next(), db);
             }
         }
@@ -361,8 +374,8 @@ impl Chain {
         }
     }
 
-    /// The block to which the best chain has to be rolled back, if it leaves out the sealed block, or goes on from there
-    /// with a block that may not follow the seal.
+    /// The block to which the best chain has to be rolled back, if it leaves out the sealed block,
+    /// or goes on from there with a block that may not follow the seal.
     fn rollback_target(
         &self,
         seal: &Checkpoint,
@@ -371,7 +384,8 @@ impl Chain {
     ) -> Option<Point> {
         let tip = &self.tip.point;
         let Some(path) = path else {
-            // The sealed block is unknown, so the block that we have at its height is another one. Those below may be right.
+            // The sealed block is unknown, so the block that we have at its height is another one.
+            // Those below may be right.
             let below = Height(seal.height.0.checked_sub(1)?);
             return (tip.height >= seal.height).then(|| self.main_at(below, db)).flatten();
         };
@@ -381,15 +395,16 @@ impl Chain {
         self.has_forbidden_child(seal, db).then_some(path.fork)
     }
 
-    /// Whether the best chain, which holds a sealed block, goes on from it with a block that may not follow the seal.
+    /// Whether the best chain, which holds a sealed block, goes on from it with a block that may
+    /// not follow the seal.
     fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
         let child = self.main_at(seal.height.next(), db);
         let header = child.and_then(|child| self.header_at(&child, db));
         header.is_some_and(|header| self.may_not_follow(seal, &header.header))
     }
 
-    /// Whether a block in memory conflicts with a seal. False also for a block whose parent is in memory and conflicts: it
-    /// leaves with its parent.
+    /// Whether a block in memory conflicts with a seal. False also for a block whose parent is in
+    /// memory and conflicts: it leaves with its parent.
     fn conflicts_with_seal(
         &self,
         entry: &Entry,
@@ -429,8 +444,9 @@ impl Chain {
         point == seal.point()
     }
 
-    /// Whether a child of a sealed block may not stand there: because it is of the round that the seal closes, or because a
-    /// listed checkpoint brings new voters and the child names an older seal, so that its forger did not know of them.
+    /// Whether a child of a sealed block may not stand there: because it is of the round that the
+    /// seal closes, or because a listed checkpoint brings new voters and the child names an older
+    /// seal, so that its forger did not know of them.
     fn may_not_follow(&self, seal: &Checkpoint, child: &Header) -> bool {
         let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
         seal.closes(child.round) || listed && child.seal.index < seal.index
@@ -444,7 +460,8 @@ impl Chain {
         tables::main_record(db, height).map(|record| Point { height, hash: record.hash })
     }
 
-    /// Whether we have all headers up to the block of the newest listed checkpoint. Also true without such a checkpoint.
+    /// Whether we have all headers up to the block of the newest listed checkpoint. Also true
+    /// without such a checkpoint.
     pub fn is_trusted_path_known(&self) -> bool {
         self.seals.listed().is_none_or(|listed| self.finality.newest_known.index >= listed.index)
     }
@@ -463,20 +480,22 @@ impl Chain {
         self.finality.discarded = Some(Discarded { index: adopted.index + 1, is_shown });
     }
 
-    /// A peer shows another certificate than we hold. If ours have not led to the listed checkpoint yet, they may be the false
-    /// ones, and are discarded.
+    /// A peer shows another certificate than we hold. If ours have not led to the listed checkpoint
+    /// yet, they may be the false ones, and are discarded.
     pub fn distrust_certificates(&mut self) {
         if self.is_unconfirmed(self.certified_index()) {
             self.discard(false);
         }
     }
 
-    /// The seals that were discarded since the last call. The caller forgets them, too, and fetches others.
+    /// The seals that were discarded since the last call. The caller forgets them, too, and fetches
+    /// others.
     pub fn take_discarded(&mut self) -> Option<Discarded> {
         self.finality.discarded.take()
     }
 
-    /// Whether the best chain has reached the block of the next seal, and nothing keeps us from adopting it.
+    /// Whether the best chain has reached the block of the next seal, and nothing keeps us from
+    /// adopting it.
     pub(super) fn is_adoption_due(&self) -> bool {
         let finality = &self.finality;
         let height = self.tip.point.height;
@@ -487,8 +506,8 @@ impl Chain {
         !held_up && self.seals.next().is_some_and(|next| next.height <= height)
     }
 
-    /// Adopts the next seal. False when nothing more can be done in this event: the state takes more events to compute, cannot
-    /// be computed, or is not the one that was signed.
+    /// Adopts the next seal. False when nothing more can be done in this event: the state takes
+    /// more events to compute, cannot be computed, or is not the one that was signed.
     pub(super) fn adopt(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
         let Some(seal) = self.seals.next().copied() else { return false };
         // The best chain has gone back to the block of every certified seal, so this one is on it.
@@ -502,8 +521,8 @@ impl Chain {
         if seal.is_quick() {
             return self.adopt_quick(&seal, db);
         }
-        // A seal brings its registry if that is new. On a ledger network we take it as it is, and elsewhere it must follow from the
-        // blocks.
+        // A seal brings its registry if that is new. On a ledger network we take it as it is, and
+        // elsewhere it must follow from the blocks.
         let renewed = stored.seal.registry.as_deref();
         let renewed = renewed.filter(|_| self.network.source == Source::Ledger);
         let reached = self.cached_builder.borrow().end();
@@ -523,7 +542,7 @@ impl Chain {
             return false;
         }
         if state.has_rules_2() && !before.state.has_rules_2() {
-            db.put(Table::OwnRecords, Extra::Switch.key(&[]), &seal.index);
+            db.put(Table::OwnRecords, RowKind::Switch.key(&[]), &seal.index);
         }
         self.set_sealed(Anchor::new(seal, state), db);
         self.delete_conflicting_blocks(from, db);
@@ -543,7 +562,8 @@ impl Chain {
         self.finality.mark_known(seal);
         self.delete_conflicting_blocks(from, db);
         self.first_headers.forget_up_to(seal);
-        // A round can have thousands of further blocks, and each seal looks at all blocks in memory.
+        // A round can have thousands of further blocks, and each seal looks at all blocks in
+        // memory.
         let old = tables::main_hash(db, Height(seal.height.0.saturating_sub(FURTHER_BLOCKS_KEPT)));
         let is_further =
             |hash: &BlockHash| self.tree.get(hash).is_some_and(|it| it.header.header.is_further());
@@ -553,7 +573,8 @@ impl Chain {
         true
     }
 
-    /// Makes a seal and its state the new base: of plans, of the chain's state, and of the next seal.
+    /// Makes a seal and its state the new base: of plans, of the chain's state, and of the next
+    /// seal.
     fn set_sealed(&mut self, anchor: Anchor, db: &mut Overlay) {
         let (seal, anchor) = (anchor.checkpoint, Rc::new(anchor));
         db.put(Table::States, tables::index_key(seal.index), &anchor.state);
@@ -562,8 +583,9 @@ impl Chain {
         self.seals.adopt(seal, Some(anchor), db);
         self.first_headers.forget_before(seal.round);
         if let Some(block) = self.tip_at(&seal.point(), db) {
-            // No later block may name an older seal than this one does. The oldest state still needed is that of the seal on
-            // which the round of this block stands: its messages are judged by it.
+            // No later block may name an older seal than this one does. The oldest state still
+            // needed is that of the seal on which the round of this block stands: its messages are
+            // judged by it.
             self.forget_states(block.anchor.index, db);
             if block.point == self.tip.point {
                 let (named, present) = (block.seal, block.anchor);
@@ -582,9 +604,10 @@ impl Chain {
         }
     }
 
-    /// Deletes the blocks that conflict with the seal just adopted: up to its height all that are not on the best chain. If
-    /// no later seal is certified, also those above that do not descend from its block. Otherwise the adoption of the later
-    /// seals deletes them. `from` is the height of the seal before, below which this has been done already.
+    /// Deletes the blocks that conflict with the seal just adopted: up to its height all that are
+    /// not on the best chain. If no later seal is certified, also those above that do not descend
+    /// from its block. Otherwise the adoption of the later seals deletes them. `from` is the height
+    /// of the seal before, below which this has been done already.
     fn delete_conflicting_blocks(&mut self, from: Height, db: &mut Overlay) {
         let seal = *self.adopted();
         let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
@@ -619,7 +642,8 @@ impl Chain {
         }
     }
 
-    /// Whether a stored header above the sealed block is a child of one of these blocks, and may follow the seal.
+    /// Whether a stored header above the sealed block is a child of one of these blocks, and may
+    /// follow the seal.
     fn survives(&self, value: &[u8], parents: &BTreeSet<BlockHash>, seal: &Checkpoint) -> bool {
         let Some(StoredHeader { header, .. }) = tables::parse(value) else { return false };
         let header = &header.header;

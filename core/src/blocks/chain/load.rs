@@ -1,15 +1,15 @@
 //! Opening the chain at start: from the database back to where the node was.
 //!
-//! The database holds the states of the last adopted seals, the blocks of all forks, and which of them are on the best
-//! chain. It does not hold the state at the end of the best chain. That is computed anew: from the state of the newest
-//! adopted seal, with all blocks since applied to it. Headers that waited for bodies were in memory only, and sync fetches
-//! them again.
+//! The database holds the states of the last adopted seals, the blocks of all forks, and which of
+//! them are on the best chain. It does not hold the state at the end of the best chain. That is
+//! computed anew: from the state of the newest adopted seal, with all blocks since applied to it.
+//! Headers that waited for bodies were in memory only, and sync fetches them again.
 //!
 //! The headers of all forks are loaded from the last two rounds of the best chain on, and lower
 //! ones if a heavier chain ends there.
 //!
-//! The blocks of the last two rounds are checked against their hashes, because a power cut may have damaged what was written
-//! last. An error here means that the database cannot be used.
+//! The blocks of the last two rounds are checked against their hashes, because a power cut may have
+//! damaged what was written last. An error here means that the database cannot be used.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -35,7 +35,8 @@ use crate::types::network::Network;
 use crate::types::point::Point;
 
 impl Chain {
-    /// The chain that the database holds, and the bodies of its last two rounds, whose messages the mempool has to know.
+    /// The chain that the database holds, and the bodies of its last two rounds, whose messages the
+    /// mempool has to know.
     pub fn open(
         network: Rc<Network>,
         plans: Rc<Plans>,
@@ -91,9 +92,10 @@ impl Chain {
         Ok(recent.into_iter().rev().map(|(_, body)| body).collect())
     }
 
-    /// The lowest height at which a stored chain may end that is better than the one up to `tip` (§9). One of the same weight must be
-    /// at least as high. A heavier one may be far lower: blocks whose slots have not begun are taken back and kept (`early.rs`),
-    /// and the chain grows on without them.
+    /// The lowest height at which a stored chain may end that is better than the one up to `tip`
+    /// (§9). One of the same weight must be at least as high. A heavier one may be far lower:
+    /// blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows
+    /// on without them.
     pub(super) fn lowest_rival(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
         let unsealed = self.sealed().checkpoint.height.next();
         let height = tip.point.height.max(unsealed);
@@ -104,8 +106,9 @@ impl Chain {
             .map_or(height, |(point, _)| point.height)
     }
 
-    /// Bodies without a header in the database. They came before the bodies below them, so their headers were in memory
-    /// only. They are deleted, unless the same block comes again before that.
+    /// Bodies without a header in the database. They came before the bodies below them, so their
+    /// headers were in memory only. They are deleted, unless the same block comes again before
+    /// that.
     fn find_orphan_bodies(&self, db: &dyn Reader) -> BTreeSet<Point> {
         let from = tables::height_key(self.sealed().checkpoint.height);
         let keys = tables::entries(db, Table::Bodies, from).map(|(key, _)| key);
@@ -113,7 +116,8 @@ impl Chain {
         orphans.filter_map(|key| tables::parse_point_key(&key)).collect()
     }
 
-    /// Reads the best chain and its state, and returns the bodies of its last two rounds, newest first.
+    /// Reads the best chain and its state, and returns the bodies of its last two rounds, newest
+    /// first.
     fn load_best_chain(
         &mut self,
         db: &dyn Reader,
@@ -147,7 +151,8 @@ impl Chain {
         Ok(())
     }
 
-    /// Computes the state at the end of the best chain: that of the newest adopted seal, and all blocks since.
+    /// Computes the state at the end of the best chain: that of the newest adopted seal, and all
+    /// blocks since.
     fn load_state(&mut self, last: Round, db: &dyn Reader) -> Result<(), &'static str> {
         let checkpoint = self.sealed().checkpoint;
         if checkpoint.index > 0 {
@@ -167,8 +172,9 @@ impl Chain {
             // The builder cannot go back, and will first be asked for the end of a finished round.
             // So the last round, which may still go on, is left out.
             //
-            // Blocks above a listed checkpoint are left out, too. The rounds after that checkpoint can have it as their anchor
-            // (`with_listed_seal`), and its state is known only once it is adopted.
+            // Blocks above a listed checkpoint are left out, too. The rounds after that checkpoint
+            // can have it as their anchor (`with_listed_seal`), and its state is known only once it
+            // is adopted.
             if header.round < last && listed.is_none_or(|listed| height <= listed.height) {
                 cached.apply(self, point, header, &body, db).ok_or("the state of an anchor")?;
             }
@@ -206,7 +212,8 @@ impl Chain {
         Ok(recent)
     }
 
-    /// Reads all stored headers from a height on into memory, those of forks, too. These may be too many: the caller trims.
+    /// Reads all stored headers from a height on into memory, those of forks, too. These may be too
+    /// many: the caller trims.
     pub(super) fn load_tree(&mut self, from: Height, db: &dyn Reader) {
         for (point, stored) in tables::headers(db, from) {
             if self.tree.get(&point.hash).is_some() {
@@ -234,8 +241,8 @@ impl Chain {
     fn parent_is_full_at_load(&self, header: &Header, from: Height, db: &dyn Reader) -> bool {
         let Some(parent) = previous_of(header) else { return false };
         if parent.height < from {
-            // The parent is below what we read, so it is looked up. Otherwise a fork that begins there would be forgotten,
-            // and we may have been on the way to it.
+            // The parent is below what we read, so it is looked up. Otherwise a fork that begins
+            // there would be forgotten, and we may have been on the way to it.
             let is_below_floor = || Floor::of(db).height == header.height;
             return parent == self.tree.genesis().point
                 || tables::header(db, &parent).is_some()

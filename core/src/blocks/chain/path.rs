@@ -1,9 +1,9 @@
 //! Walking through the tree of blocks: parents, forks, and the better of two chains.
 //!
-//! A block is in memory or in the database, and most walks cross from one to the other. So they go through `tip_at` and
-//! `header_at`, which look in both. Whether a block is on the best chain is in table `main` of the database (`is_main`);
-//! from any other block we follow the parents down until we meet the best chain. That is what a [`Reorg`] and a [`Path`] are
-//! made of.
+//! A block is in memory or in the database, and most walks cross from one to the other. So they go
+//! through `tip_at` and `header_at`, which look in both. Whether a block is on the best chain is in
+//! table `main` of the database (`is_main`); from any other block we follow the parents down until
+//! we meet the best chain. That is what a [`Reorg`] and a [`Path`] are made of.
 
 use std::rc::Rc;
 
@@ -15,8 +15,9 @@ use crate::types::header::{Header, SignedHeader};
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
-/// A reorganisation: what has to be done to make another chain ours. `advance` uses it up step by step.
-pub struct Reorg {
+/// A reorganisation: what has to be done to make another chain ours. `advance` uses it up step by
+/// step.
+pub(crate) struct Reorg {
     pub target: Point,
     /// The last block that both chains have: ours is undone down to here.
     pub fork: Point,
@@ -25,7 +26,7 @@ pub struct Reorg {
 }
 
 /// The blocks that connect some block with the best chain.
-pub struct Path {
+pub(crate) struct Path {
     /// The last block that is on the best chain, too: the block itself when it is there.
     pub fork: Point,
     /// The blocks after the fork up to the block, lowest first.
@@ -34,13 +35,13 @@ pub struct Path {
 
 impl Path {
     /// The block of this height above the fork.
-    pub fn at(&self, height: Height) -> Option<Point> {
+    pub(crate) fn at(&self, height: Height) -> Option<Point> {
         let above = height.0.checked_sub(self.fork.height.next().0)?;
         self.blocks.get(usize::try_from(above).ok()?).copied()
     }
 
     /// Whether a block is one of those above the fork.
-    pub fn contains(&self, point: &Point) -> bool {
+    pub(crate) fn contains(&self, point: &Point) -> bool {
         self.at(point.height) == Some(*point)
     }
 }
@@ -92,8 +93,8 @@ impl Chain {
         }
     }
 
-    /// Whether the forger of a header has an earlier block in the same round of this chain. Then it adds nothing to the
-    /// weight.
+    /// Whether the forger of a header has an earlier block in the same round of this chain. Then it
+    /// adds nothing to the weight.
     pub(super) fn has_forged(&self, parent: &ChainTip, header: &Header, db: &dyn Reader) -> bool {
         let mut point = parent.point;
         let mut at = parent.at;
@@ -146,7 +147,8 @@ impl Chain {
             || tables::main_hash(db, point.height) == Some(point.hash)
     }
 
-    /// What has to be undone and applied to come to a full block. `None` when a block on the way cannot be read.
+    /// What has to be undone and applied to come to a full block. `None` when a block on the way
+    /// cannot be read.
     pub(super) fn reorg_to(&self, target: &Point, db: &dyn Reader) -> Option<Reorg> {
         let mut at = self.tip_at(target, db)?;
         let mut to_apply = Vec::new();
@@ -157,8 +159,8 @@ impl Chain {
         Some(Reorg { target: *target, fork: at.point, to_apply })
     }
 
-    /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or when it leaves the best
-    /// chain below the newest adopted seal.
+    /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or
+    /// when it leaves the best chain below the newest adopted seal.
     pub(super) fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<Path> {
         let mut blocks = Vec::new();
         let mut fork = *point;
@@ -179,8 +181,8 @@ impl Chain {
             Some(entry) => {
                 (entry.full && entry.point == *point).then_some(entry.header.header.round)
             }
-            // A header is written only when all blocks below it are there. But they may have been dropped since, while this
-            // one was left over: `path_to` looks.
+            // A header is written only when all blocks below it are there. But they may have been
+            // dropped since, while this one was left over: `path_to` looks.
             None => {
                 let stored = tables::header(db, point)?;
                 self.path_to(point, db).map(|_| stored.header.header.round)

@@ -29,16 +29,21 @@ pub(super) struct Pins {
 }
 
 impl Pins {
-    pub fn pin_fetched(&mut self, hash: BlockHash) {
+    pub(crate) fn pin_fetched(&mut self, hash: BlockHash) {
         self.last_fetched = Some(hash);
     }
 
-    pub fn is_last_ancestor(&self, hash: BlockHash) -> bool {
+    pub(crate) fn is_last_ancestor(&self, hash: BlockHash) -> bool {
         self.last_ancestor == Some(hash)
     }
 
     /// Trims the tree, sparing our `tip` and the pinned blocks. Returns the dropped entries.
-    pub fn trim(&mut self, tree: &mut Tree, tip: BlockHash, certified: &Checkpoint) -> Vec<Entry> {
+    pub(crate) fn trim(
+        &mut self,
+        tree: &mut Tree,
+        tip: BlockHash,
+        certified: &Checkpoint,
+    ) -> Vec<Entry> {
         let wanted = self.wanted.map(|point| point.hash);
         // A new block on our tip, even our own, comes as a header first. If heavier headers could
         // push it out before its body is stored, the best chain would never grow again.
@@ -53,8 +58,8 @@ impl Pins {
 }
 
 impl Chain {
-    /// Sets the block that has the highest prepare quorum: its body is fetched although it may be on no better chain. Returns
-    /// whether it is another one than before.
+    /// Sets the block that has the highest prepare quorum: its body is fetched although it may be
+    /// on no better chain. Returns whether it is another one than before.
     pub fn want(&mut self, point: Option<Point>) -> bool {
         std::mem::replace(&mut self.pins.wanted, point) != point
     }
@@ -64,25 +69,27 @@ impl Chain {
         self.pins.wanted
     }
 
-    /// The wanted block in the tree. While its header is missing, the last of its ancestors that we have fetched.
+    /// The wanted block in the tree. While its header is missing, the last of its ancestors that we
+    /// have fetched.
     pub fn wanted_entry(&self) -> Option<&Entry> {
         self.tree.get(&self.pins.wanted?.hash).or_else(|| self.tree.get(&self.pins.last_ancestor?))
     }
 
-    /// Notes which tips the connected members show. These are the last to leave a tree that is too full. A hostile juror can make many
-    /// heavy forks, but it can show only one at a time.
+    /// Notes which tips the connected members show. These are the last to leave a tree that is too
+    /// full. A hostile juror can make many heavy forks, but it can show only one at a time.
     pub fn set_member_tips(&mut self, tips: BTreeSet<BlockHash>) {
         self.pins.member_tips = tips;
     }
 
-    /// Whether the chains that members show have not all fitted into the tree, at some time since our newest certificate came. It stays
-    /// so when there is room again, because a hostile juror can fill the tree again within seconds.
+    /// Whether the chains that members show have not all fitted into the tree, at some time since
+    /// our newest certificate came. It stays so when there is room again, because a hostile juror
+    /// can fill the tree again within seconds.
     pub fn was_overfull(&self) -> bool {
         self.pins.overfull_at == Some(self.certified_index())
     }
 
-    /// Like `add_header`, for a block that has a prepare quorum or is an ancestor of such a block. It is taken however many blocks
-    /// its slot has, and however many heavier forks there are.
+    /// Like `add_header`, for a block that has a prepare quorum or is an ancestor of such a block.
+    /// It is taken however many blocks its slot has, and however many heavier forks there are.
     pub fn add_ancestor(
         &mut self,
         now: Now,

@@ -3,10 +3,10 @@
 use super::{Chain, ChainTip, HeaderVerdict};
 use crate::blocks::history;
 use crate::contract::tables::{self, Reader};
-use crate::rules::pace::BOUND_ROUNDS;
+use crate::rules::pace::UNSEALED_ROUNDS_MAX;
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
-use crate::rules::written::number_of;
+use crate::rules::written::record_number;
 use crate::types::block::BlockBody;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
@@ -25,17 +25,19 @@ impl Chain {
     }
 
     /// The earliest time to seal a round. With quick seals, blocks are forged until its very end.
-    pub(crate) fn finish_of(&self, round: Round) -> Timestamp {
+    pub(crate) fn sealable_at(&self, round: Round) -> Timestamp {
         match self.is_paced() {
             true => self.network.clock.start_of(round.next(), Slot(0)),
             false => self.network.clock.end_of_forging(round),
         }
     }
 
-    /// Whether a block of this height is too far above the newest certified seal to be forged or taken.
-    pub(crate) fn is_beyond_bound(&self, height: Height) -> bool {
-        let blocks = BOUND_ROUNDS * u64::from(self.network.clock.slots);
-        self.rule_set().bounds_unsealed_blocks() && height.0 > self.newest_certified().height.0.saturating_add(blocks)
+    /// Whether a block of this height is too far above the newest certified seal to be forged or
+    /// taken.
+    pub(crate) fn exceeds_unsealed_limit(&self, height: Height) -> bool {
+        let blocks = UNSEALED_ROUNDS_MAX * u64::from(self.network.clock.slots);
+        self.rule_set().bounds_unsealed_blocks()
+            && height.0 > self.newest_certified().height.0.saturating_add(blocks)
     }
 
     /// Checks a further block, one in the same slot as its parent. `None` means no objection.
@@ -68,31 +70,36 @@ impl Chain {
         let (last, header) = (self.adopted(), self.header_at(point, db)?);
         let round = header.header.round;
         let is_of_one_round = header.header.previous == last.block
-            || self.is_main(point, db) && self.first_open(db)?.at?.0 == round;
+            || self.is_main(point, db) && self.first_unsealed(db)?.at?.0 == round;
         let history = history::inclusion(db, point.height, point.height.0)?.root(point.hash.0)?;
-        let seal = last.quick_after((round, *point), history, time);
-        (self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal)).then_some(seal)
+        let seal = last.next_quick_seal(round, *point, history, time);
+        (self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal))
+            .then_some(seal)
     }
 
     /// The first block of the best chain that is not final.
-    pub(crate) fn first_open(&self, db: &dyn Reader) -> Option<ChainTip> {
+    pub(crate) fn first_unsealed(&self, db: &dyn Reader) -> Option<ChainTip> {
         self.tip_at(&self.main_at(self.adopted().height.next(), db)?, db)
     }
 
     /// The highest block that a quick seal can cover, if a record in the covered blocks or a
     /// waiting record needs the seal. A juror forges again in its slot only on a final block.
-    pub(crate) fn quick_block(&self, record_waits: bool, db: &dyn Reader) -> Option<Point> {
-        let last = self.last_before(self.first_open(db)?.at?.0.next(), db)?.point;
+    pub(crate) fn quick_seal_candidate(
+        &self,
+        record_waits: bool,
+        db: &dyn Reader,
+    ) -> Option<Point> {
+        let last = self.last_before(self.first_unsealed(db)?.at?.0.next(), db)?.point;
         let has_record = |height: u64| {
             let body = self.main_at(Height(height), db).and_then(|it| tables::body(db, &it));
-            body.iter().flatten().any(|message| number_of(message).is_some())
+            body.iter().flatten().any(|message| record_number(message).is_some())
         };
         (record_waits || (self.adopted().height.0 + 1..=last.height.0).rev().any(has_record))
             .then_some(last)
     }
 
-    /// Whether a child of the final block is valid. The messages of a block are otherwise checked only when it joins the best
-    /// chain. `None` if something cannot be read.
+    /// Whether a child of the final block is valid. The messages of a block are otherwise checked
+    /// only when it joins the best chain. `None` if something cannot be read.
     pub(crate) fn is_valid_child(&self, point: &Point, db: &dyn Reader) -> Option<bool> {
         if self.is_main(point, db) {
             return Some(true);
@@ -109,7 +116,7 @@ impl Chain {
             let record = tables::main_record(db, height)?;
             let (signed, messages) = self.read_block(&Point { height, hash: record.hash }, db)?;
             let beats = self.block_beats_on(&state, signed.header.round);
-            state.undo_in(beats, (&signed.header, &messages), record.undo);
+            state.undo_with_beats(beats, &signed.header, &messages, record.undo);
         }
         Some(state)
     }

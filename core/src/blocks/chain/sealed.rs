@@ -1,8 +1,10 @@
-//! The state that only seals change: which one a round is planned with, and which one a new seal would have.
+//! The state that only seals change: which one a round is planned with, and which one a new seal
+//! would have.
 //!
-//! When voters agree on a block, they also sign the state that follows from it: who was heard, who votes next, the random seed.
-//! That state is built from all blocks since the seal before (`rules/sealed_state_builder.rs`). After a long time without seals
-//! these may be thousands, too many to read in one event.
+//! When voters agree on a block, they also sign the state that follows from it: who was heard, who
+//! votes next, the random seed. That state is built from all blocks since the seal before
+//! (`rules/sealed_state_builder.rs`). After a long time without seals these may be thousands, too
+//! many to read in one event.
 //!
 //! So the chain keeps the builder between calls, as a [`CachedBuilder`]. For a later block of the
 //! same chain the builder continues; otherwise it begins again at the last seal. One call reads a
@@ -26,24 +28,25 @@ use crate::types::tx::Tx;
 /// The most blocks that one call of `state_with` reads.
 const BLOCKS_READ_MAX: usize = 256;
 
-/// The builder of the next sealed state, and the last block that it has taken in. It only goes forward.
-pub struct CachedBuilder {
+/// The builder of the next sealed state, and the last block that it has taken in. It only goes
+/// forward.
+pub(crate) struct CachedBuilder {
     end: Point,
     builder: SealedStateBuilder,
 }
 
 impl CachedBuilder {
-    pub fn new(sealed: Rc<Anchor>) -> CachedBuilder {
+    pub(crate) fn new(sealed: Rc<Anchor>) -> CachedBuilder {
         CachedBuilder { end: sealed.checkpoint.point(), builder: SealedStateBuilder::new(sealed) }
     }
 
     /// The last block that was applied to the builder.
-    pub fn end(&self) -> Point {
+    pub(crate) fn end(&self) -> Point {
         self.end
     }
 
     /// Adds the next block. `None` if the state of an anchor that it needs is missing.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         chain: &Chain,
         point: Point,
@@ -57,10 +60,11 @@ impl CachedBuilder {
             let plan = chain.plans.at(&anchors[0], round)?;
             let plan_before = chain.plans.at(&anchors[1], round.previous())?;
             let [present, before] = anchors.map(|anchor| chain.beats_by(&anchor));
-            self.builder.begin_round_in(
+            self.builder.begin_round_with_beats(
                 BlockBeats { round, present, before },
                 &chain.network,
-                (&plan, plan_before),
+                &plan,
+                plan_before,
             );
         }
         self.builder.apply(&chain.network, &point.hash, header, messages);
@@ -76,31 +80,34 @@ impl Chain {
     }
 
     /// The index of the oldest seal whose state is in use: the anchor of the sealed round.
-    pub(crate) fn oldest_state(&self, db: &dyn Reader) -> u64 {
+    pub(crate) fn oldest_state_index(&self, db: &dyn Reader) -> u64 {
         self.tip_at(&self.sealed().checkpoint.point(), db).map_or(0, |block| block.anchor.index)
     }
 
-    /// Whether the newest adopted seal brings a parameter that this version does not know. Then it cannot compute the state of the next
-    /// seal: it adopts none, and votes on none. An updated program goes on from here.
+    /// Whether the newest adopted seal brings a parameter that this version does not know. Then it
+    /// cannot compute the state of the next seal: it adopts none, and votes on none. An updated
+    /// program goes on from here.
     pub fn needs_update(&self) -> bool {
         self.sealed().state.unknown_parameter(&self.network).is_some()
     }
 
-    /// The anchor of a round on the best chain. For a round after the last block this may still change: the next block may
-    /// name a later seal.
+    /// The anchor of a round on the best chain. For a round after the last block this may still
+    /// change: the next block may name a later seal.
     pub fn anchor_of(&self, round: Round) -> Rc<Anchor> {
         let seal = self.state.anchor_of(round);
-        // States are kept from the anchor of the last sealed round on. Nobody needs the plan of an older round, so any will
-        // do.
+        // States are kept from the anchor of the last sealed round on. Nobody needs the plan of an
+        // older round, so any will do.
         self.plans.anchor(&seal).unwrap_or_else(|| self.sealed().clone())
     }
 
-    /// The plan of a round on the best chain. For a round to come it may still change, like its anchor.
+    /// The plan of a round on the best chain. For a round to come it may still change, like its
+    /// anchor.
     pub fn plan(&self, round: Round) -> Rc<Plan> {
         self.plans.of(&self.anchor_of(round), round)
     }
 
-    /// The plan that a round would have with this seal as its anchor. `None` when the state of the seal is not here.
+    /// The plan that a round would have with this seal as its anchor. `None` when the state of the
+    /// seal is not here.
     pub fn plan_from(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
         self.plans.at(seal, round)
     }
@@ -116,18 +123,19 @@ impl Chain {
 
     /// The state that a seal of this block would have, if it left the registry as it is.
     ///
-    /// The block need not be on the best chain: voters can be locked on one that the best chain has left. `None` when the
-    /// block is not above the last seal or not here, and when one call does not get as far: then ask again.
+    /// The block need not be on the best chain: voters can be locked on one that the best chain has
+    /// left. `None` when the block is not above the last seal or not here, and when one call does
+    /// not get as far: then ask again.
     pub fn state_at(&self, point: &Point, db: &dyn Reader) -> Option<SealedState> {
         self.state_with(point, None, db)
     }
 
-    /// Makes the checkpoint that operators can list in the network file when so many voters are gone for good that nothing
-    /// can be sealed any more (§2).
+    /// Makes the checkpoint that operators can list in the network file when so many voters are
+    /// gone for good that nothing can be sealed any more (§2).
     ///
-    /// It seals the last block of the best chain up to `round`, as the next seal after ours. The new voters are the members
-    /// that were heard in `seen_since` or later. `settings` are parameters that get another value. `None` when there is no such
-    /// block, or no such voter.
+    /// It seals the last block of the best chain up to `round`, as the next seal after ours. The
+    /// new voters are the members that were heard in `seen_since` or later. `settings` are
+    /// parameters that get another value. `None` when there is no such block, or no such voter.
     pub fn listing(
         &self,
         round: Round,
@@ -135,11 +143,11 @@ impl Chain {
         settings: &[(Parameter, u32)],
         db: &dyn Reader,
     ) -> Option<Listed> {
-        self.listing_of(round, |member| member.last_round >= seen_since, settings, db)
+        self.listing_with_voters(round, |member| member.last_round >= seen_since, settings, db)
     }
 
     /// Like `listing`, but the new voters are the members for which `stays` returns true.
-    pub(crate) fn listing_of(
+    pub(crate) fn listing_with_voters(
         &self,
         round: Round,
         stays: impl Fn(&Heard) -> bool,

@@ -1,31 +1,38 @@
 //! How many blocks of one juror for one slot we take (`docs/protocol.md` §8).
 //!
-//! A juror can sign any number of blocks for its slot, each of up to 512 KiB, and what we store stays until the next seal. Two
-//! are enough to prove the offence. Every further one is *surplus*.
+//! A juror can sign any number of blocks for its slot, each of up to 512 KiB, and what we store
+//! stays until the next seal. Two are enough to prove the offence. Every further one is *surplus*.
 //!
-//! It would not do to count the blocks in the tree, because the juror can make them leave it: it can crowd them out with heavier
-//! forks, let them grow old, or put invalid messages into them. Each time it would have room for the next block. So we note its first
-//! two headers of each slot apart from the tree, and forget them only when a later round is sealed.
+//! It would not do to count the blocks in the tree, because the juror can make them leave it: it
+//! can crowd them out with heavier forks, let them grow old, or put invalid messages into them.
+//! Each time it would have room for the next block. So we note its first two headers of each slot
+//! apart from the tree, and forget them only when a later round is sealed.
 //!
-//! We cannot simply refuse all surplus blocks. The juror may give two blocks to us and a third one to the next juror, who builds
-//! on it. Then the chain of the honest members goes through a block that is surplus here. But neither can we take a peer's word
-//! that a chain goes on above such a block: it would say so of thousands.
+//! We cannot simply refuse all surplus blocks. The juror may give two blocks to us and a third one
+//! to the next juror, who builds on it. Then the chain of the honest members goes through a block
+//! that is surplus here. But neither can we take a peer's word that a chain goes on above such a
+//! block: it would say so of thousands.
 //!
-//! So fetched surplus headers wait outside the tree until valid headers come above them that are not surplus, their *vouchers*.
-//! A slot gives only two vouchers, and the hash of its parent ties each to one chain.
+//! So fetched surplus headers wait outside the tree until valid headers come above them that are
+//! not surplus, their *vouchers*. A slot gives only two vouchers, and the hash of its parent ties
+//! each to one chain.
 //!
-//! Many surplus headers may come in a row. While all other nodes are down, the juror forges alone. Afterwards it can give us two chains
-//! through all its slots of that time, and the others a third one. Then each of its blocks in their chain is surplus here.
+//! Many surplus headers may come in a row. While all other nodes are down, the juror forges alone.
+//! Afterwards it can give us two chains through all its slots of that time, and the others a third
+//! one. Then each of its blocks in their chain is surplus here.
 //!
 //! How many of them may one voucher let in? That depends on its age:
 //!
-//! - *A recent voucher, less than a round old, lets in any number.* So we follow an honest member as soon as it builds on such a
-//!   chain. If it took several honest blocks, hostile jurors could keep each honest member on a chain of its own for ever.
-//! - *An older voucher lets in four.* The juror can be its own voucher. Without this limit each of its old slots would bring a new
-//!   chain through all earlier ones, and we would store the square of their number. Old vouchers must count for something, though:
-//!   the recent end of the honest chain may be thousands of blocks away, and that many headers cannot wait.
+//! - *A recent voucher, less than a round old, lets in any number.* So we follow an honest member
+//!   as soon as it builds on such a chain. If it took several honest blocks, hostile jurors could
+//!   keep each honest member on a chain of its own for ever.
+//! - *An older voucher lets in four.* The juror can be its own voucher. Without this limit each of
+//!   its old slots would bring a new chain through all earlier ones, and we would store the square
+//!   of their number. Old vouchers must count for something, though: the recent end of the honest
+//!   chain may be thousands of blocks away, and that many headers cannot wait.
 //!
-//! If enough other voters agree on a block before it has its vouchers, it comes in another way (`sync/ancestors.rs`).
+//! If enough other voters agree on a block before it has its vouchers, it comes in another way
+//! (`sync/ancestors.rs`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -39,24 +46,30 @@ use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::PublicKey;
 
-/// Blocks of one juror for one slot that we take without a voucher. Two prove that it has signed twice.
+/// Blocks of one juror for one slot that we take without a voucher. Two prove that it has signed
+/// twice.
 const EVIDENCE_BLOCKS: usize = 2;
-/// Surplus headers that one old voucher lets in. So old vouchers bring at most eight blocks for each slot, beside its first two.
+/// Surplus headers that one old voucher lets in. So old vouchers bring at most eight blocks for
+/// each slot, beside its first two.
 const SURPLUS_PER_OLD_VOUCHER: usize = 4;
-/// Surplus headers in a row through which we follow a chain. They wait in memory, and then enter the tree together. A hostile third of
-/// the members gets 150 slots a day on the main network, so it needs two weeks without a seal to go beyond that.
+/// Surplus headers in a row through which we follow a chain. They wait in memory, and then enter
+/// the tree together. A hostile third of the members gets 150 slots a day on the main network, so
+/// it needs two weeks without a seal to go beyond that.
 const SURPLUS_RUN_MAX: usize = INCOMPLETE_MAX / 2;
 /// The most headers that wait outside the tree: the longest surplus run and its old vouchers.
 const UNVOUCHED_MAX: usize = SURPLUS_RUN_MAX + SURPLUS_RUN_MAX / SURPLUS_PER_OLD_VOUCHER;
 
-/// A slot, and the juror who has forged in it. On different forks that may be different jurors. Further blocks (§19) count by their heights.
+/// A slot, and the juror who has forged in it. On different forks that may be different jurors.
+/// Further blocks (§19) count by their heights.
 type ForgedSlot = (Round, Slot, PublicKey, Option<Height>);
 
-/// The first two valid headers that we have taken for each slot and juror, from the last sealed round on.
+/// The first two valid headers that we have taken for each slot and juror, from the last sealed
+/// round on.
 #[derive(Default)]
-pub struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
+pub(crate) struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
 
-/// The last headers of a peer's chain, from a new surplus one on, while there are too few vouchers among them.
+/// The last headers of a peer's chain, from a new surplus one on, while there are too few vouchers
+/// among them.
 #[derive(Debug, Default)]
 pub struct Unvouched {
     headers: Vec<Rc<SignedHeader>>,
@@ -66,7 +79,7 @@ pub struct Unvouched {
 
 impl FirstHeaders {
     /// Notes a valid header, unless its slot has two already.
-    pub fn note(&mut self, slot: ForgedSlot, hash: BlockHash) {
+    pub(crate) fn note(&mut self, slot: ForgedSlot, hash: BlockHash) {
         let first = self.0.entry(slot).or_default();
         if first.len() < EVIDENCE_BLOCKS && !first.contains(&hash) {
             first.push(hash);
@@ -74,12 +87,12 @@ impl FirstHeaders {
     }
 
     /// Forgets the rounds before that of a seal. No block of them can be added any more.
-    pub fn forget_before(&mut self, sealed: Round) {
+    pub(crate) fn forget_before(&mut self, sealed: Round) {
         self.0.retain(|(round, ..), _| *round >= sealed);
     }
 
     /// Forgets the further blocks that a seal covers.
-    pub fn forget_up_to(&mut self, seal: &Checkpoint) {
+    pub(crate) fn forget_up_to(&mut self, seal: &Checkpoint) {
         self.0.retain(|(.., height), _| height.is_none_or(|height| height > seal.height));
     }
 }
@@ -87,7 +100,7 @@ impl FirstHeaders {
 impl Chain {
     /// The slot that a header occupies. A juror may sign only one header for each.
     pub(super) fn forged_slot(&self, header: &Header) -> ForgedSlot {
-        let (round, slot, height) = header.place();
+        let (round, slot, height) = header.signing_position();
         (round, slot, header.forger, height.filter(|_| self.rule_set().has_further_blocks()))
     }
 
@@ -97,11 +110,13 @@ impl Chain {
         first.is_some_and(|first| first.len() == EVIDENCE_BLOCKS && !first.contains(&header.hash()))
     }
 
-    /// Like `add_header`, for the headers of a peer's chain. The caller sees to it that each is the child of the one before, and drops
-    /// `unvouched` when it gives the chain up. Costs one signature check at most.
+    /// Like `add_header`, for the headers of a peer's chain. The caller sees to it that each is the
+    /// child of the one before, and drops `unvouched` when it gives the chain up. Costs one
+    /// signature check at most.
     ///
-    /// A new surplus header is put into `unvouched`, and the result is `None`. The same happens to the headers above it, until the
-    /// last voucher comes that they need. That one is taken together with all that wait, or else none of them is.
+    /// A new surplus header is put into `unvouched`, and the result is `None`. The same happens to
+    /// the headers above it, until the last voucher comes that they need. That one is taken
+    /// together with all that wait, or else none of them is.
     pub fn add_fetched(
         &mut self,
         now: Now,
@@ -122,13 +137,14 @@ impl Chain {
         if waiting.len() == UNVOUCHED_MAX {
             return Some(HeaderVerdict::Surplus);
         }
-        // Slots must rise along a chain. If we checked that only later, one slot would be enough to make us verify thousands of
-        // signatures.
+        // Slots must rise along a chain. If we checked that only later, one slot would be enough to
+        // make us verify thousands of signatures.
         let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
         if waiting.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
             return Some(HeaderVerdict::Refused(Refusal::Slot));
         }
-        // The verifier remembers the result, so the event that brings the last voucher does not have to verify all of them.
+        // The verifier remembers the result, so the event that brings the last voucher does not
+        // have to verify all of them.
         if !header.is_signed(&self.network, &self.verifier) {
             return Some(HeaderVerdict::Refused(Refusal::Signature));
         }
@@ -142,8 +158,8 @@ impl Chain {
         if is_recent { usize::MAX } else { SURPLUS_PER_OLD_VOUCHER }
     }
 
-    /// Takes headers whether they are surplus or not. Each must be the parent of the next. Returns the verdict on the first one
-    /// that cannot be taken, or else on the last one.
+    /// Takes headers whether they are surplus or not. Each must be the parent of the next. Returns
+    /// the verdict on the first one that cannot be taken, or else on the last one.
     fn add_all_or_none(
         &mut self,
         now: Now,

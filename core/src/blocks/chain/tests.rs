@@ -1,4 +1,5 @@
-//! A node ends on the same best chain in whatever order headers and bodies arrive, and however often it restarts.
+//! A node ends on the same best chain in whatever order headers and bodies arrive, and however
+//! often it restarts.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -88,8 +89,8 @@ impl Fixture {
     }
 }
 
-/// Gives a chain these blocks in random order, the header of each before its body, and restarts it now and then. Returns
-/// where it ends.
+/// Gives a chain these blocks in random order, the header of each before its body, and restarts it
+/// now and then. Returns where it ends.
 fn head_of(test: &Fixture, blocks: &[Block], rng: &mut Rng) -> (ChainTip, Disk) {
     let mut disk = Disk::default();
     let mut chain = test.open(&disk);
@@ -117,7 +118,8 @@ fn head_of(test: &Fixture, blocks: &[Block], rng: &mut Rng) -> (ChainTip, Disk) 
             let before = *chain.tip();
             chain = test.open(&disk);
             assert_eq!(*chain.tip(), before, "a restart changes nothing");
-            // Headers without bodies were only in memory. They come again, as sync would fetch them.
+            // Headers without bodies were only in memory. They come again, as sync would fetch
+            // them.
             waiting = blocks.iter().filter(|it| !chain.knows(&it.header.point(), &disk)).collect();
             bodies.clear();
         }
@@ -136,7 +138,8 @@ fn order_of_arrival_does_not_change_the_best_chain() {
         for _ in 0..6 {
             let (other, disk) = head_of(&test, &blocks, &mut rng);
             assert_eq!(other, head, "seed {seed}");
-            // What is stored of the best chain is the same, too, with all that is needed to undo it.
+            // What is stored of the best chain is the same, too, with all that is needed to undo
+            // it.
             let mains = |disk: &Disk| {
                 (1..=head.point.height.0)
                     .map(|it| main_record(disk, Height(it)))
@@ -174,7 +177,8 @@ fn block_with_invalid_body_does_not_change_the_chain() {
     assert_eq!(again, HeaderVerdict::Invalid);
 }
 
-/// All signatures are good. A node that verified them first would need many events for such a block, and would not forge meanwhile.
+/// All signatures are good. A node that verified them first would need many events for such a
+/// block, and would not forge meanwhile.
 #[test]
 fn invalid_block_is_refused_before_its_signatures_are_verified() {
     for (count, why) in [(1_100, Refusal::TooMany), (1_000, Refusal::DuplicateKey)] {
@@ -226,8 +230,8 @@ fn chain_of_equal_weight_is_fetched_if_its_fork_is_better() {
     }
 }
 
-/// A chain that is going over from 140 blocks to a heavier fork, which begins at genesis. It has done the steps of one
-/// event.
+/// A chain that is going over from 140 blocks to a heavier fork, which begins at genesis. It has
+/// done the steps of one event.
 fn mid_reorg(test: &Fixture) -> (Chain, Disk, Vec<Block>, Vec<Block>) {
     let mut disk = Disk::default();
     let mut chain = test.open(&disk);
@@ -319,7 +323,8 @@ fn body_of_a_block_that_is_dropped_for_want_of_room_is_deleted() {
     let longer = test.builder.line(&genesis, 300, 1, 5);
     test.feed(&mut chain, &mut disk, &longer);
     assert_eq!(bodies(&disk).len(), 65);
-    // These are more tips than a node holds, and their chains are heavier than the old ones, some of which have to go.
+    // These are more tips than a node holds, and their chains are heavier than the old ones, some
+    // of which have to go.
     for index in 400..430 {
         let header =
             Rc::new(test.builder.line(&fixture::end_of(&longer[4]), index, 1, 1)[0].header.clone());
@@ -336,7 +341,8 @@ fn body_of_a_block_that_is_dropped_for_want_of_room_is_deleted() {
     assert!(bodies.iter().all(is_known));
 }
 
-/// After a long outage hostile jurors can fill all places for headers with heavy chains whose bodies never come.
+/// After a long outage hostile jurors can fill all places for headers with heavy chains whose
+/// bodies never come.
 #[test]
 fn best_chain_grows_although_heavier_headers_fill_the_tree() {
     let mut node = SingleNode::new(Fixture::new().builder.network);
@@ -361,8 +367,9 @@ fn best_chain_grows_although_heavier_forks_take_all_places() {
     assert_eq!(node.chain.tip().point, next.header.point());
 }
 
-/// In a quiet round the first block takes all heartbeats. If the other jurors could not forge without messages, the honest chain
-/// would have one forger, and two hostile jurors could replace it with a fork that leaves heartbeats out (`docs/protocol/08-blocks.md`).
+/// In a quiet round the first block takes all heartbeats. If the other jurors could not forge
+/// without messages, the honest chain would have one forger, and two hostile jurors could replace
+/// it with a fork that leaves heartbeats out (`docs/protocol/08-blocks.md`).
 #[test]
 fn fork_of_two_jurors_loses_against_a_quiet_round_of_the_main_network() {
     let network = fixture::network(7, &[]);

@@ -1,14 +1,17 @@
-//! The blocks that are in memory, as a tree: headers of all forks with what the chain has found out about them.
+//! The blocks that are in memory, as a tree: headers of all forks with what the chain has found out
+//! about them.
 //!
-//! In memory are the blocks of the last two rounds, the ends of all chains (*tips*), and the headers that wait for bodies.
-//! Everything older is in the database only.
+//! In memory are the blocks of the last two rounds, the ends of all chains (*tips*), and the
+//! headers that wait for bodies. Everything older is in the database only.
 //!
-//! A header comes first, its body later, and bodies come in any order. A block is **stored** when its own body is in the
-//! database. It is **full** when all blocks below it are stored, too: only then can it join the best chain, and only then is
-//! its header written to the database. All other blocks are **incomplete**.
+//! A header comes first, its body later, and bodies come in any order. A block is **stored** when
+//! its own body is in the database. It is **full** when all blocks below it are stored, too: only
+//! then can it join the best chain, and only then is its header written to the database. All other
+//! blocks are **incomplete**.
 //!
-//! Anybody can make headers, so their number is bounded in two ways. `trim` drops the tips of the lightest chains when there
-//! are too many. `evict` forgets blocks that are old and full: those can be read back at any time.
+//! Anybody can make headers, so their number is bounded in two ways. `trim` drops the tips of the
+//! lightest chains when there are too many. `evict` forgets blocks that are old and full: those can
+//! be read back at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -23,7 +26,8 @@ use crate::types::point::{Point, SealRef};
 
 /// The most chain tips that the tree holds (§8).
 const TIPS_MAX: usize = 64;
-/// Blocks held that are not full. Sync alone asks for headers until half as many are ahead of our chain.
+/// Blocks held that are not full. Sync alone asks for headers until half as many are ahead of our
+/// chain.
 pub const INCOMPLETE_MAX: usize = 4096;
 /// The memory for incomplete blocks: 300 bytes for a header, 300 for its entry, and five indices.
 pub const INCOMPLETE_BYTES: usize = INCOMPLETE_MAX * 1024;
@@ -33,11 +37,13 @@ pub const INCOMPLETE_BYTES: usize = INCOMPLETE_MAX * 1024;
 pub struct Entry {
     pub point: Point,
     pub header: Rc<SignedHeader>,
-    /// Weight of the chain that ends here: for each round the number of different forgers, added up.
+    /// Weight of the chain that ends here: for each round the number of different forgers, added
+    /// up.
     pub weight: u64,
     /// The seal from which the block's round is planned on the block's own chain.
     pub anchor: SealRef,
-    /// Whether it is a certified block or an ancestor of one. Its hash proves it then, and nothing else of it is checked.
+    /// Whether it is a certified block or an ancestor of one. Its hash proves it then, and nothing
+    /// else of it is checked.
     pub proven: bool,
     /// Whether the block's body is in the database.
     pub stored: bool,
@@ -48,7 +54,7 @@ pub struct Entry {
 }
 
 /// The blocks in memory, and indices to find them. Genesis is always there and is no entry.
-pub struct Tree {
+pub(crate) struct Tree {
     genesis: ChainTip,
     entries: BTreeMap<BlockHash, Entry>,
     /// Children by their parent, which need not be in memory itself.
@@ -82,7 +88,7 @@ impl Entry {
 }
 
 impl Tree {
-    pub fn new(genesis: ChainTip) -> Tree {
+    pub(crate) fn new(genesis: ChainTip) -> Tree {
         Tree {
             genesis,
             entries: BTreeMap::new(),
@@ -94,24 +100,24 @@ impl Tree {
         }
     }
 
-    pub fn genesis(&self) -> &ChainTip {
+    pub(crate) fn genesis(&self) -> &ChainTip {
         &self.genesis
     }
 
-    pub fn get(&self, hash: &BlockHash) -> Option<&Entry> {
+    pub(crate) fn get(&self, hash: &BlockHash) -> Option<&Entry> {
         self.entries.get(hash)
     }
 
-    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values()
     }
 
     /// The child of a block that was inserted last.
-    pub fn newest_child(&self, parent: &BlockHash) -> Option<BlockHash> {
+    pub(crate) fn newest_child(&self, parent: &BlockHash) -> Option<BlockHash> {
         self.children.get(parent)?.last().copied()
     }
 
-    pub fn insert(&mut self, entry: Entry) {
+    pub(crate) fn insert(&mut self, entry: Entry) {
         debug_assert!(entry.stored || !entry.full, "a full block has its body");
         let hash = entry.point.hash;
         let header = &entry.header.header;
@@ -127,9 +133,9 @@ impl Tree {
         self.entries.insert(hash, entry);
     }
 
-    /// Marks a block as stored. It may be the one for which blocks above it have waited: returns all that are full now,
-    /// parents first.
-    pub fn store(&mut self, hash: &BlockHash, parent_is_full: bool) -> Vec<Entry> {
+    /// Marks a block as stored. It may be the one for which blocks above it have waited: returns
+    /// all that are full now, parents first.
+    pub(crate) fn store(&mut self, hash: &BlockHash, parent_is_full: bool) -> Vec<Entry> {
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.stored = true;
         }
@@ -149,17 +155,17 @@ impl Tree {
     }
 
     /// Marks a block as proven. Returns whether it is full.
-    pub fn mark_proven(&mut self, hash: &BlockHash) -> bool {
+    pub(crate) fn mark_proven(&mut self, hash: &BlockHash) -> bool {
         let Some(entry) = self.entries.get_mut(hash) else { return false };
         entry.proven = true;
         entry.full
     }
 
-    pub fn full_points(&self) -> Vec<Point> {
+    pub(crate) fn full_points(&self) -> Vec<Point> {
         self.entries.values().filter(|entry| entry.full).map(|entry| entry.point).collect()
     }
 
-    pub fn forged_in_slot<'a>(
+    pub(crate) fn forged_in_slot<'a>(
         &'a self,
         forger: &'a PublicKey,
         round: Round,
@@ -170,16 +176,16 @@ impl Tree {
         entries.filter(move |entry| entry.header.header.forger == *forger)
     }
 
-    pub fn tip_count(&self) -> usize {
+    pub(crate) fn tip_count(&self) -> usize {
         self.tips.len()
     }
 
-    pub fn tips(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn tips(&self) -> impl Iterator<Item = &Entry> {
         self.tips.iter().filter_map(|hash| self.entries.get(hash))
     }
 
     /// Removes a block and all its descendants, and returns them.
-    pub fn remove_branch(&mut self, hash: &BlockHash) -> Vec<Entry> {
+    pub(crate) fn remove_branch(&mut self, hash: &BlockHash) -> Vec<Entry> {
         let mut gone = Vec::new();
         let mut waiting = vec![*hash];
         while let Some(hash) = waiting.pop() {
@@ -204,9 +210,10 @@ impl Tree {
         Some(entry)
     }
 
-    /// Drops tips until there are no more tips and no more incomplete blocks than allowed. The lightest chains go first, but
-    /// those in `preferred` only after all others. Proven blocks stay, and so do those in `kept`. Returns what was dropped.
-    pub fn trim(
+    /// Drops tips until there are no more tips and no more incomplete blocks than allowed. The
+    /// lightest chains go first, but those in `preferred` only after all others. Proven blocks
+    /// stay, and so do those in `kept`. Returns what was dropped.
+    pub(crate) fn trim(
         &mut self,
         kept: &[Option<BlockHash>],
         preferred: &BTreeSet<BlockHash>,
@@ -233,14 +240,15 @@ impl Tree {
         gone
     }
 
-    /// Whether `trim` has dropped a full block since the last call. Such a block is still in the database.
-    pub fn take_trimmed(&mut self) -> bool {
+    /// Whether `trim` has dropped a full block since the last call. Such a block is still in the
+    /// database.
+    pub(crate) fn take_trimmed(&mut self) -> bool {
         std::mem::take(&mut self.has_trimmed)
     }
 
-    /// Forgets blocks older than the last two rounds that can be read back from the database. Tips stay, and so do blocks
-    /// that are not full or have a child that is not.
-    pub fn evict(&mut self, tip: &ChainTip) {
+    /// Forgets blocks older than the last two rounds that can be read back from the database. Tips
+    /// stay, and so do blocks that are not full or have a child that is not.
+    pub(crate) fn evict(&mut self, tip: &ChainTip) {
         let Some((round, _)) = tip.at else { return };
         let old = Round(round.0.saturating_sub(1));
         let first = self.slots.keys().next().copied();

@@ -1,5 +1,5 @@
-//! Which messages the mempool takes, drops and offers for blocks. A simple model that recounts everything each time checks
-//! its counts.
+//! Which messages the mempool takes, drops and offers for blocks. A simple model that recounts
+//! everything each time checks its counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +91,8 @@ fn messages_of_past_rounds_leave_even_after_a_clock_was_far_ahead() {
     assert_eq!(test.mempool.status().messages, 0);
 }
 
-/// A message with a wrong signature. That does no harm here, because messages that come from blocks are not checked again.
+/// A message with a wrong signature. That does no harm here, because messages that come from blocks
+/// are not checked again.
 fn unchecked(number: u32, round: u64) -> Tx {
     let mut sender = [0; 32];
     sender[..4].copy_from_slice(&number.to_be_bytes());
@@ -202,7 +203,8 @@ fn nobody_has_more_records_in_the_mempool_than_it_may_write_in_a_round() {
     assert_eq!(test.accept(&record(&test, 1, count + 1), now), Err(Refusal::RecordShare));
 }
 
-/// A simple model of the mempool, without any counts: each message, and whether it waits for a block.
+/// A simple model of the mempool, without any counts: each message, and whether it waits for a
+/// block.
 #[derive(Default)]
 struct Model(BTreeMap<TxId, (Tx, bool)>);
 

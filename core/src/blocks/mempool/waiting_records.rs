@@ -9,7 +9,7 @@ use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
 
 #[derive(Debug, Default)]
-pub struct WaitingRecords {
+pub(crate) struct WaitingRecords {
     senders: BTreeMap<PublicKey, Queue>,
     /// The records of these writers stay here, but are offered to no block of ours.
     pub refused: BTreeSet<Refused>,
@@ -23,13 +23,20 @@ struct Queue {
 }
 
 impl WaitingRecords {
-    pub fn insert(&mut self, sender: PublicKey, number: u64, round: Round, id: TxId, bytes: usize) {
+    pub(crate) fn insert(
+        &mut self,
+        sender: PublicKey,
+        number: u64,
+        round: Round,
+        id: TxId,
+        bytes: usize,
+    ) {
         let queue = self.senders.entry(sender).or_default();
         queue.records.insert(number, (round, id));
         queue.bytes += bytes;
     }
 
-    pub fn remove(&mut self, sender: PublicKey, number: u64, bytes: usize) {
+    pub(crate) fn remove(&mut self, sender: PublicKey, number: u64, bytes: usize) {
         let Some(queue) = self.senders.get_mut(&sender) else { return };
         if queue.records.remove(&number).is_some() {
             queue.bytes -= bytes;
@@ -40,7 +47,7 @@ impl WaitingRecords {
     }
 
     /// Whether no record waits, apart from those of refused writers.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.offered().next().is_none()
     }
 
@@ -50,27 +57,27 @@ impl WaitingRecords {
     }
 
     /// Number and bytes of all waiting records.
-    pub fn size(&self) -> (usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize) {
         let queues = self.senders.values();
         queues.fold((0, 0), |(count, bytes), it| (count + it.records.len(), bytes + it.bytes))
     }
 
-    pub fn bytes_of(&self, sender: &PublicKey) -> usize {
+    pub(crate) fn bytes_of(&self, sender: &PublicKey) -> usize {
         self.senders.get(sender).map_or(0, |queue| queue.bytes)
     }
 
-    pub fn anybody_has_more(&self, bytes: usize) -> bool {
+    pub(crate) fn anybody_has_more(&self, bytes: usize) -> bool {
         self.senders.values().any(|queue| queue.bytes > bytes)
     }
 
     /// The record to evict first: the last one of the sender with the most bytes.
-    pub fn next_to_evict(&self) -> Option<TxId> {
+    pub(crate) fn next_to_evict(&self) -> Option<TxId> {
         let most = self.senders.values().max_by_key(|queue| queue.bytes)?;
         most.records.last_key_value().map(|(_, (_, id))| *id)
     }
 
     /// The ids in the order for a block: each sender's first record, then each one's second, ...
-    pub fn round_robin(&self) -> Vec<TxId> {
+    pub(crate) fn round_robin(&self) -> Vec<TxId> {
         let mut turns: Vec<(usize, TxId)> = self
             .offered()
             .flat_map(|queue| queue.records.values().map(|(_, id)| *id).enumerate())
@@ -80,7 +87,7 @@ impl WaitingRecords {
     }
 
     /// The records that no block of this round or the next can hold.
-    pub fn expired_or_early(&self, now: Round) -> impl Iterator<Item = TxId> + '_ {
+    pub(crate) fn expired_or_early(&self, now: Round) -> impl Iterator<Item = TxId> + '_ {
         let all = self.senders.values().flat_map(|queue| queue.records.values());
         let is_in_time = move |round: Round| round.next() >= now && round <= now.next();
         all.filter(move |(round, _)| !is_in_time(*round)).map(|(_, id)| *id)

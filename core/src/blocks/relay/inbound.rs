@@ -1,19 +1,23 @@
-//! Messages that were announced and are not here: who can deliver each, whom we have asked, and whom to ask next
-//! (`docs/protocol.md` §11).
+//! Messages that were announced and are not here: who can deliver each, whom we have asked, and
+//! whom to ask next (`docs/protocol.md` §11).
 //!
-//! An announcement costs its sender nothing. A hostile masternode can announce messages that do not exist, until there is
-//! no room for real ones; or announce real ones before anybody else can, and never deliver them. If we then forgot the
-//! message, its sender would be heard in no block, and would lose its vote in the end. So:
+//! An announcement costs its sender nothing. A hostile masternode can announce messages that do not
+//! exist, until there is no room for real ones; or announce real ones before anybody else can, and
+//! never deliver them. If we then forgot the message, its sender would be heard in no block, and
+//! would lose its vote in the end. So:
 //!
-//! 1. We remember which peer has announced which message. There is room for a number of these announcements, and when it is
-//!    full the peer with the most of them loses one. Whoever floods the table displaces only itself.
-//! 2. One peer at a time is asked for a message. If the answer is late or comes without the message, that peer's announcement
-//!    is dropped for good, and another peer is asked, as long as there is one: first whoever has delivered most since it last
-//!    failed to. So a hostile peer can delay a message once, however often it announces it again.
-//! 3. A peer that owes us as many answers as it may, and is late, will not be asked for anything soon. Its announcements are
-//!    dropped, and new ones are not stored, until it answers.
+//! 1. We remember which peer has announced which message. There is room for a number of these
+//!    announcements, and when it is full the peer with the most of them loses one. Whoever floods
+//!    the table displaces only itself.
+//! 2. One peer at a time is asked for a message. If the answer is late or comes without the
+//!    message, that peer's announcement is dropped for good, and another peer is asked, as long as
+//!    there is one: first whoever has delivered most since it last failed to. So a hostile peer can
+//!    delay a message once, however often it announces it again.
+//! 3. A peer that owes us as many answers as it may, and is late, will not be asked for anything
+//!    soon. Its announcements are dropped, and new ones are not stored, until it answers.
 //!
-//! This module does not look into messages. The node checks them when they come, and then calls [`Inbound::forget`].
+//! This module does not look into messages. The node checks them when they come, and then calls
+//! [`Inbound::forget`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -28,7 +32,7 @@ use crate::types::message::Message;
 
 /// Which peer has announced which message, and whom we have asked.
 #[derive(Default)]
-pub struct Inbound {
+pub(crate) struct Inbound {
     /// How long a peer may take to answer before another one is asked.
     answer_ms: u64,
     messages: BTreeMap<TxId, MissingMessage>,
@@ -78,17 +82,17 @@ impl Source {
 }
 
 impl Inbound {
-    pub fn new(answer_ms: u64) -> Inbound {
+    pub(crate) fn new(answer_ms: u64) -> Inbound {
         Inbound { answer_ms, ..Inbound::default() }
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.due
     }
 
     /// Records that a peer has these messages, and requests those that are not requested yet.
-    pub fn announced(
+    pub(crate) fn on_announced(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -105,9 +109,9 @@ impl Inbound {
         self.ask(ctx, ids, peers);
     }
 
-    /// A peer answers the oldest request with these messages. False when it was not asked for them: no honest node does
-    /// that.
-    pub fn answered(
+    /// A peer answers the oldest request with these messages. False when it was not asked for them:
+    /// no honest node does that.
+    pub(crate) fn on_answer(
         &mut self,
         now: Monotonic,
         from: PeerId,
@@ -122,7 +126,8 @@ impl Inbound {
         if let Some(peer) = peers.peer_mut(from) {
             peer.unanswered = count_as_u32(source.requests.len());
         }
-        // The peer may be asked another request now. Messages that only waited for this are asked for at the next `tick`.
+        // The peer may be asked another request now. Messages that only waited for this are asked
+        // for at the next `tick`.
         let messages = &self.messages;
         let waits = |id: &&TxId| messages.get(*id).is_some_and(|it| it.asked.is_none());
         self.to_retry.extend(source.announced.iter().filter(waits).take(WANT_IDS_MAX));
@@ -142,15 +147,16 @@ impl Inbound {
         true
     }
 
-    /// A peer has delivered a valid message. Only valid ones count in its favour, because anybody can make up others.
-    pub fn credit(&mut self, peer: PeerId) {
+    /// A peer has delivered a valid message. Only valid ones count in its favour, because anybody
+    /// can make up others.
+    pub(crate) fn credit(&mut self, peer: PeerId) {
         if let Some(source) = self.sources.get_mut(&peer) {
             source.delivered = source.delivered.saturating_add(1);
         }
     }
 
     /// These messages have come but could not be checked yet, so they are asked for again.
-    pub fn put_off(&mut self, now: Monotonic, ids: &[TxId]) {
+    pub(crate) fn request_again(&mut self, now: Monotonic, ids: &[TxId]) {
         for id in ids {
             if let Some(missing) = self.messages.get_mut(id) {
                 missing.asked = None;
@@ -161,7 +167,7 @@ impl Inbound {
     }
 
     /// Stops tracking a message that has arrived or is no longer wanted.
-    pub fn forget(&mut self, id: &TxId) {
+    pub(crate) fn forget(&mut self, id: &TxId) {
         for peer in self.messages.remove(id).into_iter().flat_map(|missing| missing.announcers) {
             if self.sources.get_mut(&peer).is_some_and(|source| source.announced.remove(id)) {
                 self.announcements -= 1;
@@ -170,9 +176,10 @@ impl Inbound {
     }
 
     /// A connection has ended. Other peers are asked for the messages that this one still owed us.
-    pub fn disconnected(&mut self, now: Monotonic, peer: PeerId) {
+    pub(crate) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) {
         let Some(source) = self.sources.get(&peer) else { return };
-        // Also go through the requests: an announcement may have been dropped for lack of room after the peer was asked.
+        // Also go through the requests: an announcement may have been dropped for lack of room
+        // after the peer was asked.
         let asked = source.requests.iter().flat_map(|request| &request.ids);
         let ids: Vec<TxId> = source.announced.iter().chain(asked).copied().collect();
         for id in ids {
@@ -185,7 +192,7 @@ impl Inbound {
     }
 
     /// Notices late answers and asks other peers instead.
-    pub fn tick(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         if self.due.is_none_or(|due| ctx.now.mono < due) {
             return;
         }
@@ -210,7 +217,8 @@ impl Inbound {
         self.ask(ctx, &to_retry, peers);
     }
 
-    /// Stores an announcement, unless this peer has failed to deliver the message before or owes us too many answers.
+    /// Stores an announcement, unless this peer has failed to deliver the message before or owes us
+    /// too many answers.
     fn add_announcement(&mut self, from: PeerId, id: TxId) {
         debug_assert!(self.announcements <= ANNOUNCEMENTS_MAX);
         let source = self.sources.entry(from).or_default();
@@ -253,8 +261,8 @@ impl Inbound {
         }
     }
 
-    /// Asks for those of these messages for which no peer is asked yet. If all peers that have a message owe us too many answers
-    /// already, it waits until one of them answers.
+    /// Asks for those of these messages for which no peer is asked yet. If all peers that have a
+    /// message owe us too many answers already, it waits until one of them answers.
     fn ask(&mut self, ctx: &mut EventContext, ids: &[TxId], peers: &mut Peers) {
         let mut requests: BTreeMap<PeerId, Vec<TxId>> = BTreeMap::new();
         for id in ids {
@@ -289,7 +297,7 @@ impl Inbound {
 
     /// The number of messages wanted, and the number of announcements.
     #[cfg(test)]
-    pub fn len(&self) -> (usize, usize) {
+    pub(crate) fn len(&self) -> (usize, usize) {
         let announced = self.sources.values().map(|source| source.announced.len()).sum();
         assert_eq!(self.announcements, announced, "counted right");
         let announcers: usize =

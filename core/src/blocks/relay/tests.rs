@@ -1,4 +1,5 @@
-//! Each message is asked from one peer at a time, and no peer can keep us from getting the messages of others.
+//! Each message is asked from one peer at a time, and no peer can keep us from getting the messages
+//! of others.
 
 use super::{ANNOUNCEMENTS_MAX, REFUSED_MAX, Relay, UNANSWERED_MAX, WANT_IDS_MAX};
 use crate::blocks::mempool::Mempool;
@@ -52,17 +53,17 @@ impl Fixture {
 
     fn have(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Vec<(u64, Message)> {
         self.at(ms, |relay, ctx, mempool, peers| {
-            relay.announced(ctx, PeerId(from), ids, mempool, peers)
+            relay.on_announced(ctx, PeerId(from), ids, mempool, peers)
         })
     }
 
-    /// A peer answers the oldest request with these messages. Returns what is asked next, or none if the answer was not
-    /// accepted.
+    /// A peer answers the oldest request with these messages. Returns what is asked next, or none
+    /// if the answer was not accepted.
     fn answer(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Option<Vec<(u64, Message)>> {
         let mut is_answer = false;
         let asked = self.at(ms, |relay, ctx, mempool, peers| {
-            is_answer = relay.delivered(ctx, PeerId(from), ids, peers);
-            ids.iter().for_each(|id| relay.refused(id, Refusal::PoolFull));
+            is_answer = relay.on_delivered(ctx, PeerId(from), ids, peers);
+            ids.iter().for_each(|id| relay.on_refused(id, Refusal::PoolFull));
             relay.tick(ctx, mempool, peers);
         });
         is_answer.then_some(asked)
@@ -70,8 +71,8 @@ impl Fixture {
 
     fn disconnect(&mut self, ms: u64, peer: u64) -> Vec<(u64, Message)> {
         self.at(ms, |relay, ctx, mempool, peers| {
-            peers.disconnected(ctx, PeerId(peer), crate::contract::event::Fault::None);
-            relay.disconnected(ctx.now.mono, PeerId(peer));
+            peers.on_disconnected(ctx, PeerId(peer), crate::contract::event::Fault::None);
+            relay.on_disconnected(ctx.now.mono, PeerId(peer));
             relay.tick(ctx, mempool, peers);
         })
     }
@@ -90,9 +91,9 @@ impl Fixture {
         let (id, rules) = (tx.id(), self.builder.rules());
         let taken = self.mempool.accept(id, tx.clone(), wall, &self.builder.state(), &rules);
         taken.expect("it is valid");
-        self.relay.accepted(Monotonic(START + ms), id);
+        self.relay.on_accepted(Monotonic(START + ms), id);
         if let Some(peer) = from {
-            self.relay.holds(id, PeerId(peer));
+            self.relay.mark_holder(id, PeerId(peer));
         }
     }
 }
@@ -192,7 +193,8 @@ fn made_up_announcements_displace_only_those_of_their_sender() {
     let asked = test.have(1, 4, &honest);
     assert_eq!(asked.len(), honest.len() / WANT_IDS_MAX);
     assert_eq!(test.relay.inbound.len().1, ANNOUNCEMENTS_MAX);
-    // They are late: what they announced is forgotten, and nothing more of them is stored until they answer.
+    // They are late: what they announced is forgotten, and nothing more of them is stored until
+    // they answer.
     test.tick(ANSWER_MS);
     assert_eq!(test.relay.inbound.len(), (64, 64), "those of the honest one have a moment left");
     assert_eq!(test.have(ANSWER_MS, 2, &[id(0)]), []);
@@ -206,7 +208,7 @@ fn whoever_delivers_is_asked_before_those_who_only_announce() {
     let mut test = Fixture::new();
     test.have(0, 5, &[id(1)]);
     test.answer(0, 5, &[id(1)]);
-    test.relay.accepted_from(id(1), PeerId(5));
+    test.relay.on_accepted_from(id(1), PeerId(5));
     // Three announce a message before it can have come to them, and then again and again.
     for announcer in [2, 3, 4, 5, 2, 3, 4] {
         test.have(1, announcer, &[id(2)]);
@@ -222,7 +224,7 @@ fn peer_can_delay_a_message_once_however_much_it_delivers_otherwise() {
     }
     let credit = |test: &mut Fixture| {
         (0..100).for_each(|_| {
-            [2, 3].map(PeerId).into_iter().for_each(|it| test.relay.accepted_from(id(2), it))
+            [2, 3].map(PeerId).into_iter().for_each(|it| test.relay.on_accepted_from(id(2), it))
         })
     };
     credit(&mut test);
@@ -236,11 +238,11 @@ fn peer_can_delay_a_message_once_however_much_it_delivers_otherwise() {
 fn refused_message_is_not_asked_for_again_unless_it_may_become_valid() {
     let mut test = Fixture::new();
     test.have(0, 2, &[id(1), id(2)]);
-    test.relay.refused(&id(1), Refusal::KeyHeld);
-    test.relay.refused(&id(2), Refusal::PoolFull);
+    test.relay.on_refused(&id(1), Refusal::KeyHeld);
+    test.relay.on_refused(&id(2), Refusal::PoolFull);
     assert_eq!(test.have(1, 3, &[id(1), id(2)]), [want(3, &[id(2)])]);
     for number in 0..2 * u32::try_from(REFUSED_MAX).expect("small") {
-        test.relay.refused(&id(number / 2), Refusal::Expired);
+        test.relay.on_refused(&id(number / 2), Refusal::Expired);
     }
     assert_eq!(test.relay.refused.len(), REFUSED_MAX);
 }
@@ -283,23 +285,24 @@ fn announced_block_is_completed_from_the_mempool_or_left_to_sync() {
     let announce = |test: &mut Fixture, ms, ids: Vec<TxId>| {
         let mut found = None;
         let asked = test.at(ms, |relay, ctx, mempool, peers| {
-            found = relay.block_announced(ctx, PeerId(2), point, ids, mempool, peers);
+            found = relay.on_block_announced(ctx, PeerId(2), point, ids, mempool, peers);
         });
         (found, asked)
     };
     assert_eq!(announce(&mut test, 1, vec![one.id()]), (Some(whole), vec![]));
     assert_eq!(announce(&mut test, 2, ids.clone()), (None, vec![want(2, &[two.id()])]));
     assert!(test.relay.is_pending(&point.hash));
-    assert_eq!(test.relay.completed(&test.mempool), []);
+    assert_eq!(test.relay.take_completed(&test.mempool), []);
     test.take(100, &two, Some(2));
-    assert_eq!(test.relay.completed(&test.mempool), [(point, vec![one, two.clone()])]);
+    assert_eq!(test.relay.take_completed(&test.mempool), [(point, vec![one, two.clone()])]);
     assert!(!test.relay.has_pending());
     test.mempool.remove(&two.id());
-    // The mempool holds another message of the same sender for the same key, and the block has this one all the same.
+    // The mempool holds another message of the same sender for the same key, and the block has this
+    // one all the same.
     announce(&mut test, 200, ids.clone());
     test.relay.keep_for_blocks(two.id(), &two);
-    test.relay.refused(&two.id(), Refusal::KeyHeld);
-    assert_eq!(test.relay.completed(&test.mempool).len(), 1);
+    test.relay.on_refused(&two.id(), Refusal::KeyHeld);
+    assert_eq!(test.relay.take_completed(&test.mempool).len(), 1);
     announce(&mut test, 1_000, ids);
     test.tick(1_000 + 2 * ANSWER_MS - 1);
     assert!(test.relay.is_pending(&point.hash));

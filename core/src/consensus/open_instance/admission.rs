@@ -1,7 +1,8 @@
 //! Which votes and proposals are worth verifying (`docs/protocol.md` §10, §11).
 //!
-//! To verify a signature costs more than everything else that we do with a vote. So a vote that could change nothing is dropped
-//! before that. Votes of later views are limited as well, before and after their signatures are verified (`rate_limit.rs`).
+//! To verify a signature costs more than everything else that we do with a vote. So a vote that
+//! could change nothing is dropped before that. Votes of later views are limited as well, before
+//! and after their signatures are verified (`rate_limit.rs`).
 
 use super::OpenInstance;
 use crate::consensus::proposals::Proposed;
@@ -17,14 +18,15 @@ const FUTURE_VIEWS_PER_TIMEOUT: u64 = 2;
 
 impl OpenInstance {
     /// Whether a vote of this instance can change anything, before its signature is verified.
-    pub fn is_vote_useful(&self, now: Monotonic, vote: &Vote) -> bool {
+    pub(crate) fn is_vote_useful(&self, now: Monotonic, vote: &Vote) -> bool {
         if vote.index != self.index || vote.step == Step::Propose || self.is_decided() {
             return false;
         }
         let Some(indexed) = IndexedVote::of(vote, &self.electorate) else { return false };
         let votes = self.instance.votes();
         match votes.held(&indexed) {
-            // Another vote for the same step proves that the voter cheats. One such proof is enough.
+            // Another vote for the same step proves that the voter cheats. One such proof is
+            // enough.
             Some(value) => value != indexed.value && !self.equivocators.contains(&indexed.voter),
             None if Some(indexed.view) > self.instance.view() => {
                 self.may_admit_future_vote(now, &indexed)
@@ -35,12 +37,13 @@ impl OpenInstance {
         }
     }
 
-    /// Whether a proposal can change anything, before its signature is verified: it is for the present view or a later one, its
-    /// parts belong together, and it is by the right proposer.
+    /// Whether a proposal can change anything, before its signature is verified: it is for the
+    /// present view or a later one, its parts belong together, and it is by the right proposer.
     ///
-    /// For later views the proposer is not looked up yet. That takes a hash for each voter, and somebody could send us proposals
-    /// for one view after another. `handle_proposal` does it when the signature is verified and `admit` lets the voter go on.
-    pub fn is_proposal_useful(
+    /// For later views the proposer is not looked up yet. That takes a hash for each voter, and
+    /// somebody could send us proposals for one view after another. `handle_proposal` does it when
+    /// the signature is verified and `admit` lets the voter go on.
+    pub(crate) fn is_proposal_useful(
         &self,
         now: Monotonic,
         proposal: &Proposal,
@@ -68,8 +71,9 @@ impl OpenInstance {
         }
     }
 
-    /// Whether we do not hold this proposal yet, or only without its prepare quorum or with an earlier one. A peer that passes a
-    /// proposal on can remove the quorum, because the proposer does not sign it.
+    /// Whether we do not hold this proposal yet, or only without its prepare quorum or with an
+    /// earlier one. A peer that passes a proposal on can remove the quorum, because the proposer
+    /// does not sign it.
     pub(super) fn is_new_proposal(&self, proposal: &Proposal) -> bool {
         let of_view = self.instance.proposals().of_view(proposal.vote.view);
         let same = |held: &Proposed| Some(held.value) == proposal.vote.value;

@@ -16,8 +16,9 @@ use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::{SignRecord, SignState, VoteRecord};
 
 impl OpenInstance {
-    /// Signs the next of our votes. It is written to disk first, then sent, and then counted like everybody's.
-    pub fn sign_one(
+    /// Signs the next of our votes. It is written to disk first, then sent, and then counted like
+    /// everybody's.
+    pub(crate) fn sign_one(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
@@ -31,9 +32,10 @@ impl OpenInstance {
         if self.instance.view().is_some_and(|now| record.view < now) {
             return;
         }
-        // Our chain may have changed since the algorithm chose this vote. A prepare for a value that we would refuse now becomes
-        // a prepare for nothing: without any vote of ours the others might wait for ever. Only the vote that was signed last
-        // before a restart is sent again as it was.
+        // Our chain may have changed since the algorithm chose this vote. A prepare for a value
+        // that we would refuse now becomes a prepare for nothing: without any vote of ours the
+        // others might wait for ever. Only the vote that was signed last before a restart is sent
+        // again as it was.
         let stays = signed.vote == Some(record) || self.would_still_cast(&record);
         let record = if stays { record } else { VoteRecord { value: None, ..record } };
         let quorum = prepared.as_ref().and_then(|prepared| self.quorum_of(prepared));
@@ -47,10 +49,11 @@ impl OpenInstance {
         let prepared_view = quorum.as_ref().map(|quorum| quorum.view);
         let needed = prepared_view.max(record.lock.map(|lock| lock.view));
         let kept = self.stored_quorum_view(ctx);
-        // The quorum on which this vote rests has to be on disk before the vote is noted: after a crash between the two we
-        // would be locked on a value without being able to prove why. In one event the sign state is written first, so the
-        // quorum is written in this event and the vote is signed in the next. When we do not have the quorum, since it was
-        // lost with an old database, the lock binds us all the same, and others may still hold the quorum.
+        // The quorum on which this vote rests has to be on disk before the vote is noted: after a
+        // crash between the two we would be locked on a value without being able to prove why. In
+        // one event the sign state is written first, so the quorum is written in this event and the
+        // vote is signed in the next. When we do not have the quorum, since it was lost with an old
+        // database, the lock binds us all the same, and others may still hold the quorum.
         let held = self.prepared.as_ref().filter(|it| Some(it.view) >= needed && needed > kept);
         if let Some(held) = held {
             ctx.db.put(Table::Prepared, tables::index_key(self.index), held);
@@ -74,7 +77,8 @@ impl OpenInstance {
         let indexed = IndexedVote::of(&vote, &self.electorate);
         let peers = connected_members(inputs, None);
         if record.step == Step::Propose {
-            // After a restart our candidate has to be computed again. When it is another one now, the proposal is lost.
+            // After a restart our candidate has to be computed again. When it is another one now,
+            // the proposal is lost.
             let ours = self.candidate(ctx, inputs);
             let both = ours.iter().flat_map(|ours| [Some(ours.present), ours.renewed]);
             both.flatten().for_each(|checkpoint| self.remember_checkpoint(checkpoint));
@@ -102,8 +106,8 @@ impl OpenInstance {
         }
     }
 
-    /// Whether we would still cast this vote. Only for a prepare of a value can this have changed (lines 22 and 28 of the
-    /// algorithm).
+    /// Whether we would still cast this vote. Only for a prepare of a value can this have changed
+    /// (lines 22 and 28 of the algorithm).
     fn would_still_cast(&self, record: &VoteRecord) -> bool {
         let Some(value) = record.value.filter(|_| record.step == Step::Prepare) else {
             return true;
@@ -122,8 +126,9 @@ impl OpenInstance {
         tables::parse::<Quorum>(&kept).map(|kept| kept.view)
     }
 
-    /// Sends our last proposal and votes to these peers, and the highest prepare quorum that we know.
-    pub fn resend(&self, ctx: &mut EventContext, peers: Vec<PeerId>) {
+    /// Sends our last proposal and votes to these peers, and the highest prepare quorum that we
+    /// know.
+    pub(crate) fn resend(&self, ctx: &mut EventContext, peers: Vec<PeerId>) {
         let (proposal, votes) = self.outgoing.sent();
         if let Some(proposal) = proposal {
             ctx.out.broadcast(peers.clone(), Message::Proposal(Box::new(proposal.clone())));
@@ -138,7 +143,7 @@ impl OpenInstance {
 
     /// Resends our votes when the voting has stalled, since messages may have been lost. Also asks
     /// one peer for the votes that we lack, then or earlier (`gossip.rs`).
-    pub fn resend_if_stalled(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
+    pub(crate) fn resend_if_stalled(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
         let is_due = |at: Option<Monotonic>| at.is_some_and(|at| ctx.now.mono >= at);
         let (repeats, asks) = (is_due(self.outgoing.resend_at()), is_due(self.gossip.due()));
         if self.is_decided() || self.started.is_none() || !repeats && !asks {

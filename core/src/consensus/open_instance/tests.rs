@@ -1,4 +1,5 @@
-//! Votes that had to wait before they could be signed, and checkpoints that stay known whatever a proposer sends.
+//! Votes that had to wait before they could be signed, and checkpoints that stay known whatever a
+//! proposer sends.
 
 use std::rc::Rc;
 
@@ -17,8 +18,9 @@ use crate::types::key::{Signature, Verifier};
 use crate::types::seal::{Proposal, Step, Vote};
 use crate::types::sign::{ProtectionState, SignState, VoteRecord};
 
-/// Founder 1 of four wants to prepare a proposal, but may not sign yet. Meanwhile it comes to another verdict on the proposal.
-/// Returns what it signs then. `before` is the vote that its sign state has from before a restart.
+/// Founder 1 of four wants to prepare a proposal, but may not sign yet. Meanwhile it comes to
+/// another verdict on the proposal. Returns what it signs then. `before` is the vote that its sign
+/// state has from before a restart.
 fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     let network = fixture::network(4, &[]);
     let builder = ChainBuilder::new(network.clone());

@@ -11,7 +11,7 @@ use super::{CacheKey, Candidate, CheckInputs, ProposalCheck};
 use crate::blocks::chain::Chain;
 use crate::consensus::proposals::Verdict;
 use crate::contract::tables::Reader;
-use crate::rules::validity::FUTURE_MS;
+use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Now, Timestamp};
 use crate::types::point::Point;
@@ -24,7 +24,8 @@ impl ProposalCheck {
         inputs: CheckInputs,
     ) -> Option<Candidate> {
         let CheckInputs { chain, db, .. } = inputs;
-        let quick = chain.first_open(db).and_then(|next| chain.quick_seal(&next.point, None, db));
+        let quick =
+            chain.first_unsealed(db).and_then(|next| chain.quick_seal(&next.point, None, db));
         let quick = quick.map(|present| Candidate { present, renewed: None });
         quick.or_else(|| self.round_end_candidate(cache_key, inputs))
     }
@@ -40,7 +41,8 @@ impl ProposalCheck {
         self.round_seal_candidate(last.round, last.point(), inputs)
     }
 
-    /// What we think of a quick seal whose block is here. We prepare it only if we have computed every field ourselves.
+    /// What we think of a quick seal whose block is here. We prepare it only if we have computed
+    /// every field ourselves.
     pub(super) fn quick_verdict(
         &mut self,
         seal: &Checkpoint,
@@ -51,7 +53,7 @@ impl ProposalCheck {
         let point = seal.point();
         let Some(forged) = chain.timestamp_of(&point, db) else { return Verdict::Unknown };
         let slot_ms = chain.network().clock.slot_ms;
-        if forged > now.wall.plus(FUTURE_MS + slot_ms) {
+        if forged > now.wall.plus(CLOCK_SKEW_MS_MAX + slot_ms) {
             return Verdict::Unknown;
         }
         let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late;
@@ -85,7 +87,8 @@ impl ProposalCheck {
 /// than half a slot from now, because the voters might refuse to vouch for it.
 pub(super) fn candidate(cache_key: &CacheKey, inputs: CheckInputs) -> Option<Candidate> {
     let CheckInputs { now, chain, db, .. } = inputs;
-    let point = chain.is_paced().then(|| chain.quick_block(cache_key.record_waits, db))??;
+    let point =
+        chain.is_paced().then(|| chain.quick_seal_candidate(cache_key.record_waits, db))??;
     let is_fresh = |it: &Timestamp| is_within(chain.network().clock.slot_ms / 2, *it, now);
     let present = chain.quick_seal(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
     Some(Candidate { present, renewed: None })

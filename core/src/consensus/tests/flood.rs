@@ -1,5 +1,5 @@
-//! A flood of votes and proposals costs us little: those that can change nothing are dropped before their signatures are
-//! verified.
+//! A flood of votes and proposals costs us little: those that can change nothing are dropped before
+//! their signatures are verified.
 
 use std::rc::Rc;
 
@@ -24,7 +24,8 @@ const PAUSE_MS: u64 = SLOT_MS / 12 / 2;
 struct Fixture {
     network: Rc<Network>,
     verifier: Verifier,
-    /// The founders sign with another verifier than ours. Otherwise ours would know their signatures already.
+    /// The founders sign with another verifier than ours. Otherwise ours would know their
+    /// signatures already.
     theirs: Verifier,
     chain: Chain,
     peers: Peers,
@@ -74,7 +75,9 @@ impl Fixture {
 
     /// A peer sends votes. Returns how much waits to be verified then.
     fn push(&mut self, votes: &[Vote]) -> usize {
-        votes.iter().for_each(|vote| self.consensus.vote(Monotonic(self.ms), PeerId(1), vote));
+        votes
+            .iter()
+            .for_each(|vote| self.consensus.handle_vote(Monotonic(self.ms), PeerId(1), vote));
         self.consensus.verification_queue.len()
     }
 
@@ -99,7 +102,7 @@ impl Fixture {
     }
 
     fn propose(&mut self, proposal: &Proposal) -> usize {
-        self.consensus.proposal(Monotonic(self.ms), PeerId(1), proposal);
+        self.consensus.handle_proposal(Monotonic(self.ms), PeerId(1), proposal);
         self.consensus.verification_queue.len()
     }
 
@@ -126,7 +129,8 @@ fn voter_with_votes_for_many_views_costs_one_verification_per_pause() {
     assert_eq!(test.push(&votes), 299);
     test.tick();
     assert_eq!((test.consensus.verification_queue.len(), test.verified(&votes)), (0, 2));
-    // This does not hold up another voter, nor the second vote of the same voter in the view that was taken.
+    // This does not hold up another voter, nor the second vote of the same voter in the view that
+    // was taken.
     assert_eq!(
         test.push(&[test.vote(3, 9, Step::Prepare, 1), test.vote(2, 2, Step::Commit, 1)]),
         2
@@ -246,7 +250,8 @@ fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     let signatures = signed.into_iter().map(|(_, signature)| signature).collect();
     let quorum = Quorum { checkpoint: stripped.checkpoint, view: 0, voters: vec![15], signatures };
     let whole = Proposal { prepared: Some(quorum.clone()), ..stripped.clone() };
-    // If the proposal without its quorum comes first, the whole one is still taken. The other way round nothing is new.
+    // If the proposal without its quorum comes first, the whole one is still taken. The other way
+    // round nothing is new.
     for (proposal, waits) in
         [(&stripped, 1), (&stripped, 0), (&whole, 1), (&whole, 0), (&stripped, 0)]
     {
@@ -255,7 +260,7 @@ fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     }
     // An honest peer from the other half of a split network has other voters at these positions.
     let foreign = Quorum { view: 1, ..quorum };
-    test.consensus.prepared(PeerId(1), &foreign);
+    test.consensus.handle_prepare_quorum(PeerId(1), &foreign);
     assert_eq!(test.consensus.verification_queue.len(), 1);
     assert!(test.tick().is_empty(), "its sender is not blamed");
     assert_eq!(test.consensus.verification_queue.len(), 0);

@@ -25,7 +25,8 @@ fn each_voter_proposes_once_in_a_cycle() {
     }
 }
 
-/// Only a proposer of an odd view offers a checkpoint that voters with a late ledger can accept (§5).
+/// Only a proposer of an odd view offers a checkpoint that voters with a late ledger can accept
+/// (§5).
 #[test]
 fn each_voter_comes_to_propose_in_an_odd_view() {
     let odd: BTreeSet<_> = proposers(4, (1..80).step_by(2)).into_iter().collect();

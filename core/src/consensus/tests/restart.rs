@@ -13,8 +13,8 @@ fn record(view: u32, step: Step, of: &str, lock: Option<(&str, u32)>) -> VoteRec
     VoteRecord { index: 7, view, step, value: value(of), lock }
 }
 
-/// Restores an instance from the last vote before the restart. The first row has what it answers to that; then the other rows
-/// follow.
+/// Restores an instance from the last vote before the restart. The first row has what it answers to
+/// that; then the other rows follow.
 fn restored(record: VoteRecord, prepared: Option<Rc<Agreement>>, rows: &[(&str, &str)]) {
     let (mut instance, outputs) = Instance::restore(&record, prepared, electorate(&[1; 4]), 0);
     let found: Vec<String> = outputs.iter().map(text).collect();
@@ -58,7 +58,8 @@ fn restarted_voter_repeats_its_last_vote_and_signs_no_earlier_one() {
             ("candidate 4 C", "propose 4 A over 2 locked A@2"),
         ],
     );
-    // The prepare quorum was lost with the database. The lock, which is in the record of the last vote, still holds.
+    // The prepare quorum was lost with the database. The lock, which is in the record of the last
+    // vote, still holds.
     restored(
         record(1, Step::Prepare, "nil", Some(("A", 0))),
         None,
@@ -73,8 +74,8 @@ fn restarted_voter_repeats_its_last_vote_and_signs_no_earlier_one() {
 
 #[test]
 fn view_goes_on_after_all_voters_have_restarted() {
-    // Before the power cut, two voters had prepared only, and the other two had committed as well. Nobody repeats the prepares of
-    // the latter two.
+    // Before the power cut, two voters had prepared only, and the other two had committed as well.
+    // Nobody repeats the prepares of the latter two.
     restored(
         record(3, Step::Prepare, "A", None),
         None,
@@ -91,7 +92,8 @@ fn view_goes_on_after_all_voters_have_restarted() {
 
 #[test]
 fn voters_in_different_views_do_not_wait_for_each_other() {
-    // Voter 3 is off. Voter 1 got all three commits of view 0 and went on to view 1, but its own commit never reached us.
+    // Voter 3 is off. Voter 1 got all three commits of view 0 and went on to view 1, but its own
+    // commit never reached us.
     table(&[
         BEGIN,
         ("timeout 0 propose", "prepare 0 nil"),

@@ -30,7 +30,8 @@ fn peer_gets_the_votes_that_its_bitmaps_lack() {
     assert_eq!(whose(votes.lacking(0, &[], &[])), all, "voter 3 has done both steps");
     assert_eq!(votes.turnout().missing, [1, 2, 6, 7, 8]);
     assert_eq!(votes.turnout().percent, 50);
-    // In the next view, commits of the last one are still sent if more than a third agree on a block.
+    // In the next view, commits of the last one are still sent if more than a third agree on a
+    // block.
     votes.enter(1);
     add(&mut votes, 1, Step::Prepare, "nil", &[1]);
     assert_eq!(whose(votes.lacking(0, &[0xff], &[0xff])), [(1, 1)]);

@@ -1,8 +1,9 @@
 //! What goes into [`Node::step`](crate::node::Node::step), and what comes out.
 //!
-//! Programs match on [`Event`] and [`Effect`], so those enums cannot grow. [`Input`] and [`Output`] wrap them, and carry all that
-//! is newer than release 0.2.0. A driver skips an output that it does not know. Its node then behaves like one of an older
-//! version, and no rule of consensus depends on the difference.
+//! Programs match on [`Event`] and [`Effect`], so those enums cannot grow. [`Input`] and [`Output`]
+//! wrap them, and carry all that is newer than release 0.2.0. A driver skips an output that it does
+//! not know. Its node then behaves like one of an older version, and no rule of consensus depends
+//! on the difference.
 
 use std::rc::Rc;
 
@@ -27,12 +28,14 @@ pub enum Input {
     /// A peer has sent an extension; `bytes` is the length of its frame.
     #[serde(skip)]
     Received { peer: PeerId, message: Rc<Extension>, bytes: u32 },
-    /// [`Output::DialRelay`] has led to an encrypted connection with the other holder of the ticket. `channel` is the hash of its
-    /// handshake. From now on it is a connection like any other.
+    /// [`Output::DialRelay`] has led to an encrypted connection with the other holder of the
+    /// ticket. `channel` is the hash of its handshake. From now on it is a connection like any
+    /// other.
     Relayed { peer: PeerId, ticket: Ticket, channel: Hash },
     /// The driver is shutting the node down cleanly. Otherwise the next start assumes a power cut.
     Stopping,
-    /// The free space on the disk has passed a limit. A node that was just opened assumes [`DiskReserve::Untouched`].
+    /// The free space on the disk has passed a limit. A node that was just opened assumes
+    /// [`DiskReserve::Untouched`].
     DiskReserve(DiskReserve),
 }
 
@@ -60,20 +63,24 @@ pub enum Output {
     Effect(Effect),
     /// Queue an extension for these peers.
     Send { peers: Vec<PeerId>, message: Rc<Extension> },
-    /// Like [`Effect::Dial`], but if nothing answers at once, also dial from the port on which we listen. Our router then lets that
-    /// endpoint's packets in for a while, so two nodes with closed ports get through when both do this (hole punching).
+    /// Like [`Effect::Dial`], but if nothing answers at once, also dial from the port on which we
+    /// listen. Our router then lets that endpoint's packets in for a while, so two nodes with
+    /// closed ports get through when both do this (hole punching).
     ///
-    /// `Connected` or `DialFailed` follows. If both nodes dial at the same moment, they get one connection, and one of them is
-    /// told `DialFailed` with `Silent` and then `Connected` with `dialled: false`.
+    /// `Connected` or `DialFailed` follows. If both nodes dial at the same moment, they get one
+    /// connection, and one of them is told `DialFailed` with `Silent` and then `Connected` with
+    /// `dialled: false`.
     DialMember { endpoint: Endpoint },
-    /// Like [`Output::DialMember`], but from the port number of this endpoint in place of our listening port. The node there dials
-    /// us in the same way at this moment.
+    /// Like [`Output::DialMember`], but from the port number of this endpoint in place of our
+    /// listening port. The node there dials us in the same way at this moment.
     Punch { endpoint: Endpoint },
-    /// If two connections show this ticket at our port within [`TICKET_MS`], pass the bytes of each on to the other until one ends.
-    /// The core hears nothing of them. They replace the earlier connections of this pair of members, and use its budget.
+    /// If two connections show this ticket at our port within [`TICKET_MS`], pass the bytes of each
+    /// on to the other until one ends. The core hears nothing of them. They replace the earlier
+    /// connections of this pair of members, and use its budget.
     OpenRelay { ticket: Ticket, pair: [PublicKey; 2] },
-    /// Dial a relay, show it this ticket, and do the handshake with the other holder of the ticket, as the dialler or as the
-    /// acceptor. [`Input::Relayed`] follows if that works, and nothing if it does not.
+    /// Dial a relay, show it this ticket, and do the handshake with the other holder of the ticket,
+    /// as the dialler or as the acceptor. [`Input::Relayed`] follows if that works, and nothing if
+    /// it does not.
     DialRelay { endpoint: Endpoint, ticket: Ticket, is_dialler: bool },
 }
 

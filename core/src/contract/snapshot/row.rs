@@ -18,9 +18,10 @@ pub struct Snapshot {
     pub root: Hash,
 }
 
-/// A snapshot that members of more than two thirds of the weight hold, and the round since which they do.
+/// A snapshot that members of more than two thirds of the weight hold, and the round since which
+/// they do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Agreed {
+pub(crate) struct AgreedSnapshot {
     pub snapshot: Snapshot,
     pub since: Round,
 }

@@ -1,22 +1,23 @@
 //! Requests that wait for their answer, and who is answered next (`docs/protocol.md` §11).
 //!
-//! The problem: a request of some bytes can make a node read thousands of rows and send a megabyte. When each request is
-//! answered at once, one stranger keeps a board so busy that it neither forges nor votes; and a limit for each connection does
-//! not help against ten strangers.
+//! The problem: a request of some bytes can make a node read thousands of rows and send a megabyte.
+//! When each request is answered at once, one stranger keeps a board so busy that it neither forges
+//! nor votes; and a limit for each connection does not help against ten strangers.
 //!
 //! 1. All members share one budget for reading and sending (`UNITS_PER_SECOND`), and all strangers
 //!    share one that is a tenth as large. An answer is charged afterwards, when its cost is known.
-//! 2. While nothing is left, requests wait. Nobody is closed for asking too much: an honest node that fetches the whole chain
-//!    always asks as fast as it is answered.
+//! 2. While nothing is left, requests wait. Nobody is closed for asking too much: an honest node
+//!    that fetches the whole chain always asks as fast as it is answered.
 //! 3. The waiting peer that has cost least so far is next, so expensive requests starve nobody.
-//! 4. A peer has one waiting request of each kind, and ten for messages. A newer one takes the place of the oldest, since a node
-//!    that asks again has given up on the one before. So the queue is bounded by the number of connections.
+//! 4. A peer has one waiting request of each kind, and ten for messages. A newer one takes the
+//!    place of the oldest, since a node that asks again has given up on the one before. So the
+//!    queue is bounded by the number of connections.
 
 use std::collections::BTreeMap;
 
 use crate::blocks::relay::UNANSWERED_MAX;
 use crate::contract::event::PeerId;
-use crate::contract::tables::Reads;
+use crate::contract::tables::ReadStats;
 use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::message::Message;
@@ -30,7 +31,7 @@ const BYTES_PER_UNIT: u64 = 2_048;
 
 /// The requests of peers that we have not answered yet, scheduled fairly by cost.
 #[derive(Debug)]
-pub struct RequestQueue {
+pub(crate) struct RequestQueue {
     /// The members, then the strangers. A peer is in at most one group.
     groups: [Group; 2],
 }
@@ -56,7 +57,7 @@ struct PeerRequests {
 }
 
 /// What an answer costs: what was read for it, and bytes that were sent without being read.
-pub fn cost(reads: Reads, unread_bytes: u64) -> u64 {
+pub(crate) fn cost(reads: ReadStats, unread_bytes: u64) -> u64 {
     1 + reads.rows / ROWS_PER_UNIT + (reads.bytes + unread_bytes) / BYTES_PER_UNIT
 }
 
@@ -68,7 +69,7 @@ impl Default for RequestQueue {
 
 impl RequestQueue {
     /// Queues a request. If the peer has too many of that kind, its oldest is dropped.
-    pub fn add(&mut self, peer: &Peer, request: Message) {
+    pub(crate) fn add(&mut self, peer: &Peer, request: Message) {
         let [members, strangers] = &mut self.groups;
         let (group, other) =
             if peer.masternode { (members, strangers) } else { (strangers, members) };
@@ -91,8 +92,9 @@ impl RequestQueue {
         requests.waiting.push(request);
     }
 
-    /// Whether a peer waits for messages: later requests for messages wait, too, since they are answered in their order.
-    pub fn has_wants(&self, peer: PeerId) -> bool {
+    /// Whether a peer waits for messages: later requests for messages wait, too, since they are
+    /// answered in their order.
+    pub(crate) fn has_wants(&self, peer: PeerId) -> bool {
         let peers = self.groups.iter().filter_map(|group| group.peers.get(&peer));
         peers
             .flat_map(|requests| &requests.waiting)
@@ -100,12 +102,12 @@ impl RequestQueue {
     }
 
     /// The request to be answered now; `pay` must follow.
-    pub fn next(&mut self, now: Monotonic) -> Option<(PeerId, Message)> {
+    pub(crate) fn next(&mut self, now: Monotonic) -> Option<(PeerId, Message)> {
         self.groups.iter_mut().find_map(|group| group.next(now))
     }
 
     /// Charges the cost of an answer to the peer and to its group's budget.
-    pub fn pay(&mut self, peer: PeerId, cost: u64) {
+    pub(crate) fn charge(&mut self, peer: PeerId, cost: u64) {
         for group in &mut self.groups {
             if let Some(requests) = group.peers.get_mut(&peer) {
                 requests.cost = requests.cost.saturating_add(cost);
@@ -114,12 +116,12 @@ impl RequestQueue {
         }
     }
 
-    pub fn disconnected(&mut self, peer: PeerId) {
+    pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
         self.groups.iter_mut().for_each(|group| _ = group.peers.remove(&peer));
     }
 
     /// When the next request may be answered.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.groups.iter().filter_map(Group::due).min()
     }
 }

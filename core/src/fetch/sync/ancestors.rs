@@ -1,20 +1,24 @@
-//! Fetching the block that has a prepare quorum, when it is on a fork that we do not know (`docs/protocol.md` §12).
+//! Fetching the block that has a prepare quorum, when it is on a fork that we do not know
+//! (`docs/protocol.md` §12).
 //!
-//! Voters that have committed to a block are locked on it, and vote for no other. If they are more than a third, that block is the
-//! only one that can be sealed. But after a network split, everybody may have gone over to a better chain. A voter that was on the
-//! other side has never seen the block, and ordinary sync will not bring it, because sync follows only the best chains of peers.
-//! If that voter is needed for a quorum, sealing stops for good.
+//! Voters that have committed to a block are locked on it, and vote for no other. If they are more
+//! than a third, that block is the only one that can be sealed. But after a network split,
+//! everybody may have gone over to a better chain. A voter that was on the other side has never
+//! seen the block, and ordinary sync will not bring it, because sync follows only the best chains
+//! of peers. If that voter is needed for a quorum, sealing stops for good.
 //!
-//! So we ask for the block by its hash. The answer is its header and those of its nearest ancestors. Each header holds the hash of
-//! its parent, so nobody can slip in another one. Therefore the limits against a juror's floods need not apply to them
-//! (`Chain::add_ancestor`). If they did, that juror could keep the block from us.
+//! So we ask for the block by its hash. The answer is its header and those of its nearest
+//! ancestors. Each header holds the hash of its parent, so nobody can slip in another one.
+//! Therefore the limits against a juror's floods need not apply to them (`Chain::add_ancestor`). If
+//! they did, that juror could keep the block from us.
 //!
-//! A header can be checked only when its parent is here, and the fork may be longer than one answer. So we first walk down, and
-//! remember only where each answer ended. Once an answer reaches a block that we know, we take its headers, and ask for the earlier
-//! answers again on the way up. Then `bodies.rs` fetches their bodies, before those of other chains.
+//! A header can be checked only when its parent is here, and the fork may be longer than one
+//! answer. So we first walk down, and remember only where each answer ended. Once an answer reaches
+//! a block that we know, we take its headers, and ask for the earlier answers again on the way up.
+//! Then `bodies.rs` fetches their bodies, before those of other chains.
 //!
-//! The step of a late view (§19) is fetched in the same way. It must be here within the view, so its proposer is asked first, and
-//! the body follows from whoever has sent the header.
+//! The step of a late view (§19) is fetched in the same way. It must be here within the view, so
+//! its proposer is asked first, and the body follows from whoever has sent the header.
 
 use std::rc::Rc;
 
@@ -33,8 +37,9 @@ use crate::types::point::Point;
 
 /// How far we are with fetching the headers up to one prepared block.
 #[derive(Debug, Default)]
-pub struct AncestorSearch {
-    /// The prepared block, followed by ever lower ancestors of it that we lack. The last one is asked for next.
+pub(crate) struct AncestorSearch {
+    /// The prepared block, followed by ever lower ancestors of it that we lack. The last one is
+    /// asked for next.
     points: Vec<Point>,
     /// The peer that was asked for the last of these points, and the number of the request.
     request: Option<(PeerId, u32)>,
@@ -46,14 +51,14 @@ pub struct AncestorSearch {
 
 impl AncestorSearch {
     /// Ends the open request if this answer belongs to it, and returns whether it does.
-    pub fn end_request(&mut self, from: PeerId, number: u32) -> bool {
+    pub(crate) fn end_request(&mut self, from: PeerId, number: u32) -> bool {
         self.request.take_if(|request| *request == (from, number)).is_some()
     }
 }
 
 impl Sync {
     /// Wakes sync for a new wanted block, and restarts the search at its proposer if one is given.
-    pub(crate) fn want(&mut self, block: Option<Point>, proposer: Option<PublicKey>) {
+    pub(crate) fn on_wanted_block(&mut self, block: Option<Point>, proposer: Option<PublicKey>) {
         if proposer.is_some() {
             let points = block.into_iter().collect();
             self.ancestors = AncestorSearch { points, proposer, ..AncestorSearch::default() };
@@ -61,8 +66,9 @@ impl Sync {
         self.wake();
     }
 
-    /// Asks a member for the next headers, if the prepared block is missing. We cannot tell who has it, so the member is drawn at
-    /// random. Failure scores play no part, because a hostile peer can clear its score with cheap answers.
+    /// Asks a member for the next headers, if the prepared block is missing. We cannot tell who has
+    /// it, so the member is drawn at random. Failure scores play no part, because a hostile peer
+    /// can clear its score with cheap answers.
     pub(super) fn ask_ancestors(
         &mut self,
         ctx: &mut EventContext,
@@ -84,8 +90,8 @@ impl Sync {
         }
         let members: Vec<PeerId> =
             peers.ready().filter(|peer| peer.masternode).map(|peer| peer.id).collect();
-        // A seal that we have not adopted makes this vote obsolete. And headers without bodies stay in memory, so if there are
-        // many, their bodies come first.
+        // A seal that we have not adopted makes this vote obsolete. And headers without bodies stay
+        // in memory, so if there are many, their bodies come first.
         let without_body = chain.wanted_entry().map_or(0, |entry| chain.lacking(entry).len());
         if members.is_empty() || chain.awaits_seal() || without_body >= WINDOW_MAX {
             return;
@@ -125,15 +131,17 @@ impl Sync {
                 ctx.budget.spend(1);
                 let header = Rc::new(header.clone());
                 if chain.add_ancestor(ctx.now, header, &ctx.db) != HeaderVerdict::Added {
-                    // Our clock may be behind, for example. Every peer would send the same headers, so we wait before we ask again.
+                    // Our clock may be behind, for example. Every peer would send the same headers,
+                    // so we wait before we ask again.
                     self.wake();
                     return Ok(());
                 }
             }
         }
         search.ask_at = ctx.now.mono;
-        let is_step =
-            |it: &&Entry| chain.rule_set().has_late_views() && it.point.height == chain.adopted().height.next();
+        let is_step = |it: &&Entry| {
+            chain.rule_set().has_late_views() && it.point.height == chain.adopted().height.next()
+        };
         let step = chain.wanted_entry().filter(is_step).filter(|it| !it.stored);
         if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {
             self.request_bodies(ctx, from, vec![step.point], Purpose::OtherChain);
@@ -142,7 +150,8 @@ impl Sync {
         Ok(())
     }
 
-    /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case that nobody has it.
+    /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case
+    /// that nobody has it.
     pub(super) fn on_ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
         if self.ancestors.end_request(from, number) {
             self.ancestors.ask_at = now.plus(RELAY_GRACE_MS);

@@ -1,20 +1,24 @@
 //! Fetching bodies: the messages of blocks whose headers are here.
 //!
-//! The chain says which chain is worth fetching (`Chain::sync_target`). Its missing bodies stand in a queue, lowest first, and
-//! each idle peer is asked for the next range of them. What a peer does not deliver goes back to the front of the queue, for
-//! another one.
+//! The chain says which chain is worth fetching (`Chain::sync_target`). Its missing bodies stand in
+//! a queue, lowest first, and each idle peer is asked for the next range of them. What a peer does
+//! not deliver goes back to the front of the queue, for another one.
 //!
-//! A forger can show the header of a better chain and keep its body back. Nobody can deliver it then, and we must not wait
-//! for ever. So when no body comes for a while, this chain counts as *stalled*, and others are fetched first (`check_stall`).
-//! An honest chain can stall, too, when our line is down for some seconds. So stalled chains take turns, whatever they weigh.
+//! A forger can show the header of a better chain and keep its body back. Nobody can deliver it
+//! then, and we must not wait for ever. So when no body comes for a while, this chain counts as
+//! *stalled*, and others are fetched first (`check_stall`). An honest chain can stall, too, when
+//! our line is down for some seconds. So stalled chains take turns, whatever they weigh.
 //!
 //! The target is chosen by the weight of its headers, and that alone is not enough. After an
-//! outage, a hostile juror can sign ever new chains through the missed slots, all heavier than the honest one, and keep their bodies
-//! back. One of them would always be the target. Honest nodes on different forks would never come together, and nothing would be sealed.
+//! outage, a hostile juror can sign ever new chains through the missed slots, all heavier than the
+//! honest one, and keep their bodies back. One of them would always be the target. Honest nodes on
+//! different forks would never come together, and nothing would be sealed.
 //!
-//! But an honest member has all the bodies of the chain that it shows. So beside the target we ask one member at a time for its own
-//! chain, if that is better than ours. The member is drawn at random, because weights and failure scores can both be made to look good.
-//! We need the headers of its chain first. `headers.rs` fetches them, and `Lottery` sees to it that each member gets a turn there.
+//! But an honest member has all the bodies of the chain that it shows. So beside the target we ask
+//! one member at a time for its own chain, if that is better than ours. The member is drawn at
+//! random, because weights and failure scores can both be made to look good. We need the headers of
+//! its chain first. `headers.rs` fetches them, and `Lottery` sees to it that each member gets a
+//! turn there.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -36,7 +40,7 @@ use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// Bodies asked from one peer at once: few enough that a slow peer holds up little.
-pub const RANGE_MAX: usize = 64;
+pub(crate) const RANGE_MAX: usize = 64;
 /// How long a stalled chain comes after all others.
 const STALLED_MS: u64 = 120_000;
 /// Stalled chains that are remembered: as many as the tree may have tips.
@@ -44,7 +48,7 @@ const STALLED_MAX: usize = 64;
 
 /// A request for bodies that a peer has not answered yet.
 #[derive(Debug)]
-pub struct BodyRequest {
+pub(crate) struct BodyRequest {
     pub sent: Monotonic,
     pub number: u32,
     points: Vec<Point>,
@@ -53,7 +57,7 @@ pub struct BodyRequest {
 
 /// Why bodies were requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// The bodies lead to this sync target, which may have been replaced since.
     Target(Option<BlockHash>),
     /// The bodies are on another chain than the sync target's.
@@ -108,15 +112,17 @@ impl Sync {
         !self.bodies.contains_key(&peer.id) && !self.backoff.contains(peer.id)
     }
 
-    /// Lists the peers that we can ask for bodies now, in the order in which to ask them, each with the height of its tip. `lowest`
-    /// is the first block in the queue.
+    /// Lists the peers that we can ask for bodies now, in the order in which to ask them, each with
+    /// the height of its tip. `lowest` is the first block in the queue.
     ///
-    /// The order matters because the first peer is asked for that block, and no later block can be applied without it. Members come
-    /// before strangers. After that, a lower failure score comes first, and then a higher tip.
+    /// The order matters because the first peer is asked for that block, and no later block can be
+    /// applied without it. Members come before strangers. After that, a lower failure score comes
+    /// first, and then a higher tip.
     ///
-    /// A hostile member can get to the front of that list: it can claim any height, and lower its score by answering easy requests.
-    /// Two of them could then pass the lowest range to and fro, and deliver one body each time. So after a peer has left bodies
-    /// undelivered, a member drawn at random goes first.
+    /// A hostile member can get to the front of that list: it can claim any height, and lower its
+    /// score by answering easy requests. Two of them could then pass the lowest range to and fro,
+    /// and deliver one body each time. So after a peer has left bodies undelivered, a member drawn
+    /// at random goes first.
     fn peers_in_asking_order(&mut self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
         let mut idle: Vec<(&Peer, u64)> = peers
             .ready()
@@ -136,9 +142,9 @@ impl Sync {
         idle
     }
 
-    /// A peer sends bodies, in the order in which they were asked for. Returns whether they were asked for at all. An error
-    /// is the peer's fault.
-    pub fn bodies(
+    /// A peer sends bodies, in the order in which they were asked for. Returns whether they were
+    /// asked for at all. An error is the peer's fault.
+    pub(crate) fn on_bodies(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -147,8 +153,8 @@ impl Sync {
         peers: &mut Peers,
         chain: &mut Chain,
     ) -> Result<bool, Refusal> {
-        // An answer may come after we have given up waiting for it: that is no fault, but another peer has been asked by
-        // now.
+        // An answer may come after we have given up waiting for it: that is no fault, but another
+        // peer has been asked by now.
         let Some(mut request) = self.take_body_request(from, number) else { return Ok(false) };
         self.wake();
         self.is_refused = false;
@@ -179,9 +185,9 @@ impl Sync {
         Ok(true)
     }
 
-    /// The peer answers that it does not have these bodies, or not any more. That may be no fault. But a peer that always
-    /// says so, and shows a new tip each time, would be asked again and again for the lowest bodies, for which all others
-    /// wait. So it counts as a failure.
+    /// The peer answers that it does not have these bodies, or not any more. That may be no fault.
+    /// But a peer that always says so, and shows a new tip each time, would be asked again and
+    /// again for the lowest bodies, for which all others wait. So it counts as a failure.
     pub(super) fn on_bodies_gone(
         &mut self,
         now: Monotonic,
@@ -201,7 +207,8 @@ impl Sync {
         self.bodies.remove(&peer)
     }
 
-    /// Notes that a peer does not have what we asked for, so that it is not asked for the same again at once.
+    /// Notes that a peer does not have what we asked for, so that it is not asked for the same
+    /// again at once.
     fn note_missing_bodies(&mut self, now: Monotonic, peer: PeerId, purpose: Purpose) {
         match purpose {
             // Only towards this target: the peer may be on another fork, and have all bodies there.
@@ -242,7 +249,8 @@ impl Sync {
         if self.target != Some(tip.point.hash) {
             let before = self.lowest_missing(inputs.chain);
             self.target = Some(tip.point.hash);
-            // One more header on the same chain is no progress. Otherwise a forger could keep us waiting with a header now and then.
+            // One more header on the same chain is no progress. Otherwise a forger could keep us
+            // waiting with a header now and then.
             if self.lowest_missing(inputs.chain) != before {
                 self.progress_at = now;
             }
@@ -252,8 +260,8 @@ impl Sync {
     /// The blocks up to `tip` whose bodies sync has to fetch now, lowest first.
     fn bodies_to_fetch(&mut self, now: Monotonic, tip: &Entry, inputs: &SyncInputs) -> Vec<Point> {
         let mut lacking = inputs.chain.lacking(tip);
-        // The messages of a single new block are mostly in the mempool, and the relay completes it from there. We fetch its
-        // body only when that takes too long.
+        // The messages of a single new block are mostly in the mempool, and the relay completes it
+        // from there. We fetch its body only when that takes too long.
         if lacking.len() == 1
             && !tip.proven
             && (inputs.relay.is_pending(&tip.point.hash) || now.since(tip.seen) < RELAY_GRACE_MS)
@@ -274,7 +282,8 @@ impl Sync {
         self.target.map(|_| self.progress_at.plus(2 * self.answer_ms))
     }
 
-    /// If no body has come for a while, the lowest one that is missing counts as stalled, and other chains come first.
+    /// If no body has come for a while, the lowest one that is missing counts as stalled, and other
+    /// chains come first.
     pub(super) fn check_stall(&mut self, now: Monotonic, inputs: &SyncInputs) {
         self.stalled.retain(|_, at| now.since(*at) < STALLED_MS);
         if self.stalls_at().is_none_or(|at| now < at) {
@@ -290,7 +299,8 @@ impl Sync {
         }
     }
 
-    /// Asks a member for the lowest bodies that we lack of its own chain, unless such a request is open already.
+    /// Asks a member for the lowest bodies that we lack of its own chain, unless such a request is
+    /// open already.
     fn ask_for_other_chain(
         &mut self,
         ctx: &mut EventContext,
@@ -327,15 +337,18 @@ impl Sync {
         }
     }
 
-    /// The last header that we have of a peer's chain, if that chain lacks bodies, is worth fetching, and is not the target.
+    /// The last header that we have of a peer's chain, if that chain lacks bodies, is worth
+    /// fetching, and is not the target.
     fn tip_to_fetch<'a>(&self, peer: &Peer, chain: &'a Chain, db: &Overlay) -> Option<&'a Entry> {
         let request = self.headers.as_ref().filter(|request| request.peer == peer.id);
-        // If its request for headers waits for bodies, those are the ones that we need. We may not have its tip yet.
+        // If its request for headers waits for bodies, those are the ones that we need. We may not
+        // have its tip yet.
         let paused_at = request.and_then(|request| request.paused_at());
         let end = paused_at.or(peer.tip.map(|tip| tip.point))?;
         let end = chain.entry(&end.hash).filter(|it| !it.full && Some(end.hash) != self.target)?;
-        // A long chain comes a window at a time, and its first window may be lighter than ours. We learn whether the whole is better only
-        // if we fetch these bodies, and so make room for the next headers.
+        // A long chain comes a window at a time, and its first window may be lighter than ours. We
+        // learn whether the whole is better only if we fetch these bodies, and so make room for the
+        // next headers.
         (paused_at.is_some() || chain.is_better_than_ours(end, db)).then_some(end)
     }
 }

@@ -1,16 +1,20 @@
 //! Fetching headers: which blocks does a peer have that we lack?
 //!
-//! One peer is asked at a time, and the request goes through these states ([`Stage`]): `Find`, where does your chain leave
-//! ours? `Above`, which headers follow from there? `Checking`, the answer is here, and some of it is checked in each event.
-//! Then `Above` again for the next headers, until the peer has no more. When too many headers are ahead of our chain, the
-//! request is `WindowFull`: it waits until their bodies have come, but only for a while.
+//! One peer is asked at a time, and the request goes through these states ([`Stage`]): `Find`,
+//! where does your chain leave ours? `Above`, which headers follow from there? `Checking`, the
+//! answer is here, and some of it is checked in each event. Then `Above` again for the next
+//! headers, until the peer has no more. When too many headers are ahead of our chain, the request
+//! is `WindowFull`: it waits until their bodies have come, but only for a while.
 //!
-//! Usually the request ends with the peer's last header. But hostile members can fill the tree with heavy chains. The headers of the
-//! next peer would then push out the honest ones that we have just fetched, each time before we have asked for their bodies. So if a
-//! tip that a member shows had to leave the tree since the last certificate (`Chain::was_overfull`), a member's request is `Ended` after
-//! its last header: it waits a while for their bodies, too, and nobody else is asked for headers meanwhile.
+//! Usually the request ends with the peer's last header. But hostile members can fill the tree with
+//! heavy chains. The headers of the next peer would then push out the honest ones that we have just
+//! fetched, each time before we have asked for their bodies. So if a tip that a member shows had to
+//! leave the tree since the last certificate (`Chain::was_overfull`), a member's request is `Ended`
+//! after its last header: it waits a while for their bodies, too, and nobody else is asked for
+//! headers meanwhile.
 //!
-//! Headers up to a certified block are fetched with the same request, but checked in another way (`segments.rs`).
+//! Headers up to a certified block are fetched with the same request, but checked in another way
+//! (`segments.rs`).
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -27,9 +31,10 @@ use crate::types::point::Point;
 
 /// The exchange in which we fetch the headers of one peer's chain.
 #[derive(Debug)]
-pub struct HeaderRequest {
+pub(crate) struct HeaderRequest {
     pub peer: PeerId,
-    /// When the last request was sent. In the states `WindowFull` and `Ended`, when the pause began.
+    /// When the last request was sent. In the states `WindowFull` and `Ended`, when the pause
+    /// began.
     pub sent: Monotonic,
     /// How long the answer took that is being checked.
     pub took_ms: u64,
@@ -37,15 +42,17 @@ pub struct HeaderRequest {
     pub stage: Stage,
     /// The tip that made us ask: the peer has promised this chain.
     pub promised: Tip,
-    /// Only for headers up to a certified block: the last header of each answer that has come and is not proven yet.
+    /// Only for headers up to a certified block: the last header of each answer that has come and
+    /// is not proven yet.
     pub batch_ends: Option<Vec<Point>>,
-    /// The last headers that have come, if they are too many for their slots and wait for vouchers (`chain/surplus.rs`).
+    /// The last headers that have come, if they are too many for their slots and wait for vouchers
+    /// (`chain/surplus.rs`).
     pub unvouched: Unvouched,
 }
 
 /// The stage of a header request: first `Find` the common block, then fetch the headers `Above` it.
 #[derive(Debug)]
-pub enum Stage {
+pub(crate) enum Stage {
     Find(Vec<Point>),
     Above(Point),
     /// The answer is here: the last header checked, those left, and whether the peer may have more.
@@ -54,20 +61,28 @@ pub enum Stage {
         left: VecDeque<SignedHeader>,
         full: bool,
     },
-    /// So many headers are ahead of our chain that we wait for their bodies before we ask for the next ones.
+    /// So many headers are ahead of our chain that we wait for their bodies before we ask for the
+    /// next ones.
     WindowFull(Point),
-    /// The peer's chain ends here. We wait for its bodies, because the headers of another peer could push it out of the tree.
+    /// The peer's chain ends here. We wait for its bodies, because the headers of another peer
+    /// could push it out of the tree.
     Ended(Point),
 }
 
 impl HeaderRequest {
-    pub fn new(peer: PeerId, number: u32, sent: Monotonic, stage: Stage, promised: Tip) -> Self {
+    pub(crate) fn new(
+        peer: PeerId,
+        number: u32,
+        sent: Monotonic,
+        stage: Stage,
+        promised: Tip,
+    ) -> Self {
         let (batch_ends, unvouched) = (None, Unvouched::default());
         HeaderRequest { peer, sent, took_ms: 0, number, stage, promised, batch_ends, unvouched }
     }
 
     /// The last header that has come, if we wait for bodies before we ask for more.
-    pub fn paused_at(&self) -> Option<Point> {
+    pub(crate) fn paused_at(&self) -> Option<Point> {
         match self.stage {
             Stage::WindowFull(last) | Stage::Ended(last) => Some(last),
             Stage::Find(_) | Stage::Above(_) | Stage::Checking { .. } => None,
@@ -75,7 +90,7 @@ impl HeaderRequest {
     }
 
     /// Whether the peer owes an answer.
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         matches!(self.stage, Stage::Find(_) | Stage::Above(_))
     }
 }
@@ -142,7 +157,7 @@ impl Sync {
     }
 
     /// A peer answers where its chain leaves ours. Returns why it is to blame, if it is.
-    pub fn intersect(
+    pub(crate) fn on_intersect(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -163,8 +178,8 @@ impl Sync {
         None
     }
 
-    /// A peer sends headers above the point that we asked about: they are kept for `check_headers`. Returns whether they
-    /// were asked for.
+    /// A peer sends headers above the point that we asked about: they are kept for `check_headers`.
+    /// Returns whether they were asked for.
     pub(super) fn keep_headers(
         &mut self,
         now: Monotonic,
@@ -182,13 +197,13 @@ impl Sync {
     }
 
     /// Whether `check_headers` has something to do.
-    pub fn has_headers(&self) -> bool {
+    pub(crate) fn has_unchecked_headers(&self) -> bool {
         self.headers.as_ref().is_some_and(|it| matches!(it.stage, Stage::Checking { .. }))
     }
 
-    /// Checks as many of the headers received as one event may. When all are checked, asks for the next ones. Returns who is
-    /// to blame, if anybody.
-    pub fn check_headers(
+    /// Checks as many of the headers received as one event may. When all are checked, asks for the
+    /// next ones. Returns who is to blame, if anybody.
+    pub(crate) fn check_headers(
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
@@ -228,7 +243,8 @@ impl Sync {
                 | HeaderVerdict::Future
                 | HeaderVerdict::Surplus
                 | HeaderVerdict::Invalid => {
-                    // We cannot follow this chain. Whether that is the peer's fault or ours does not show here.
+                    // We cannot follow this chain. Whether that is the peer's fault or ours does
+                    // not show here.
                     self.abandon_headers(from, ctx.now.mono);
                     return None;
                 }
@@ -254,7 +270,8 @@ impl Sync {
             self.headers = None;
         }
         if empty {
-            // Otherwise a peer that shows a new tip each time, and never a header, would keep us from asking the others.
+            // Otherwise a peer that shows a new tip each time, and never a header, would keep us
+            // from asking the others.
             self.backoff.pass_over(from, ctx.now.mono, self.answer_ms);
         }
         let latest = peers.get(from).and_then(|peer| peer.tip);
@@ -262,7 +279,8 @@ impl Sync {
         (!delivered && !moved).then_some((from, ByeReason::Promise))
     }
 
-    /// The peer answers that the point we asked about is not on its chain, or not any more. That breaks no promise.
+    /// The peer answers that the point we asked about is not on its chain, or not any more. That
+    /// breaks no promise.
     pub(super) fn on_headers_gone(&mut self, now: Now, from: PeerId, number: u32) {
         if self.request_of(from, number).is_some() {
             self.abandon_headers(from, now.mono);
@@ -311,7 +329,8 @@ impl Sync {
     }
 }
 
-/// Whether the chain that ends here lacks bodies, and other headers are likely to push it out of the tree.
+/// Whether the chain that ends here lacks bodies, and other headers are likely to push it out of
+/// the tree.
 fn may_be_trimmed(end: &Point, chain: &Chain) -> bool {
     chain.was_overfull() && chain.entry(&end.hash).is_some_and(|entry| !entry.full)
 }

@@ -1,17 +1,21 @@
 //! Fetching headers up to a sealed block, which proves them by its hash (`docs/protocol.md` §12).
 //!
-//! A *segment* is the headers from one sealed block to the next. We hold the certificate of the upper one, so we know its
-//! hash. Each header holds the hash of the one before. If a row of headers ends in the sealed block, all of them are true,
-//! and no signature or juror has to be checked.
+//! A *segment* is the headers from one sealed block to the next. We hold the certificate of the
+//! upper one, so we know its hash. Each header holds the hash of the one before. If a row of
+//! headers ends in the sealed block, all of them are true, and no signature or juror has to be
+//! checked.
 //!
-//! But headers are asked for from below, at most 512 in one answer (a *batch*), and the proof comes from above. When a
-//! segment is longer than a batch, the first ones cannot be proven when they come. They only link to each other, and anybody can
-//! make up any number of those. If we kept them all, a peer could fill our memory. So a long segment is fetched twice:
+//! But headers are asked for from below, at most 512 in one answer (a *batch*), and the proof comes
+//! from above. When a segment is longer than a batch, the first ones cannot be proven when they
+//! come. They only link to each other, and anybody can make up any number of those. If we kept them
+//! all, a peer could fill our memory. So a long segment is fetched twice:
 //!
-//! 1. The first time one peer shows all of it, and we keep only the last point of each batch (`HeaderRequest::batch_ends`).
-//! 2. When a batch reaches the sealed block, these points are proven, too. They become the `skeleton`.
-//! 3. The second time each batch is proven by its point in the skeleton, and is taken at once. Now each batch may come from
-//!    another peer.
+//! 1. The first time one peer shows all of it, and we keep only the last point of each batch
+//!    (`HeaderRequest::batch_ends`).
+//! 2. When a batch reaches the sealed block, these points are proven, too. They become the
+//!    `skeleton`.
+//! 3. The second time each batch is proven by its point in the skeleton, and is taken at once. Now
+//!    each batch may come from another peer.
 
 use super::headers::{HeaderRequest, Stage};
 use super::{Sync, SyncInputs, WINDOW_MAX};
@@ -25,7 +29,8 @@ use crate::types::header::SignedHeader;
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
 use crate::types::point::Point;
 
-/// Batches in one segment. Together they are two million headers, those of twelve years without a seal on the main network.
+/// Batches in one segment. Together they are two million headers, those of twelve years without a
+/// seal on the main network.
 const SKELETON_MAX: usize = 4_096;
 
 /// How far a batch of headers is proven.
@@ -39,7 +44,8 @@ enum BatchProof {
 }
 
 impl Sync {
-    /// Asks for the headers up to the next certified block that we lack. The peer is drawn among all that may have them.
+    /// Asks for the headers up to the next certified block that we lack. The peer is drawn among
+    /// all that may have them.
     pub(super) fn ask_segment(
         &mut self,
         ctx: &mut EventContext,
@@ -68,9 +74,9 @@ impl Sync {
         self.headers = Some(HeaderRequest { batch_ends: Some(Vec::new()), ..request });
     }
 
-    /// Checks a batch of a segment. When it is proven, the next batch is asked from a peer that is drawn anew
-    /// (`ask_segment`), so that a peer which is just fast enough cannot hold us up for long. Until then the same peer has to
-    /// go on. Returns who is to blame, if anybody.
+    /// Checks a batch of a segment. When it is proven, the next batch is asked from a peer that is
+    /// drawn anew (`ask_segment`), so that a peer which is just fast enough cannot hold us up for
+    /// long. Until then the same peer has to go on. Returns who is to blame, if anybody.
     pub(super) fn check_segment(
         &mut self,
         ctx: &mut EventContext,
@@ -92,7 +98,8 @@ impl Sync {
         let batch_ends = request.batch_ends.get_or_insert_with(Vec::new);
         match self.prove_batch(&above, &points, chain, ctx) {
             BatchProof::Prefix(_) if !batch_ends.is_empty() => {
-                // The points of all batches are proven. Now the headers are fetched for the second time.
+                // The points of all batches are proven. Now the headers are fetched for the second
+                // time.
                 self.skeleton = std::mem::take(batch_ends);
             }
             BatchProof::Prefix(count) => {
@@ -109,8 +116,9 @@ impl Sync {
             BatchProof::Unproven | BatchProof::Conflict => {
                 peers.failed(from);
                 self.backoff.pass_over(from, ctx.now.mono, self.answer_ms);
-                // The peer has shown the seal, and a tip above the sealed block. If it still does, it has promised a chain
-                // that it does not have. If its tip has changed since, it broke no promise.
+                // The peer has shown the seal, and a tip above the sealed block. If it still does,
+                // it has promised a chain that it does not have. If its tip has changed since, it
+                // broke no promise.
                 let latest = peers.get(from).and_then(|peer| peer.tip);
                 let is_unchanged =
                     latest.is_some_and(|it| (it.point, it.seal) == (promised.point, promised.seal));
@@ -122,7 +130,8 @@ impl Sync {
         None
     }
 
-    /// Compares a batch with the points that are proven: those of the skeleton, and the certified blocks that we lack.
+    /// Compares a batch with the points that are proven: those of the skeleton, and the certified
+    /// blocks that we lack.
     fn prove_batch(
         &self,
         above: &Point,
@@ -154,14 +163,15 @@ impl Sync {
     }
 }
 
-/// Whether a peer with this tip may have the headers up to a certified or listed block. For a listed one the peer need not
-/// show the seal, because perhaps nobody has a certificate for it.
+/// Whether a peer with this tip may have the headers up to a certified or listed block. For a
+/// listed one the peer need not show the seal, because perhaps nobody has a certificate for it.
 fn leads_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
     tip.point.height >= next.height
         && (tip.seal.index >= next.index || chain.network().listed(next.index).is_some())
 }
 
-/// The points of these headers, if each is the parent of the next and the first is a child of `above`. Otherwise `None`.
+/// The points of these headers, if each is the parent of the next and the first is a child of
+/// `above`. Otherwise `None`.
 pub(super) fn linked_points(above: &Point, headers: &[SignedHeader]) -> Option<Vec<Point>> {
     let mut points = Vec::with_capacity(headers.len().min(HEADERS_MAX));
     let mut below = *above;

@@ -118,7 +118,7 @@ impl Fixture {
         let inputs = SyncInputs { chain: &self.chain, relay: &self.relay };
         self.sync.tick(&mut ctx, &inputs, &mut self.peers);
         for gone in self.peers.take_closed() {
-            let owes = self.sync.disconnected(gone.peer.id);
+            let owes = self.sync.on_disconnected(gone.peer.id);
             self.peers.left(&gone, owes);
         }
         let sent = fixture::sent(&mut ctx);
@@ -158,7 +158,7 @@ impl Fixture {
 
     fn show(&mut self, id: u64, tip: Tip) {
         self.peers.peer_mut(PeerId(id)).expect("connected").tip = Some(tip);
-        self.sync.tip_moved(PeerId(id));
+        self.sync.on_tip_moved(PeerId(id));
     }
 
     fn receive(&mut self, from: PeerId, message: &Message) {
@@ -167,21 +167,21 @@ impl Fixture {
         }
         self.event(|test, ctx| match message {
             Message::Intersect { request, point } => {
-                let wrong = test.sync.intersect(ctx, from, *request, *point, &test.chain);
+                let wrong = test.sync.on_intersect(ctx, from, *request, *point, &test.chain);
                 wrong.into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
             Message::Headers { request, headers } => {
-                let verdict = test.sync.headers(ctx, from, *request, headers, &mut test.chain);
+                let verdict = test.sync.on_headers(ctx, from, *request, headers, &mut test.chain);
                 verdict.err().into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
             Message::Bodies { request, bodies } => {
                 let (peers, chain) = (&mut test.peers, &mut test.chain);
-                if test.sync.bodies(ctx, from, *request, bodies, peers, chain).is_err() {
+                if test.sync.on_bodies(ctx, from, *request, bodies, peers, chain).is_err() {
                     test.ban(ctx, from, ByeReason::Invalid);
                 }
             }
             Message::Gone { request } => {
-                test.sync.gone(ctx.now, from, *request, &mut test.peers);
+                test.sync.on_gone(ctx.now, from, *request, &mut test.peers);
             }
             Message::Hello(_)
             | Message::Ping { .. }
@@ -221,7 +221,8 @@ impl Fixture {
         });
     }
 
-    /// Lets time pass until our chain ends with the last block of `goal`. Returns how long that took.
+    /// Lets time pass until our chain ends with the last block of `goal`. Returns how long that
+    /// took.
     fn run(&mut self, goal: &[Block], most_ms: u64) -> Option<u64> {
         let goal = goal.last().map(|block| block.header.point());
         let since = self.ms;
@@ -229,7 +230,7 @@ impl Fixture {
             if goal == Some(self.chain.tip().point) {
                 return Some(self.ms - since);
             }
-            let busy = self.sync.has_headers() || self.chain.has_work();
+            let busy = self.sync.has_unchecked_headers() || self.chain.has_work();
             let next = self.under_way.iter().map(|(ms, ..)| *ms).min().unwrap_or(u64::MAX);
             if busy || next > self.ms {
                 let wake = if busy { self.ms } else { self.sync.due().0.max(self.ms + 1) };
@@ -395,7 +396,7 @@ fn wrong_bodies_are_an_error_and_late_ones_are_not() {
     let wrong = vec![vec![test.builder.heartbeat(&fixture::key(2), Round(0), 1)]];
     test.event(|test, ctx| {
         let (peers, chain) = (&mut test.peers, &mut test.chain);
-        let mut take = |number| test.sync.bodies(ctx, PeerId(3), number, &wrong, peers, chain);
+        let mut take = |number| test.sync.on_bodies(ctx, PeerId(3), number, &wrong, peers, chain);
         let late = take(number + 1);
         assert_eq!(late, Ok(false), "another request");
         let verdict = take(number);
@@ -413,7 +414,7 @@ fn blocks_owed_by_a_disconnected_peer_are_asked_from_others() {
     test.join(3, 3, tip_at(tip_of(&blocks).point, 300), Behaviour::Stalls);
     test.run(&blocks, 1_000);
     assert!(test.sync.bodies.contains_key(&PeerId(3)));
-    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(3), Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(3), Fault::None));
     let took = test.run(&blocks, 60_000).expect("the other has them");
     assert!(took < ANSWER_MS, "without waiting for the time to be up: {took}");
 }
@@ -445,7 +446,8 @@ fn sync_turns_to_others_when_a_peer_sends_single_blocks() {
 #[test]
 fn better_of_two_chains_of_equal_weight_is_fetched() {
     let mut test = Fixture::new();
-    // Both chains have one block in each of the same rounds. The better chain has them in earlier slots.
+    // Both chains have one block in each of the same rounds. The better chain has them in earlier
+    // slots.
     let (better, ours) = (test.line(0, 19, 8), test.line(1, 19, 8));
     test.join(2, 2, tip_of(&ours), Behaviour::Honest(ours.clone()));
     assert!(test.run(&ours, 20_000).is_some());

@@ -1,22 +1,24 @@
 //! Fetching certificates (`docs/protocol.md` §12).
 //!
-//! When the tip of a peer shows a newer seal than ours, we ask for the seals after ours: one request at a time, a page in
-//! each answer. A newcomer goes from genesis to the newest seal in this way, before it has a block. Each page is asked from
-//! a peer drawn by lot (`peers/reliability.rs`), and a page is verified over several events (`check`).
+//! When the tip of a peer shows a newer seal than ours, we ask for the seals after ours: one
+//! request at a time, a page in each answer. A newcomer goes from genesis to the newest seal in
+//! this way, before it has a block. Each page is asked from a peer drawn by lot
+//! (`peers/reliability.rs`), and a page is verified over several events (`check`).
 //!
-//! A network can split into two halves that seal different blocks. Nobody would notice if each only asked the other for
-//! newer seals. So each request begins with our own newest seal, and a peer that has another one for this index shows the
-//! conflict. If neither half can seal anything more, no peer ever shows a newer seal. So a peer is also asked when its tip
-//! shows another seal for the index of ours.
+//! A network can split into two halves that seal different blocks. Nobody would notice if each only
+//! asked the other for newer seals. So each request begins with our own newest seal, and a peer
+//! that has another one for this index shows the conflict. If neither half can seal anything more,
+//! no peer ever shows a newer seal. So a peer is also asked when its tip shows another seal for the
+//! index of ours.
 //!
-//! The halves can also end up with different voters. Then we cannot verify the peer's newest certificates, because we do not
-//! know who its voters are. So we ask again, each time going back twice as far, until we reach the last seal that both
-//! halves share. For the same reason a wrong certificate is provably the peer's fault only after a seal that we have in
-//! common.
+//! The halves can also end up with different voters. Then we cannot verify the peer's newest
+//! certificates, because we do not know who its voters are. So we ask again, each time going back
+//! twice as far, until we reach the last seal that both halves share. For the same reason a wrong
+//! certificate is provably the peer's fault only after a seal that we have in common.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{Certificates, Conflict, SealClass, SealVerdict};
+use super::{AddSealResult, Certificates, Conflict, SealClass};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::pruned;
@@ -28,11 +30,12 @@ use crate::types::codec;
 use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};
 use crate::types::seal::{Seal, Step};
 
-/// Seals checked in one event, however few signatures they have: each costs a hash over the registry and voters it brings.
+/// Seals checked in one event, however few signatures they have: each costs a hash over the
+/// registry and voters it brings.
 const SEALS_CHECKED_MAX: usize = 16;
 
 /// The state of fetching seals: the open request, the page being verified, and notes on peers.
-pub struct SealFetcher {
+pub(crate) struct SealFetcher {
     /// How long an answer may take.
     answer_ms: u64,
     last_request: u32,
@@ -40,7 +43,8 @@ pub struct SealFetcher {
     page: Option<Page>,
     lottery: Lottery,
     backoff: Backoff,
-    /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them, or lacked none when they came.
+    /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them,
+    /// or lacked none when they came.
     asked_for_listed: BTreeSet<PeerId>,
     /// How many seals that we already hold are requested again from each peer. The default is 1.
     overlaps: BTreeMap<PeerId, u64>,
@@ -58,7 +62,8 @@ struct Request {
     /// The seals after this index were asked for.
     after: u64,
     sent: Monotonic,
-    /// The newest seal that the peer showed. `None` if we ask for a certificate that it need not have.
+    /// The newest seal that the peer showed. `None` if we ask for a certificate that it need not
+    /// have.
     promised: Option<u64>,
 }
 
@@ -70,7 +75,8 @@ struct Page {
     left: VecDeque<Seal>,
     /// How many signatures of the first seal in `left` are verified.
     checked: usize,
-    /// Whether the peer and we have had a seal in common before these: from there on a wrong one is the peer's fault.
+    /// Whether the peer and we have had a seal in common before these: from there on a wrong one is
+    /// the peer's fault.
     has_common_seal: bool,
     /// Whether any seal of the page was new to us.
     has_new_seal: bool,
@@ -87,7 +93,7 @@ pub struct Checked {
 }
 
 impl SealFetcher {
-    pub fn new(slot_ms: u64, last_request: u32) -> SealFetcher {
+    pub(crate) fn new(slot_ms: u64, last_request: u32) -> SealFetcher {
         SealFetcher {
             answer_ms: answer_ms(slot_ms),
             last_request,
@@ -102,7 +108,7 @@ impl SealFetcher {
         }
     }
 
-    pub fn wake(&mut self) {
+    pub(crate) fn wake(&mut self) {
         self.due = Monotonic(0);
     }
 
@@ -129,12 +135,12 @@ impl SealFetcher {
 
 impl Certificates {
     /// The tip of a peer has changed: it may have a newer seal.
-    pub fn tip_moved(&mut self) {
+    pub(crate) fn on_tip_moved(&mut self) {
         self.fetch.wake();
     }
 
     /// Forgets a disconnected peer. Returns whether it owed us an answer.
-    pub fn disconnected(&mut self, peer: PeerId) -> bool {
+    pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.fetch.backoff.remove(peer);
         self.fetch.asked_for_listed.remove(&peer);
         self.fetch.overlaps.remove(&peer);
@@ -143,17 +149,17 @@ impl Certificates {
     }
 
     /// When `tick` has something to do next.
-    pub fn due(&self) -> Monotonic {
+    pub(crate) fn due(&self) -> Monotonic {
         self.fetch.due
     }
 
     /// Whether `check` has something to do.
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         self.fetch.page.is_some()
     }
 
     /// Asks for newer seals, and takes the listed checkpoint that is next.
-    pub fn tick(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let now = ctx.now.mono;
         if now < self.fetch.due || self.has_work() {
             return;
@@ -180,7 +186,8 @@ impl Certificates {
         }
     }
 
-    /// Asks a peer that shows a newer seal, or another one for the index of ours. False when there is no such peer.
+    /// Asks a peer that shows a newer seal, or another one for the index of ours. False when there
+    /// is no such peer.
     fn ask(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> bool {
         let (fetch, ours, height) = (&mut self.fetch, self.last.seal(), self.last.height);
         let useful = peers.ready().filter_map(|peer| {
@@ -195,14 +202,16 @@ impl Certificates {
         let Some(peer) = fetch.lottery.draw(ctx.now.mono, &useful, peers) else { return false };
         let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal.index);
         let overlap = fetch.overlaps.get(&peer).copied().unwrap_or(1);
-        // If our newest seal is a listed one without a certificate, peers do not have one either, and cannot send it again.
+        // If our newest seal is a listed one without a certificate, peers do not have one either,
+        // and cannot send it again.
         let overlap = if self.is_certified { overlap } else { 0 };
         let after = self.last.index.saturating_sub(overlap);
         fetch.send(ctx, peer, after, Some(promised));
         true
     }
 
-    /// Asks each member once for the certificate of a listed checkpoint that we have taken without one.
+    /// Asks each member once for the certificate of a listed checkpoint that we have taken without
+    /// one.
     fn ask_for_listed(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
             let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.last.index);
@@ -214,8 +223,9 @@ impl Certificates {
         }
     }
 
-    /// A peer sends seals: they are kept for `check`. Returns whether they were asked for. An error is the peer's fault.
-    pub fn receive(
+    /// A peer sends seals: they are kept for `check`. Returns whether they were asked for. An error
+    /// is the peer's fault.
+    pub(crate) fn receive(
         &mut self,
         ctx: &EventContext,
         peers: &mut Peers,
@@ -232,7 +242,8 @@ impl Certificates {
             return Err(ByeReason::Invalid);
         }
         if seals.is_empty() {
-            // No reason to blame it: its newest seal may be a listed checkpoint, for which there is no certificate.
+            // No reason to blame it: its newest seal may be a listed checkpoint, for which there is
+            // no certificate.
             if request.promised.is_some() {
                 self.fetch.pass_over(peers, from, ctx.now.mono);
             }
@@ -259,7 +270,7 @@ impl Certificates {
 
     /// Deletes the seals from an index on, because they lose against a listed checkpoint. Returns
     /// the peer that sent the last of them, which is not asked for a while.
-    pub fn discard(
+    pub(crate) fn discard(
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
@@ -279,7 +290,7 @@ impl Certificates {
     }
 
     /// Checks as much of the last answer as one event may.
-    pub fn check(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Checked {
+    pub(crate) fn verify_page(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Checked {
         let mut checked = Checked::default();
         let most = ctx.budget.left_for(Consumer::Certificates);
         let mut signatures = most;
@@ -311,9 +322,17 @@ impl Certificates {
                     break;
                 }
             };
-            let (certificate, counts) = (&seal.certificate, (&mut page.checked, &mut signatures));
+            let (certificate, (done, left)) =
+                (&seal.certificate, (&mut page.checked, &mut signatures));
             let (network, verifier) = (&self.network, &self.verifier);
-            match electorate.verify_some(certificate, Step::Commit, counts, network, verifier) {
+            match electorate.verify_within_budget(
+                certificate,
+                Step::Commit,
+                done,
+                left,
+                network,
+                verifier,
+            ) {
                 Ok(true) => page.checked = 0,
                 Ok(false) => {
                     page.left.push_front(seal);
@@ -326,22 +345,23 @@ impl Certificates {
                 }
             }
             match self.accept_verified(&mut ctx.db, class, seal) {
-                SealVerdict::Added => {
+                AddSealResult::Added => {
                     self.fetch.source = Some(page.from);
                     (page.has_new_seal, page.has_common_seal) = (true, true);
                     self.fetch.page = Some(page);
                 }
-                SealVerdict::Conflict(conflict) => {
+                AddSealResult::Conflict(conflict) => {
                     checked.conflict = Some(conflict);
                     self.fetch.pass_over(peers, page.from, ctx.now.mono);
                     break;
                 }
-                // It was the certificate that we lacked. The rest of the page was not needed, but we may lack an older one.
-                SealVerdict::Known => {
+                // It was the certificate that we lacked. The rest of the page was not needed, but
+                // we may lack an older one.
+                AddSealResult::Known => {
                     self.fetch.asked_for_listed.clear();
                     self.fetch.wake();
                 }
-                SealVerdict::Gap | SealVerdict::Refused(_) => {}
+                AddSealResult::Gap | AddSealResult::Refused(_) => {}
             }
         }
         ctx.budget.spend(most - signatures);
@@ -354,14 +374,16 @@ impl Certificates {
             peers.rate(page.from, page.is_complete, page.took_ms, self.fetch.answer_ms);
         }
         if !page.has_new_seal {
-            // Otherwise we might ask the same again and again. It is no fault: others may have sent these seals meanwhile.
+            // Otherwise we might ask the same again and again. It is no fault: others may have sent
+            // these seals meanwhile.
             self.fetch.back_off(page.from, ctx.now.mono);
         }
         self.fetch.wake();
     }
 
-    /// A seal is wrong. After a seal that the peer and we have in common this is the peer's fault. Before that its voters
-    /// may just be others, and the next request to it goes back twice as far.
+    /// A seal is wrong. After a seal that the peer and we have in common this is the peer's fault.
+    /// Before that its voters may just be others, and the next request to it goes back twice as
+    /// far.
     fn on_invalid_seal(
         &mut self,
         ctx: &EventContext,

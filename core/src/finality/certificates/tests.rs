@@ -1,10 +1,11 @@
-//! Certificates that are fetched, forged, of a network that has split, or against a listed checkpoint.
+//! Certificates that are fetched, forged, of a network that has split, or against a listed
+//! checkpoint.
 
 mod listed;
 
 use std::rc::Rc;
 
-use super::{Certificates, Checked, SealError, SealVerdict};
+use super::{AddSealResult, Certificates, Checked, SealError};
 use crate::contract::event::{Fault, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Ruling;
@@ -25,7 +26,8 @@ use crate::types::seal::Seal;
 const FOUNDERS: u8 = 7;
 const ANSWER_MS: u64 = 15_000;
 
-/// A row of seals, and who votes on the next one. Their blocks do not exist: here nobody looks at one.
+/// A row of seals, and who votes on the next one. Their blocks do not exist: here nobody looks at
+/// one.
 struct SealChain {
     seals: Vec<Seal>,
     last: Checkpoint,
@@ -65,7 +67,8 @@ impl SealChain {
         }
     }
 
-    /// Adds a seal with the votes of all voters. `next` are the voters on the seal after it, if they change.
+    /// Adds a seal with the votes of all voters. `next` are the voters on the seal after it, if
+    /// they change.
     fn push(
         &mut self,
         builder: &ChainBuilder,
@@ -124,7 +127,7 @@ impl Fixture {
         let done = act(self, &mut ctx);
         self.certificates.tick(&mut ctx, &mut self.peers);
         for gone in self.peers.take_closed() {
-            let owes = self.certificates.disconnected(gone.peer.id);
+            let owes = self.certificates.on_disconnected(gone.peer.id);
             self.peers.left(&gone, owes);
         }
         let sent = fixture::sent(&mut ctx);
@@ -135,11 +138,12 @@ impl Fixture {
         (done, sent)
     }
 
-    fn add(&mut self, seal: &Seal) -> SealVerdict {
+    fn add(&mut self, seal: &Seal) -> AddSealResult {
         self.event(|test, ctx| test.certificates.add(ctx, seal.clone())).0
     }
 
-    /// A peer connects and shows a seal of this index that we do not know. Returns what we ask because of it.
+    /// A peer connects and shows a seal of this index that we do not know. Returns what we ask
+    /// because of it.
     fn join(&mut self, number: u8, index: u64) -> Option<(PeerId, u32, u64)> {
         self.join_with(number, SealRef { index, checkpoint: Hash([0; 32]) })
     }
@@ -153,12 +157,13 @@ impl Fixture {
             let (round, slot) = (Round(0), Slot(0));
             let tip = Tip { point, round, slot, weight: 0, seal, forger: None };
             test.peers.peer_mut(PeerId(id)).expect("connected").tip = Some(tip);
-            test.certificates.tip_moved();
+            test.certificates.on_tip_moved();
         });
         asked(&sent)
     }
 
-    /// A peer answers, and the answer is checked. Returns how many events that took, and the result.
+    /// A peer answers, and the answer is checked. Returns how many events that took, and the
+    /// result.
     fn answer(&mut self, from: PeerId, number: u32, seals: &[Seal]) -> (usize, Checked) {
         let (taken, _) = self.event(|test, ctx| {
             test.certificates.receive(ctx, &mut test.peers, from, number, seals)
@@ -170,7 +175,7 @@ impl Fixture {
         while self.certificates.has_work() {
             events += 1;
             let (checked, _) =
-                self.event(|test, ctx| test.certificates.check(ctx, &mut test.peers));
+                self.event(|test, ctx| test.certificates.verify_page(ctx, &mut test.peers));
             if checked != Checked::default() {
                 return (events, checked);
             }
@@ -202,11 +207,11 @@ fn next_seal_with_valid_contents_and_certificate_is_added() {
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 4, "a");
     let [first, second, third, fourth] = &line.seals[..] else { panic!("four seals") };
-    assert_eq!(test.add(second), SealVerdict::Gap);
-    assert_eq!(test.add(first), SealVerdict::Added);
-    assert_eq!(test.add(first), SealVerdict::Known);
-    assert_eq!(test.add(second), SealVerdict::Added);
-    let refused = |why| SealVerdict::Refused(why);
+    assert_eq!(test.add(second), AddSealResult::Gap);
+    assert_eq!(test.add(first), AddSealResult::Added);
+    assert_eq!(test.add(first), AddSealResult::Known);
+    assert_eq!(test.add(second), AddSealResult::Added);
+    let refused = |why| AddSealResult::Refused(why);
     let mut bad = third.clone();
     bad.voters = None;
     assert_eq!(test.add(&bad), refused(SealError::Contents));
@@ -222,12 +227,12 @@ fn next_seal_with_valid_contents_and_certificate_is_added() {
     bad.certificate = test.builder.certificate(third.certificate.checkpoint, &founders, 4);
     assert_eq!(test.add(&bad), refused(SealError::Quorum(QuorumError::Weight)));
     bad.certificate = test.builder.certificate(third.certificate.checkpoint, &founders, 5);
-    assert_eq!(test.add(&bad), SealVerdict::Added);
+    assert_eq!(test.add(&bad), AddSealResult::Added);
     assert_eq!(test.certificates.electorate().voters().len(), 5, "the third brings voters");
     bad = fourth.clone();
     bad.voters = third.voters.clone();
     assert_eq!(test.add(&bad), refused(SealError::Contents), "what did not change is not brought");
-    assert_eq!(test.add(fourth), SealVerdict::Added);
+    assert_eq!(test.add(fourth), AddSealResult::Added);
     let again = open(&test.builder, &test.disk).expect("whole");
     assert_eq!(again.last(), test.certificates.last());
     assert_eq!(again.electorate(), test.certificates.electorate());
@@ -238,7 +243,7 @@ fn seal_with_round_or_height_of_the_seal_before_is_refused() {
     let mut test = Fixture::new(network());
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 1, "a");
-    assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
+    assert_eq!(test.add(&line.seals[0]), AddSealResult::Added);
     let electorate = test.certificates.electorate().clone();
     let last = line.last;
     for same in [
@@ -246,7 +251,7 @@ fn seal_with_round_or_height_of_the_seal_before_is_refused() {
         Checkpoint { height: last.height, ..line.next("b") },
     ] {
         let seal = test.builder.seal(&last, &electorate, same, (&[], &[]));
-        assert_eq!(test.add(&seal), SealVerdict::Refused(SealError::Order));
+        assert_eq!(test.add(&seal), AddSealResult::Refused(SealError::Order));
     }
 }
 
@@ -256,7 +261,7 @@ fn damaged_record_is_an_error_at_open() {
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 4, "a");
     for seal in &line.seals {
-        assert_eq!(test.add(seal), SealVerdict::Added);
+        assert_eq!(test.add(seal), AddSealResult::Added);
     }
     assert!(open(&test.builder, &test.disk).is_ok());
     // Damage the last seal, or the seal that brought its voters.
@@ -274,7 +279,7 @@ fn newcomer_fetches_all_seals_page_by_page() {
     let mut line = SealChain::new(&server.builder);
     line.grow(&server.builder, 200, "a");
     for seal in &line.seals {
-        assert_eq!(server.add(seal), SealVerdict::Added);
+        assert_eq!(server.add(seal), AddSealResult::Added);
     }
     let mut test = Fixture::new(network());
     test.join_with(2, line.last.seal());
@@ -311,7 +316,7 @@ fn late_peer_is_passed_over_and_another_one_is_asked() {
     // An answer that comes too late is ignored, and the peer is not blamed.
     assert_eq!(test.answer(first, number - 1, &line.seals), (0, Checked::default()));
     assert_eq!(test.certificates.last().index, 0);
-    test.event(|test, ctx| test.peers.disconnected(ctx, second, Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, second, Fault::None));
     let (third, number, after) = test.later(2 * ANSWER_MS).expect("the first one again");
     assert_eq!((third, after), (PeerId(2), 0));
     assert_eq!(test.answer(third, number, &line.seals).1, Checked::default());
@@ -337,7 +342,7 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 5, "a");
     for seal in &line.seals[..2] {
-        assert_eq!(test.add(seal), SealVerdict::Added);
+        assert_eq!(test.add(seal), AddSealResult::Added);
     }
     let mut forged = line.seals.clone();
     forged[2].certificate.signatures[1] = forged[3].certificate.signatures[1];
@@ -346,7 +351,8 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     let (_, checked) = test.answer(peer, number, &forged[1..]);
     assert_eq!(checked.blamed, Some((peer, ByeReason::Invalid)));
     assert_eq!(test.certificates.last().index, 2);
-    // A peer with other voters from the first seal on: nothing shows who is right, so it is not blamed.
+    // A peer with other voters from the first seal on: nothing shows who is right, so it is not
+    // blamed.
     let mut other = SealChain::new(&test.builder);
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
     other.push(&test.builder, other.next("b"), Some(changed));
@@ -370,9 +376,10 @@ fn halves_with_different_voters_find_their_last_common_seal() {
     };
     line.grow(&test.builder, 3, "a");
     for seal in &line.seals {
-        assert_eq!(test.add(seal), SealVerdict::Added);
+        assert_eq!(test.add(seal), AddSealResult::Added);
     }
-    // Voters that both sides know sign the first seal after the split. The next ones are signed by others.
+    // Voters that both sides know sign the first seal after the split. The next ones are signed by
+    // others.
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
     other.push(&test.builder, other.next("b"), Some(changed));
     (0..4).for_each(|_| other.push(&test.builder, other.next("b"), None));
@@ -398,7 +405,7 @@ fn peer_is_asked_when_its_tip_shows_another_seal_for_the_index_of_ours() {
     let (mut line, mut other) = (SealChain::new(&test.builder), SealChain::new(&test.builder));
     line.grow(&test.builder, 1, "a");
     other.grow(&test.builder, 1, "b");
-    assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
+    assert_eq!(test.add(&line.seals[0]), AddSealResult::Added);
     assert_eq!(test.join_with(2, line.last.seal()), None, "it has the same");
     let (peer, number, _) = test.join_with(3, other.last.seal()).expect("it has another one");
     let (_, checked) = test.answer(peer, number, &other.seals);
@@ -416,8 +423,8 @@ fn second_checkpoint_halts_for_the_newest_seal_and_is_only_recorded_for_older_on
     line.grow(&test.builder, 1, "a");
     let mut other = first;
     other.grow(&test.builder, 2, "b");
-    assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
-    assert_eq!(test.add(&line.seals[1]), SealVerdict::Added);
+    assert_eq!(test.add(&line.seals[0]), AddSealResult::Added);
+    assert_eq!(test.add(&line.seals[1]), AddSealResult::Added);
     let (peer, number, _) = test.join(2, 3).expect("it has newer ones");
     let (_, checked) = test.answer(peer, number, &other.seals);
     let conflict = checked.conflict.expect("both are well certified");
@@ -425,13 +432,13 @@ fn second_checkpoint_halts_for_the_newest_seal_and_is_only_recorded_for_older_on
     assert_eq!((&conflict.held, &conflict.other), (&line.last, &other.seals[0]));
     assert_eq!(checked.blamed, None, "who tells us did nothing wrong");
     line.grow(&test.builder, 1, "a");
-    assert_eq!(test.add(&line.seals[2]), SealVerdict::Added);
-    let SealVerdict::Conflict(conflict) = test.add(&other.seals[0]) else { panic!("a conflict") };
+    assert_eq!(test.add(&line.seals[2]), AddSealResult::Added);
+    let AddSealResult::Conflict(conflict) = test.add(&other.seals[0]) else { panic!("a conflict") };
     assert_eq!(conflict.ruling, Ruling::Older);
     let mut weak = other.seals[0].clone();
     weak.certificate =
         test.builder.certificate(other.seals[0].certificate.checkpoint, &line.electorate, 2);
-    assert!(matches!(test.add(&weak), SealVerdict::Refused(_)), "old keys need a quorum too");
+    assert!(matches!(test.add(&weak), AddSealResult::Refused(_)), "old keys need a quorum too");
 }
 
 #[test]

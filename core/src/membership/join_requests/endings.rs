@@ -1,13 +1,14 @@
 //! Remembers why requests ended without an admission, so that their senders can be told.
 //!
-//! The list of requests cannot say that: a revocation takes the place of the request, and an expired request is deleted.
+//! The list of requests cannot say that: a revocation takes the place of the request, and an
+//! expired request is deleted.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::contract::pruned;
-use crate::contract::tables::{Extra, Overlay, Reader, Table};
+use crate::contract::tables::{Overlay, Reader, RowKind, Table};
 use crate::types::clock::Timestamp;
 use crate::types::codec;
 use crate::types::key::PublicKey;
@@ -30,21 +31,21 @@ pub(crate) enum Ending {
 pub(super) struct Endings(BTreeMap<PublicKey, (Ending, Timestamp)>);
 
 impl Endings {
-    pub fn open(db: &dyn Reader) -> Endings {
+    pub(crate) fn open(db: &dyn Reader) -> Endings {
         let read = |(key, until): (Vec<u8>, Timestamp)| {
             let (applicant, ending) = codec::decode(&key, key.len()).ok()?;
             Some((applicant, (ending, until)))
         };
-        Endings(pruned::rows(db, Extra::EndedRequest, &[]).filter_map(read).collect())
+        Endings(pruned::rows(db, RowKind::EndedRequest, &[]).filter_map(read).collect())
     }
 
     /// How the last request of an applicant ended.
-    pub fn get(&self, applicant: &PublicKey) -> Option<Ending> {
+    pub(crate) fn get(&self, applicant: &PublicKey) -> Option<Ending> {
         self.0.get(applicant).map(|(ending, _)| *ending)
     }
 
     /// Records how an applicant's request has ended. `until` is when its invitation expires.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         db: &mut Overlay,
         applicant: PublicKey,
@@ -56,19 +57,23 @@ impl Endings {
         if let Some(oldest) = oldest.filter(|_| self.0.len() >= ENDINGS_MAX) {
             self.remove(db, &oldest);
         }
-        pruned::put(db, Extra::EndedRequest, &codec::encode(&(applicant, ending)), &until);
+        pruned::put(db, RowKind::EndedRequest, &codec::encode(&(applicant, ending)), &until);
         self.0.insert(applicant, (ending, until));
     }
 
     /// Forgets the ending of an applicant that has asked again.
-    pub fn remove(&mut self, db: &mut Overlay, applicant: &PublicKey) {
+    pub(crate) fn remove(&mut self, db: &mut Overlay, applicant: &PublicKey) {
         if let Some((ending, _)) = self.0.remove(applicant) {
-            let key = Extra::EndedRequest.key(&codec::encode(&(applicant, ending)));
+            let key = RowKind::EndedRequest.key(&codec::encode(&(applicant, ending)));
             db.delete(Table::OwnRecords, key);
         }
     }
 
-    pub fn remove_members(&mut self, db: &mut Overlay, is_member: impl Fn(&PublicKey) -> bool) {
+    pub(crate) fn remove_members(
+        &mut self,
+        db: &mut Overlay,
+        is_member: impl Fn(&PublicKey) -> bool,
+    ) {
         let members: Vec<PublicKey> = self.0.keys().copied().filter(is_member).collect();
         members.iter().for_each(|key| self.remove(db, key));
     }

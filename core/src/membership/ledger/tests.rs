@@ -1,7 +1,8 @@
-//! A follower that is given blocks by hand: when it knows the registry of a round, and what it does about faults.
+//! A follower that is given blocks by hand: when it knows the registry of a round, and what it does
+//! about faults.
 //!
-//! Rounds last an hour and a block is mined every ten minutes. So block 6 is mined exactly when round 1 starts, which makes
-//! it the last block in time for round 2.
+//! Rounds last an hour and a block is mined every ten minutes. So block 6 is mined exactly when
+//! round 1 starts, which makes it the last block in time for round 2.
 
 use crate::types::address::Address;
 use crate::types::pow::{COIN, Order, OrderKind, PowRow};
@@ -112,24 +113,24 @@ fn owners(follower: &LedgerFollower, round: u64) -> Option<Vec<u8>> {
 #[test]
 fn registry_is_known_once_a_block_is_later_than_the_start_of_the_round_before() {
     let mut follower = following(blocks(6));
-    assert_eq!(follower.height_of(Round(2)), None, "block 6 is mined at its start, not later");
-    assert_eq!(follower.height_of(Round(0)), None);
+    assert_eq!(follower.cutoff_height(Round(2)), None, "block 6 is mined at its start, not later");
+    assert_eq!(follower.cutoff_height(Round(0)), None);
     assert_eq!(owners(&follower, 1), Some(Vec::new()), "before the first block there is nobody");
     feed_blocks(&mut follower, vec![block(7, 0, Vec::new())]);
     // The last block in time is 6. Less the depth of 2 that is 4, rounded down to a multiple of 3.
-    assert_eq!(follower.height_of(Round(2)), Some(3));
+    assert_eq!(follower.cutoff_height(Round(2)), Some(3));
     assert_eq!(owners(&follower, 2), Some(vec![1]), "owner 2 came in block 4");
     assert_eq!(owners(&follower, 3), None);
     feed_blocks(&mut follower, (8..=13).map(|height| block(height, 0, Vec::new())).collect());
-    assert_eq!(follower.height_of(Round(3)), Some(9));
+    assert_eq!(follower.cutoff_height(Round(3)), Some(9));
     assert_eq!(owners(&follower, 3), Some(vec![1, 2]));
     assert_eq!(owners(&follower, 2), Some(vec![1]));
     // Blocks without a mining reward have no time, so they settle nothing.
     let mut late = following(blocks(6));
     feed_blocks(&mut late, empty_blocks(7..=20));
-    assert_eq!(late.height_of(Round(2)), None);
+    assert_eq!(late.cutoff_height(Round(2)), None);
     feed_blocks(&mut late, vec![block(21, 0, Vec::new())]);
-    assert_eq!(late.height_of(Round(2)), Some(3));
+    assert_eq!(late.cutoff_height(Round(2)), Some(3));
 }
 
 #[test]
@@ -208,8 +209,8 @@ fn blocks_from_a_damaged_one_on_do_not_count_until_it_is_replaced() {
     assert_eq!((follower.damage(), follower.revision()), (None, revision + 1));
 }
 
-/// A follower with blocks 1 to 7 and as many empty blocks after them as it takes for the newest block below the journal to
-/// have this height.
+/// A follower with blocks 1 to 7 and as many empty blocks after them as it takes for the newest
+/// block below the journal to have this height.
 fn follower_after(height: u64) -> LedgerFollower {
     let mut follower = following(blocks(7));
     feed_blocks(&mut follower, empty_blocks(8..=JOURNAL + height));
@@ -249,7 +250,8 @@ fn rollback_undoes_registrations_and_the_new_branch_brings_its_own() {
 fn block_with_many_changes_is_undone_completely() {
     let mut follower = following(blocks(4));
     let before = follower.registry().clone();
-    // Owner 2 is dropped, owner 1 goes and comes back elsewhere, 3 takes the place of 1, goes, and 2 takes that of 3.
+    // Owner 2 is dropped, owner 1 goes and comes back elsewhere, 3 takes the place of 1, goes, and
+    // 2 takes that of 3.
     let rows = vec![
         pay(owner(2), -5_000),
         pay(owner(3), 30_000),
@@ -274,7 +276,7 @@ fn block_with_many_changes_is_undone_completely() {
 #[test]
 fn journal_that_is_too_short_gives_no_wrong_registry() {
     let within = follower_after(3);
-    assert_eq!(within.height_of(Round(2)), Some(3));
+    assert_eq!(within.cutoff_height(Round(2)), Some(3));
     assert_eq!(owners(&within, 2), Some(vec![1]));
     assert_eq!(owners(&within, 1), None, "there was nobody, and that is forgotten");
     // With one block more the journal no longer reaches down to block 3.
@@ -308,7 +310,7 @@ fn follower_resumed_from_a_summary_gives_the_same_registry() {
             PowBlock { mined_at, ..block(JOURNAL + at, 2, Vec::new()) }
         });
         feed_blocks(follower, later.to_vec());
-        assert_eq!(follower.height_of(Round(2)), Some((JOURNAL + 4) / 3 * 3));
+        assert_eq!(follower.cutoff_height(Round(2)), Some((JOURNAL + 4) / 3 * 3));
         assert_eq!(owners(follower, 2), Some(vec![1, 2]));
         roll_back(follower, 4);
         assert_eq!(follower.registry(), following(blocks(7)).registry());

@@ -1,11 +1,11 @@
 //! What a newcomer is told about its admission.
 //!
-//! [`judge`](super::judge) knows only that the node is no member, and that it is refused blocks. It would call a node that was
-//! declined *syncing* for ever.
+//! [`judge`](super::judge) knows only that the node is no member, and that it is refused blocks. It
+//! would call a node that was declined *syncing* for ever.
 
 use super::{Health, Reason, Verdict};
 use crate::contract::status::{Standing, Status};
-use crate::membership::admission::{Admission, list};
+use crate::membership::admission::{Admission, join_names};
 use crate::types::clock::Timestamp;
 use crate::types::extension::join::JoinStage;
 
@@ -34,7 +34,8 @@ impl Verdict {
 /// Describes how far this node's admission has come. `None` if it may be an observer on purpose, or
 /// if it has been dropped and has not asked again.
 fn admission_reason(status: &Status, admission: &Admission) -> Option<Reason> {
-    // On a network that anybody may read, a node that is no member still does the work of an observer.
+    // On a network that anybody may read, a node that is no member still does the work of an
+    // observer.
     let is_refused = status.sync.refused;
     let [waiting, failed] = [Health::Starting, Health::Degraded]
         .map(|it| if is_refused { it } else { Health::Healthy });
@@ -71,7 +72,7 @@ fn admission_reason(status: &Status, admission: &Admission) -> Option<Reason> {
             failed,
             format!(
                 "{} has declined your request and revoked the invitation: switch this node off, or {ASK_AGAIN}",
-                list(&admission.no)
+                join_names(&admission.no)
             ),
         ),
         JoinStage::Declined => (
@@ -103,7 +104,7 @@ fn unknown_text(status: &Status) -> String {
 }
 
 fn accepted_text(admission: &Admission, now: Timestamp) -> String {
-    let yes = list(&admission.yes);
+    let yes = join_names(&admission.yes);
     match admission.time_in_words(now) {
         Some(time) => format!("{yes} said yes, you are in {time}"),
         None => format!(

@@ -4,7 +4,7 @@ use super::{Health, Reason};
 use crate::contract::status::{Standing, Status};
 
 /// Why a node that was a member is not one any more.
-pub fn lost_membership(status: &Status) -> Option<Reason> {
+pub(crate) fn lost_membership(status: &Status) -> Option<Reason> {
     let (what, way_back) = match status.ledger {
         Some(_) => (
             "this node has lost its registration",
@@ -39,7 +39,7 @@ pub(super) fn is_shut_out(status: &Status) -> bool {
 }
 
 /// A hint for the remaining members that seals still depend on voters who have left.
-pub fn leaving_voters_hint(status: &Status) -> Option<Reason> {
+pub(crate) fn leaving_voters_hint(status: &Status) -> Option<Reason> {
     let is_news = !status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded);
     let text = || {
         format!(

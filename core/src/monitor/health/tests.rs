@@ -64,8 +64,8 @@ fn behind(status: &mut Status) {
 
 type Change = fn(&mut Status);
 
-/// Each case: its name, the change that is made to the status of a healthy node, the health expected, and the codes of the
-/// reasons.
+/// Each case: its name, the change that is made to the status of a healthy node, the health
+/// expected, and the codes of the reasons.
 const CASES: [(&str, Change, Health, &[&str]); 42] = [
     ("all is well", |_| (), Healthy, &[]),
     (

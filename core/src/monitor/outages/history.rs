@@ -8,7 +8,8 @@ use crate::types::clock::Timestamp;
 
 /// Two outages count as one if nobody observed the member between them, for at most this long.
 const MERGE_GAP_MS: u64 = 10 * 60_000;
-/// An outage counts as confirmed if no more than this of it rests on a single witness, because another one was restarting.
+/// An outage counts as confirmed if no more than this of it rests on a single witness, because
+/// another one was restarting.
 const ONE_WITNESS_MAX_MS: u64 = 2 * 60_000;
 
 /// Why a member was offline.
@@ -150,7 +151,8 @@ impl History {
         let mut outages = Vec::new();
         let mut rest = &spans[..];
         while let Some(first) = rest.first() {
-            // What a member says of itself is one outage. What others saw may come in parts, from different witnesses.
+            // What a member says of itself is one outage. What others saw may come in parts, from
+            // different witnesses.
             let mut count = 1;
             while is_seen(first) {
                 count += match &rest[count..] {

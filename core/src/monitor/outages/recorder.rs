@@ -9,11 +9,13 @@ use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::extension::outage::{ENTRIES_MAX, Entry, Fact, LINKS_MAX, Log};
 
-/// A node without connections is alone when it has heard no member for this long. Less is an ordinary reconnect.
+/// A node without connections is alone when it has heard no member for this long. Less is an
+/// ordinary reconnect.
 const ALONE_MS: u64 = 30_000;
 /// Connections count as lost together if their last frames arrived within this time of each other.
 const SIMULTANEOUS_MS: u64 = 45_000;
-/// A member that has said goodbye is recorded as missed after this time. Shorter stops appear only in its own log.
+/// A member that has said goodbye is recorded as missed after this time. Shorter stops appear only
+/// in its own log.
 const GOODBYE_MS: u64 = 5_000;
 /// If a missing member is neither found nor declared away within this time, we record that we are
 /// unsure.
@@ -30,12 +32,12 @@ const STOPPING_MS: u64 = 10_000;
 const LOSSES_MAX: usize = 64;
 
 /// The current observation of each other member.
-pub(crate) type Sights = BTreeMap<Address, Sight>;
+pub(crate) type Observations = BTreeMap<Address, Observation>;
 
 /// Whether a member is online now, according to `Presence`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sight {
-    There,
+pub(crate) enum Observation {
+    Online,
     /// The member should be connected and is not. `is_away` means that the search for it has failed
     /// too.
     Missing {
@@ -52,7 +54,7 @@ pub(crate) enum Sight {
 
 /// A connection to a member that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Loss {
+pub(crate) struct LostConnection {
     pub member: Address,
     /// When the last frame arrived on the connection.
     pub heard_at: Timestamp,
@@ -67,7 +69,7 @@ pub(super) struct Recorder {
     phase: Phase,
     members: BTreeMap<Address, Member>,
     /// Recently lost connections, oldest first. There are at most [`LOSSES_MAX`].
-    losses: VecDeque<Loss>,
+    losses: VecDeque<LostConnection>,
     /// When we were last connected with a member.
     connected_at: Timestamp,
     due: Option<Monotonic>,
@@ -100,7 +102,7 @@ struct Member {
 
 impl Recorder {
     /// `stored` is our log, with the last time at which we are known to have run.
-    pub fn new(stored: Option<(Log, Timestamp)>, now: Monotonic) -> Recorder {
+    pub(crate) fn new(stored: Option<(Log, Timestamp)>, now: Monotonic) -> Recorder {
         let (log, ran_until) = stored.unzip();
         Recorder {
             log: log.unwrap_or_default(),
@@ -112,12 +114,12 @@ impl Recorder {
         }
     }
 
-    pub fn log(&self) -> &Log {
+    pub(crate) fn log(&self) -> &Log {
         &self.log
     }
 
     /// Up to when the log is complete.
-    pub fn until(&self, now: Timestamp) -> Timestamp {
+    pub(crate) fn until(&self, now: Timestamp) -> Timestamp {
         match self.phase {
             Phase::Opened { ran_until, .. } => ran_until.unwrap_or_default().min(now),
             Phase::Running { updated_at } if now.since(updated_at) > GAP_MS => updated_at,
@@ -126,16 +128,16 @@ impl Recorder {
     }
 
     /// Whether some member is missing, so that any event may change the log.
-    pub fn misses_somebody(&self) -> bool {
+    pub(crate) fn misses_somebody(&self) -> bool {
         self.members.values().any(|member| member.missing_since.is_some())
     }
 
     /// When the log changes if nothing else happens.
-    pub fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         self.due
     }
 
-    pub fn on_connection_lost(&mut self, loss: Loss) {
+    pub(crate) fn on_connection_lost(&mut self, loss: LostConnection) {
         if self.losses.len() == LOSSES_MAX {
             self.losses.pop_front();
         }
@@ -143,7 +145,7 @@ impl Recorder {
     }
 
     /// Brings the log up to date. `is_connected` says that some member is connected.
-    pub fn update(&mut self, now: Now, sights: &Sights, is_connected: bool) {
+    pub(crate) fn update(&mut self, now: Now, sights: &Observations, is_connected: bool) {
         let updated_at = match self.phase {
             Phase::Opened { at, ran_until } => {
                 let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(at)));
@@ -177,9 +179,9 @@ impl Recorder {
         self.compact();
     }
 
-    /// If the member's log shows a power cut that was too short for presence, records when we last heard it. The member itself
-    /// cannot know that time.
-    pub fn record_short_power_cut(&mut self, member: &Address, log: &Log) {
+    /// If the member's log shows a power cut that was too short for presence, records when we last
+    /// heard it. The member itself cannot know that time.
+    pub(crate) fn record_short_power_cut(&mut self, member: &Address, log: &Log) {
         let starts = log.entries.iter().filter(|it| it.fact == Fact::Off).filter_map(|it| it.to);
         let Some(started) = starts.max() else { return };
         let losses = self.losses.iter().filter(|loss| loss.member == *member);
@@ -199,7 +201,7 @@ impl Recorder {
     }
 
     /// Records that the node shuts down cleanly. Returns false if it is not recording.
-    pub fn stop(&mut self, now: Now) -> bool {
+    pub(crate) fn stop(&mut self, now: Now) -> bool {
         let Phase::Running { updated_at } = self.phase else { return false };
         (self.phase, self.due) = (Phase::Stopped { at: now.wall }, None);
         self.close(None, now.wall);
@@ -211,7 +213,8 @@ impl Recorder {
         true
     }
 
-    /// Records the time since the last run. Entries about others stay open: those members may still be away.
+    /// Records the time since the last run. Entries about others stay open: those members may still
+    /// be away.
     fn record_downtime(&mut self, started: Timestamp, ran_until: Option<Timestamp>) {
         self.connected_at = started;
         let Some(ran_until) = ran_until.map(|at| at.min(started)) else {
@@ -221,7 +224,8 @@ impl Recorder {
         match self.open_entry(None).filter(|entry| entry.fact == Fact::Stopped) {
             Some(stop) => {
                 if ran_until.since(stop.from) > GAP_MS {
-                    // Blocks came after the stop. So a release that keeps no log has run, or they were imported.
+                    // Blocks came after the stop. So a release that keeps no log has run, or they
+                    // were imported.
                     stop.fact = Fact::Unrecorded;
                 }
                 self.close(None, started);
@@ -249,7 +253,8 @@ impl Recorder {
         if let left @ 1.. = from.plus(ALONE_MS).since(now.wall) {
             return self.wake_at(now.mono.plus(left));
         }
-        let is_last = |loss: &&Loss| loss.was_link && from.since(loss.heard_at) <= SIMULTANEOUS_MS;
+        let is_last =
+            |loss: &&LostConnection| loss.was_link && from.since(loss.heard_at) <= SIMULTANEOUS_MS;
         let mut links: Vec<_> = self.losses.iter().filter(is_last).map(|it| it.member).collect();
         links.sort();
         links.dedup();
@@ -257,17 +262,23 @@ impl Recorder {
         self.add(from, None, Fact::Alone { links });
     }
 
-    fn update_member(&mut self, now: Now, address: Address, sight: Sight, is_connected: bool) {
+    fn update_member(
+        &mut self,
+        now: Now,
+        address: Address,
+        sight: Observation,
+        is_connected: bool,
+    ) {
         let has_entry = self.open_entry(Some(address)).map(|entry| entry.fact.clone());
         let Some(member) = self.members.get_mut(&address) else { return };
         let (since, said_goodbye, is_away) = match sight {
-            Sight::There | Sight::NotMissed => {
-                let was_online = member.was_online || sight == Sight::There;
+            Observation::Online | Observation::NotMissed => {
+                let was_online = member.was_online || sight == Observation::Online;
                 *member = Member { was_online, ..Member::default() };
                 return self.close(Some(address), now.wall);
             }
-            Sight::Unwatched => return,
-            Sight::Missing { since, said_goodbye, is_away } => (since, said_goodbye, is_away),
+            Observation::Unwatched => return,
+            Observation::Missing { since, said_goodbye, is_away } => (since, said_goodbye, is_away),
         };
         // Presence may have begun to miss the member before it learnt when the last frame came.
         let heard = self.losses.iter().filter(|loss| loss.member == address).map(|it| it.heard_at);
@@ -292,7 +303,7 @@ impl Recorder {
     }
 
     /// Drops entries that are too old, or are about former members.
-    fn prune(&mut self, horizon: Timestamp, members: &Sights) {
+    fn prune(&mut self, horizon: Timestamp, members: &Observations) {
         self.log.since = self.log.since.max(horizon);
         self.log.entries.retain(|entry| {
             entry.to.is_none_or(|to| to >= horizon)
@@ -302,8 +313,9 @@ impl Recorder {
 
     /// Sorts the log, and shortens it to `ENTRIES_MAX`.
     ///
-    /// The member with the most entries loses its oldest, so one that keeps coming and going pushes out only its own past. Two of its
-    /// entries become one that says "unknown", because no entry would mean that all was well.
+    /// The member with the most entries loses its oldest, so one that keeps coming and going pushes
+    /// out only its own past. Two of its entries become one that says "unknown", because no entry
+    /// would mean that all was well.
     fn compact(&mut self) {
         let entries = &mut self.log.entries;
         entries.sort();

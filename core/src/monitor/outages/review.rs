@@ -2,14 +2,16 @@
 //!
 //! The first of these sources that has an answer decides:
 //!
-//! 1. The member itself, if it admits that it did not run or reached nobody. It can harm only its own record with that.
+//! 1. The member itself, if it admits that it did not run or reached nobody. It can harm only its
+//!    own record with that.
 //! 2. This node, if it ran and reached some member.
 //! 3. The member itself, if it says that all was well. So nobody can frame a member that keeps a
 //!    log.
-//! 4. The other members. What only one of them says is marked, and does not count against the member.
+//! 4. The other members. What only one of them says is marked, and does not count against the
+//!    member.
 //!
-//! A member that reached nobody is not always to blame: the only member that it was connected with may have failed. See
-//! [`Review::blame`].
+//! A member that reached nobody is not always to blame: the only member that it was connected with
+//! may have failed. See [`Review::blame`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,9 +22,11 @@ use crate::types::address::Address;
 use crate::types::clock::Timestamp;
 use crate::types::extension::outage::{Entry, Fact, Log};
 
-/// Two members date the same loss up to this far apart, because each has last heard the other at a different ping.
+/// Two members date the same loss up to this far apart, because each has last heard the other at a
+/// different ping.
 const PING_SKEW_MS: u64 = 45_000;
-/// When a member is back, it takes up to this long until all connections are there again. That time is nobody's outage.
+/// When a member is back, it takes up to this long until all connections are there again. That time
+/// is nobody's outage.
 const RECONNECT_MS: u64 = 2 * 60_000;
 
 /// Computes each member's outages from all the logs that this node holds.
@@ -59,7 +63,8 @@ enum Testimony {
     None,
     Online,
     Missing(Cause),
-    /// The witness reached nobody. But the member had said goodbye, or was its only direct connection.
+    /// The witness reached nobody. But the member had said goodbye, or was its only direct
+    /// connection.
     Lost(Cause),
 }
 
@@ -84,7 +89,7 @@ impl<'a> Review<'a> {
 
     /// Computes when a member was online. It does not count as online before `joined`, although
     /// nobody missed it then.
-    pub fn history(&self, member: &Address, joined: Timestamp) -> History {
+    pub(crate) fn history(&self, member: &Address, joined: Timestamp) -> History {
         let witnesses = self.writers.iter().filter(|(witness, _)| *witness != member);
         let testimonies: Vec<_> =
             witnesses.map(|(it, writer)| (*it, writer.testimony_about(member))).collect();
@@ -136,15 +141,16 @@ impl<'a> Review<'a> {
                 Fact::Unrecorded | Fact::Missed { .. } | Fact::Unsure { .. } => {}
             }
         }
-        // A process that was frozen finds its connections dead, and must not blame its uplink for that.
+        // A process that was frozen finds its connections dead, and must not blame its uplink for
+        // that.
         for (entry, to) in writer.entries().filter(|(it, _)| it.fact == Fact::Unrecorded) {
             report.set(entry.from, to, SelfReport::Unknown);
         }
         report
     }
 
-    /// When a member that went off between these times was last heard by anybody. The latest time counts, so a liar can only shorten
-    /// the outage.
+    /// When a member that went off between these times was last heard by anybody. The latest time
+    /// counts, so a liar can only shorten the outage.
     fn last_heard(
         &self,
         member: &Address,
@@ -219,7 +225,8 @@ impl<'a> Review<'a> {
             blames.set(from, to, self.blame(member, links, from));
         }
         for span in blames.spans(start, end) {
-            // The logs disagree about the edges of what has happened to another member. That must not become an outage of this one.
+            // The logs disagree about the edges of what has happened to another member. That must
+            // not become an outage of this one.
             let is_substantial = match span.from == start && !links.is_empty() {
                 true => span.to == end || span.ms() >= PING_SKEW_MS,
                 false => span.ms() >= RECONNECT_MS,
@@ -236,10 +243,12 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// Whether it was a member's own fault that it reached nobody at this time. `links` are the direct connections that it had lost.
+    /// Whether it was a member's own fault that it reached nobody at this time. `links` are the
+    /// direct connections that it had lost.
     ///
-    /// When the uplink of the only open port dies, all members say that they ran and reached nobody. The one that has lost several
-    /// direct connections at once is to blame, and those that had only the one to it are not.
+    /// When the uplink of the only open port dies, all members say that they ran and reached
+    /// nobody. The one that has lost several direct connections at once is to blame, and those that
+    /// had only the one to it are not.
     fn blame(&self, member: &Address, links: &[Address], time: Timestamp) -> State {
         let cut_off = State::Out(Cause::CutOff, Source::OwnLog);
         let running = self.running_links(member, links, time);
@@ -329,7 +338,8 @@ impl<'a> MemberLog<'a> {
                 }
             }
         }
-        // A witness that goes or comes back loses and finds the others one after another. They are not away in between.
+        // A witness that goes or comes back loses and finds the others one after another. They are
+        // not away in between.
         for span in said.spans(Timestamp(0), self.until) {
             let is_going = span.to < self.until && self.report.at(span.to) != SelfReport::Connected;
             let is_coming = self.report.before(span.from) != SelfReport::Connected;

@@ -1,7 +1,9 @@
-//! Stores the logs in `Table::Watched`, which holds what only this node knows: pruning and jumps leave it alone, and a backup has it.
+//! Stores the logs in `Table::Watched`, which holds what only this node knows: pruning and jumps
+//! leave it alone, and a backup has it.
 //!
-//! Release 0.2.0 must accept the database, and it wants each value of that table to be a [`Watched`]. But it skips keys that are not
-//! 32 bytes long. So all data is in the keys, which are longer, and each value is an empty `Watched`:
+//! Release 0.2.0 must accept the database, and it wants each value of that table to be a
+//! [`Watched`]. But it skips keys that are not 32 bytes long. So all data is in the keys, which are
+//! longer, and each value is an empty `Watched`:
 //!
 //! `"outages" ‖ address of the writer ‖ row`
 
@@ -43,7 +45,8 @@ pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerLog> {
     logs
 }
 
-/// Replaces the stored logs with these, each with its writer and the time up to which it is complete. Rows that stay are not written.
+/// Replaces the stored logs with these, each with its writer and the time up to which it is
+/// complete. Rows that stay are not written.
 pub(super) fn save<'a>(
     db: &mut Overlay,
     logs: impl Iterator<Item = (Address, &'a Log, Timestamp)>,
@@ -52,7 +55,7 @@ pub(super) fn save<'a>(
     for (writer, log, until) in logs {
         let entries = log.entries.iter().cloned().map(Row::Entry);
         let rows = entries.chain([Row::Span { since: log.since, until }]);
-        wanted.extend(rows.map(|row| codec::encode_after(PREFIX, &(writer, row))));
+        wanted.extend(rows.map(|row| codec::encode_with_prefix(PREFIX, &(writer, row))));
     }
     let stored: BTreeSet<Vec<u8>> = keys(db).collect();
     for key in stored.difference(&wanted) {

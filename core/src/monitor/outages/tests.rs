@@ -1,4 +1,5 @@
-//! Four members with their records of outages, on a model of connections and presence. Times are seconds.
+//! Four members with their records of outages, on a model of connections and presence. Times are
+//! seconds.
 
 use super::*;
 use crate::contract::event::step::Output;
@@ -112,8 +113,8 @@ impl Homes {
         let Some((heard, is_open @ true)) = board.heard.get_mut(&other) else { return };
         *is_open = false;
         board.changes += 1;
-        let loss = Loss { member: address(other), heard_at: time(*heard), was_link };
-        board.outages.iter_mut().for_each(|it| it.disconnected(peer(other), Some(loss)));
+        let loss = LostConnection { member: address(other), heard_at: time(*heard), was_link };
+        board.outages.iter_mut().for_each(|it| it.on_disconnected(peer(other), Some(loss)));
     }
 
     fn run_until(&mut self, end: u64) {
@@ -138,22 +139,25 @@ impl Homes {
 
     fn look(&mut self, member: usize) {
         let board = &self.boards[member];
-        let (mut connected, mut sights) = (Vec::new(), Sights::new());
+        let (mut connected, mut sights) = (Vec::new(), Observations::new());
         for other in self.others(member) {
             let (heard, is_open) =
                 board.heard.get(&other).copied().unwrap_or((board.started, false));
             let said_goodbye = self.boards[other].has_said_goodbye;
             let is_away = heard + AWAY <= self.second;
             // Presence may give a time that is up to a minute too early.
-            let missing =
-                Sight::Missing { since: time(heard.saturating_sub(50)), said_goodbye, is_away };
-            sights.insert(address(other), if is_open { Sight::There } else { missing });
+            let missing = Observation::Missing {
+                since: time(heard.saturating_sub(50)),
+                said_goodbye,
+                is_away,
+            };
+            sights.insert(address(other), if is_open { Observation::Online } else { missing });
             connected.extend(is_open.then_some((peer(other), address(other))));
         }
         let changes = board.changes;
         self.run_event(member, |outages, ctx| {
-            if outages.wants_look(ctx.now.mono, changes) {
-                outages.look(ctx, changes, &connected, &sights);
+            if outages.is_update_due(ctx.now.mono, changes) {
+                outages.update(ctx, changes, &connected, &sights);
             }
         });
     }

@@ -5,7 +5,8 @@ use crate::types::clock::Timestamp;
 /// A step function of time: it has one value for every moment.
 #[derive(Debug, Clone)]
 pub(super) struct Timeline<T> {
-    /// Each value holds from its time until that of the next one. The first time is 0, times ascend, and neighbours differ.
+    /// Each value holds from its time until that of the next one. The first time is 0, times
+    /// ascend, and neighbours differ.
     steps: Vec<(Timestamp, T)>,
 }
 
@@ -19,21 +20,21 @@ pub(super) struct Span<T> {
 
 impl<T: Copy + PartialEq> Timeline<T> {
     /// A timeline that has this value at all times.
-    pub fn new(value: T) -> Timeline<T> {
+    pub(crate) fn new(value: T) -> Timeline<T> {
         Timeline { steps: vec![(Timestamp(0), value)] }
     }
 
-    pub fn at(&self, time: Timestamp) -> T {
+    pub(crate) fn at(&self, time: Timestamp) -> T {
         self.steps[self.steps.partition_point(|(from, _)| *from <= time) - 1].1
     }
 
     /// The value just before this time.
-    pub fn before(&self, time: Timestamp) -> T {
+    pub(crate) fn before(&self, time: Timestamp) -> T {
         self.at(Timestamp(time.0.saturating_sub(1)))
     }
 
     /// Sets the value for a span. An empty or reversed span changes nothing.
-    pub fn set(&mut self, from: Timestamp, to: Timestamp, value: T) {
+    pub(crate) fn set(&mut self, from: Timestamp, to: Timestamp, value: T) {
         if from >= to {
             return;
         }
@@ -46,12 +47,12 @@ impl<T: Copy + PartialEq> Timeline<T> {
         debug_assert!(self.steps.is_sorted_by(|a, b| a.0 < b.0 && a.1 != b.1));
     }
 
-    pub fn changes(&self) -> impl Iterator<Item = Timestamp> {
+    pub(crate) fn changes(&self) -> impl Iterator<Item = Timestamp> {
         self.steps.iter().map(|(time, _)| *time)
     }
 
     /// The spans between two times, oldest first. The first and the last are clipped to fit.
-    pub fn spans(&self, from: Timestamp, to: Timestamp) -> Vec<Span<T>> {
+    pub(crate) fn spans(&self, from: Timestamp, to: Timestamp) -> Vec<Span<T>> {
         let ends = self.changes().skip(1).chain([to]);
         let spans = self.steps.iter().zip(ends).map(|(&(start, value), end)| Span {
             from: start.max(from),
@@ -63,7 +64,7 @@ impl<T: Copy + PartialEq> Timeline<T> {
 }
 
 impl<T> Span<T> {
-    pub fn ms(&self) -> u64 {
+    pub(crate) fn ms(&self) -> u64 {
         self.to.since(self.from)
     }
 }

@@ -1,4 +1,5 @@
-//! Holds announced blocks that cannot be checked yet: their slot has not begun by our clock, or we lack a seal that they need.
+//! Holds announced blocks that cannot be checked yet: their slot has not begun by our clock, or we
+//! lack a seal that they need.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -6,7 +7,7 @@ use std::rc::Rc;
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::p2p::peers::Peers;
-use crate::rules::validity::FUTURE_MS;
+use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::clock::{Clock, Monotonic, Now, Round, Timestamp};
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
@@ -26,7 +27,8 @@ pub(super) struct AnnouncedBlock {
     pub(super) ids: Vec<TxId>,
     /// The index of the newest seal that we had adopted when we last looked at the block.
     pub(super) seen_at_seal: u64,
-    /// Whether the block waits for the seal of its parent, as each block after the first of a slot does.
+    /// Whether the block waits for the seal of its parent, as each block after the first of a slot
+    /// does.
     pub(super) awaits_parent: bool,
 }
 
@@ -45,7 +47,8 @@ impl EarlyBlocks {
     /// Lets a block wait, if there is space and the block is at most one slot ahead.
     pub(super) fn keep(&mut self, now: Now, peers: &mut Peers, block: AnnouncedBlock) {
         let of_peer = self.blocks.iter().filter(|it| it.from == block.from).count();
-        let is_near = self.slot_start(&block) <= now.wall.plus(FUTURE_MS + self.clock.slot_ms);
+        let is_near =
+            self.slot_start(&block) <= now.wall.plus(CLOCK_SKEW_MS_MAX + self.clock.slot_ms);
         if let Some(peer) = peers.peer_mut(block.from).filter(|_| !is_near) {
             peer.early_blocks = peer.early_blocks.saturating_add(1);
         }
@@ -62,7 +65,7 @@ impl EarlyBlocks {
             it.header.header.seal.index <= it.seen_at_seal && !it.awaits_parent
         };
         let start = self.blocks.iter().filter(has_seals).map(|it| self.slot_start(it)).min()?;
-        Some(now.mono.plus(start.since(now.wall.plus(FUTURE_MS)).max(1)))
+        Some(now.mono.plus(start.since(now.wall.plus(CLOCK_SKEW_MS_MAX)).max(1)))
     }
 
     /// Removes and returns the blocks that are worth checking again.
@@ -72,12 +75,13 @@ impl EarlyBlocks {
         round: Round,
         chain: &Chain,
     ) -> VecDeque<AnnouncedBlock> {
-        // Blocks of rounds before the last one are not announced any more. If we still need one, sync fetches it.
+        // Blocks of rounds before the last one are not announced any more. If we still need one,
+        // sync fetches it.
         self.blocks.retain(|it| it.header.header.round.next() >= round);
         let (ready, waiting) = std::mem::take(&mut self.blocks).into_iter().partition(|block| {
             let (header, seen) = (&block.header.header, block.seen_at_seal);
             let lacks_parent = block.awaits_parent && header.height > chain.adopted().height.next();
-            let has_begun = self.slot_start(block) <= now.wall.plus(FUTURE_MS);
+            let has_begun = self.slot_start(block) <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;
             !lacks_parent && has_begun && may_have_seal
         });

@@ -1,6 +1,6 @@
-//! Takes signed messages from peers, from clients and from this node into the mempool, where they wait for a block.
+//! Takes signed messages from peers, from clients and from this node into the mempool, where they
+//! wait for a block.
 
-use crate::types::network::RuleSet;
 use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
@@ -11,6 +11,7 @@ use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};
 use crate::types::hash::TxId;
 use crate::types::message::ByeReason;
+use crate::types::network::RuleSet;
 use crate::types::tx::{Body, Tx};
 
 /// Submitted messages that are kept on disk. One masternode can send far fewer in two rounds.
@@ -26,11 +27,12 @@ impl Blocks {
         ids: &[TxId],
     ) {
         if peers.get(from).is_some_and(|peer| peer.masternode) {
-            self.relay.announced(ctx, from, ids, &self.mempool, peers);
+            self.relay.on_announced(ctx, from, ids, &self.mempool, peers);
         }
     }
 
-    /// A peer delivers messages that we have asked for. Those that this event may not verify any more are asked for again.
+    /// A peer delivers messages that we have asked for. Those that this event may not verify any
+    /// more are asked for again.
     pub(in crate::node) fn on_messages_delivered(
         &mut self,
         ctx: &mut EventContext,
@@ -40,34 +42,35 @@ impl Blocks {
         bytes: u32,
     ) {
         let ids: Vec<TxId> = list.iter().map(Tx::id).collect();
-        if !self.relay.delivered(ctx, from, &ids, peers) {
+        if !self.relay.on_delivered(ctx, from, &ids, peers) {
             peers.ban(ctx, from, ByeReason::Protocol);
             return;
         }
         peers.answered(from, true, bytes);
         for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
             if ctx.budget.left_for(Consumer::Messages) < tx.signature_count() {
-                self.relay.put_off(ctx, &ids[at..]);
+                self.relay.request_again(ctx, &ids[at..]);
                 return;
             }
             match self.accept_message(ctx, peers, id, tx) {
-                Ok(()) => self.relay.accepted_from(id, from),
+                Ok(()) => self.relay.on_accepted_from(id, from),
                 Err(why) => {
                     // We may be behind the switch to rules 2.
                     let is_of_rules_2 = why == Refusal::Record
-                        && matches!(&tx.body, Body::Record(it) if it.is_valid_by(RuleSet::V2));
+                        && matches!(&tx.body, Body::Record(it) if it.is_valid_under(RuleSet::V2));
                     let is_provable = why.is_provable() && !is_of_rules_2;
                     if !is_provable {
                         self.relay.keep_for_blocks(id, tx);
                     }
-                    self.relay.refused(&id, why);
+                    self.relay.on_refused(&id, why);
                     self.sync.wake();
                     if is_provable {
                         peers.ban(ctx, from, ByeReason::Invalid);
                         return;
                     }
-                    // A useless message is charged to the peer although we asked for it. Otherwise one masternode could make us read a hundred
-                    // thousand variants of its heartbeat a second.
+                    // A useless message is charged to the peer although we asked for it. Otherwise
+                    // one masternode could make us read a hundred thousand variants of its
+                    // heartbeat a second.
                     if !peers.charge(ctx, from, 0) {
                         return;
                     }
@@ -103,8 +106,8 @@ impl Blocks {
         Ok(id)
     }
 
-    /// Takes messages that were submitted before a restart back into the mempool. Those that it refuses now are in the chain
-    /// already, or too old.
+    /// Takes messages that were submitted before a restart back into the mempool. Those that it
+    /// refuses now are in the chain already, or too old.
     pub(super) fn load_submitted(&mut self, now: Now, db: &dyn Reader) {
         for (_, value) in tables::entries(db, Table::Pool, Vec::new()) {
             if let Some(tx) = tables::parse::<Tx>(&value) {
@@ -129,7 +132,8 @@ impl Blocks {
         });
     }
 
-    /// Verifies a message and takes it into the mempool, unless we hold it already. A masternode then announces it to peers.
+    /// Verifies a message and takes it into the mempool, unless we hold it already. A masternode
+    /// then announces it to peers.
     pub(in crate::node) fn accept_message(
         &mut self,
         ctx: &mut EventContext,
@@ -145,9 +149,9 @@ impl Blocks {
         self.mempool.accept(id, tx.clone(), ctx.now.wall, self.chain.state(), &rules)?;
         ctx.out.note(Note::MessageAccepted { id });
         if self.is_masternode(peers) {
-            self.relay.accepted(ctx.now.mono, id);
+            self.relay.on_accepted(ctx.now.mono, id);
             if self.chain.is_paced() && matches!(tx.body, Body::Record(_)) {
-                self.relay.hurry(ctx.now.mono);
+                self.relay.announce_now(ctx.now.mono);
             }
         }
         Ok(())

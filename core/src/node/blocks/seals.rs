@@ -1,8 +1,9 @@
 //! Keeps the certificates and the chain consistent with each other.
 //!
-//! `finality/certificates.rs` verifies certificates and knows nothing of blocks. `blocks/chain.rs` holds the blocks and verifies no
-//! certificate. Here a new certificate goes to the chain (`certify`). Certificates that lose against a checkpoint in the network file
-//! are forgotten and fetched again (`drop_discarded`). If certificates and chain cannot be reconciled, the node halts
+//! `finality/certificates.rs` verifies certificates and knows nothing of blocks. `blocks/chain.rs`
+//! holds the blocks and verifies no certificate. Here a new certificate goes to the chain
+//! (`certify`). Certificates that lose against a checkpoint in the network file are forgotten and
+//! fetched again (`drop_discarded`). If certificates and chain cannot be reconciled, the node halts
 //! (`halt_if_inconsistent`).
 
 use std::rc::Rc;
@@ -13,7 +14,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{Note, Ruling};
 use crate::contract::tables::{self, Reader};
-use crate::finality::certificates::{Checked, Conflict, SealVerdict};
+use crate::finality::certificates::{AddSealResult, Checked, Conflict};
 use crate::finality::conflicting_certificates::ConflictingCertificate;
 use crate::finality::halt::HaltReason;
 use crate::p2p::peers::Peers;
@@ -24,7 +25,8 @@ use crate::types::message::ByeReason;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
 
 impl Blocks {
-    /// Queues the seals that a peer has sent for checking. Returns whether we have asked for them. An error is the peer's fault.
+    /// Queues the seals that a peer has sent for checking. Returns whether we have asked for them.
+    /// An error is the peer's fault.
     pub(in crate::node) fn on_seals(
         &mut self,
         ctx: &mut EventContext,
@@ -38,7 +40,7 @@ impl Blocks {
 
     /// Verifies the seals that peers have sent.
     pub(in crate::node) fn check_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
-        let Checked { blamed, conflict } = self.certificates.check(ctx, peers);
+        let Checked { blamed, conflict } = self.certificates.verify_page(ctx, peers);
         if let Some(conflict) = conflict {
             self.on_conflict(ctx, &conflict);
             self.chain.distrust_certificates();
@@ -54,7 +56,8 @@ impl Blocks {
         self.certificates.tick(ctx, peers);
     }
 
-    /// Makes a seal from the commits of more than two thirds of the voters. Returns whether a new seal was stored.
+    /// Makes a seal from the commits of more than two thirds of the voters. Returns whether a new
+    /// seal was stored.
     pub(in crate::node) fn add_decision(
         &mut self,
         ctx: &mut EventContext,
@@ -70,8 +73,9 @@ impl Blocks {
             if (checkpoint.registry, checkpoint.voters) == (before.registry, before.voters) {
                 (None, None)
             } else {
-                // The seal must contain the registry and the next voters if they have changed. They are in the state after the
-                // block. If we lack the block, we get the whole seal from peers that have it.
+                // The seal must contain the registry and the next voters if they have changed. They
+                // are in the state after the block. If we lack the block, we get the whole seal
+                // from peers that have it.
                 let computed = || self.chain.state_at(&checkpoint.point(), &ctx.db).map(Rc::new);
                 let state = state.or_else(computed);
                 let Some(state) = state.filter(|state| state.digest() == checkpoint.state) else {
@@ -84,9 +88,9 @@ impl Blocks {
             };
         let seal = Seal { certificate, registry, voters };
         match self.certificates.add(ctx, seal) {
-            SealVerdict::Added => return true,
-            SealVerdict::Conflict(conflict) => self.on_conflict(ctx, &conflict),
-            SealVerdict::Known | SealVerdict::Gap | SealVerdict::Refused(_) => {}
+            AddSealResult::Added => return true,
+            AddSealResult::Conflict(conflict) => self.on_conflict(ctx, &conflict),
+            AddSealResult::Known | AddSealResult::Gap | AddSealResult::Refused(_) => {}
         }
         false
     }
@@ -104,9 +108,10 @@ impl Blocks {
         self.membership.read_registry(&self.network, self.certificates.last(), db);
     }
 
-    /// Two checkpoints are certified for one index, or one is certified against the network file. Keeps the certificate and
-    /// the evidence against those who signed both, and halts if it is about our newest seal. Peers show the same conflict
-    /// again and again: it is reported only once.
+    /// Two checkpoints are certified for one index, or one is certified against the network file.
+    /// Keeps the certificate and the evidence against those who signed both, and halts if it is
+    /// about our newest seal. Peers show the same conflict again and again: it is reported only
+    /// once.
     pub(in crate::node) fn on_conflict(&mut self, ctx: &mut EventContext, conflict: &Conflict) {
         let Conflict { held, ref other, mut ruling } = *conflict;
         let other = &other.certificate;
@@ -120,13 +125,14 @@ impl Blocks {
         if self.conflicts.keep(ctx, &record) {
             ctx.out.note(Note::SealConflict { index, ruling });
         }
-        // If the network file decides by a checkpoint of a later index, we may hold no seal of this one to compare with.
+        // If the network file decides by a checkpoint of a later index, we may hold no seal of this
+        // one to compare with.
         let Some(stored) = tables::seal(&ctx.db, index) else { return };
         let ours = &stored.seal.certificate;
         let voters = self.certificates.voters(index, &ctx.db);
         if ours.view == other.view {
-            // A voter may commit to different blocks in different views, if a prepare quorum in between allowed it. So only
-            // two commits of the same view are evidence.
+            // A voter may commit to different blocks in different views, if a prepare quorum in
+            // between allowed it. So only two commits of the same view are evidence.
             let key_at = |at: u16| voters.get(usize::from(at)).map(|voter| voter.public_key);
             let theirs: Vec<Vote> = other.votes(Step::Commit, key_at).collect();
             for vote in ours.votes(Step::Commit, key_at) {
@@ -141,7 +147,8 @@ impl Blocks {
         }
     }
 
-    /// Halts the node if the chain cannot go on (`Breach`), or if a seal that we have adopted contradicts the network file.
+    /// Halts the node if the chain cannot go on (`Breach`), or if a seal that we have adopted
+    /// contradicts the network file.
     pub(in crate::node) fn halt_if_inconsistent(
         &mut self,
         ctx: &mut EventContext,
@@ -150,9 +157,10 @@ impl Blocks {
         if self.halt.is_halted() {
             return;
         }
-        let contradiction = self.certificates.contradiction(&ctx.db);
+        let contradiction = self.certificates.find_contradiction(&ctx.db);
         if contradiction.is_some_and(|(_, held)| held.index > self.chain.adopted().index) {
-            // Nothing rests on the seal that we hold: its block may even be lost for good. So the network file decides, and we go on.
+            // Nothing rests on the seal that we hold: its block may even be lost for good. So the
+            // network file decides, and we go on.
             self.chain.discard(false);
             self.drop_discarded(ctx, peers);
             return;
@@ -176,7 +184,8 @@ impl Blocks {
         self.halt.halt(ctx, reason, &voters);
     }
 
-    /// Halts the node, because the voters have sealed a history without a block that we hold as sealed.
+    /// Halts the node, because the voters have sealed a history without a block that we hold as
+    /// sealed.
     pub(in crate::node) fn halt_on_other_history(
         &mut self,
         ctx: &mut EventContext,

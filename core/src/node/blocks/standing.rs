@@ -1,7 +1,8 @@
 //! Whether our own key is a member, or was one.
 //!
-//! The sealed state says so, but a private network sends a former member no blocks, so its state may be from before it was
-//! dropped. It still gets certificates, which bring the registry and the voters.
+//! The sealed state says so, but a private network sends a former member no blocks, so its state
+//! may be from before it was dropped. It still gets certificates, which bring the registry and the
+//! voters.
 
 use std::collections::BTreeMap;
 
@@ -22,11 +23,13 @@ use crate::types::network::Network;
 pub(in crate::node) struct OwnMembership {
     key: PublicKey,
     address: Address,
-    /// Whether our key was registered at any seal up to the adopted one. It never goes back to false.
+    /// Whether our key was registered at any seal up to the adopted one. It never goes back to
+    /// false.
     was_member: bool,
     /// The digest of the registry from which `certified` was read.
     registry: Option<Hash>,
-    /// The members at the newest certificate, with their names. Empty if its registry could not be read.
+    /// The members at the newest certificate, with their names. Empty if its registry could not be
+    /// read.
     certified: BTreeMap<Address, Option<Name>>,
     /// Whether the registry of the newest certificate was read, and lacks our key.
     is_unlisted: bool,

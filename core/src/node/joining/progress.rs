@@ -1,8 +1,9 @@
-//! Tells newcomers where their admission stands, and as a newcomer finds that out (`docs/protocol/05-registry.md`).
+//! Tells newcomers where their admission stands, and as a newcomer finds that out
+//! (`docs/protocol/05-registry.md`).
 //!
-//! A node that is no member asks each peer once. A member reports only on the key that the peer has proven in its hello, and again
-//! whenever the report changes. The newcomer may have no blocks, so it tells members from strangers by the registry of its newest
-//! certificate.
+//! A node that is no member asks each peer once. A member reports only on the key that the peer has
+//! proven in its hello, and again whenever the report changes. The newcomer may have no blocks, so
+//! it tells members from strangers by the registry of its newest certificate.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use super::Joining;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::Standing;
-use crate::membership::admission::{Admission, ComingBallot, Forecast};
+use crate::membership::admission::{Admission, Forecast, PendingBallot};
 use crate::node::members::Members;
 use crate::node::monitoring::Monitoring;
 use crate::node::replica::Replica;
@@ -53,7 +54,7 @@ impl Joining {
         let (own, registry) = (replica.key.public(), replica.blocks.membership().certified());
         let title = |it: &Address| title(registry.get(it).copied().flatten(), &it.to_string());
         if registry.contains_key(&replica.own) {
-            return Some(Admission::new(own, &JoinReport::at(JoinStage::Admitted), title));
+            return Some(Admission::new(own, &JoinReport::with_stage(JoinStage::Admitted), title));
         }
         let reports = self.join_reports.received.iter().filter_map(|(peer, report)| {
             let member =
@@ -62,7 +63,7 @@ impl Joining {
         });
         let best = reports.max_by_key(|(_, it)| (it.stage, it.yes.len() + it.no.len()));
         let Some((member, report)) = best else {
-            return Some(Admission::new(own, &JoinReport::at(JoinStage::Unknown), title));
+            return Some(Admission::new(own, &JoinReport::with_stage(JoinStage::Unknown), title));
         };
         Some(Admission { told_by: Some(title(&member)), ..Admission::new(own, report, title) })
     }
@@ -85,7 +86,7 @@ impl Joining {
             }
             JoinMessage::Declined { invitation } => {
                 if replica.sealed_state().voters.iter().any(|voter| voter.public_key == key) {
-                    self.join_requests.declined_by(invitation, key);
+                    self.join_requests.record_decline(invitation, key);
                 }
             }
         }
@@ -112,7 +113,8 @@ impl Joining {
         }
     }
 
-    /// If our operator has declined a request, tells these members, so that they can tell its sender.
+    /// If our operator has declined a request, tells these members, so that they can tell its
+    /// sender.
     pub(super) fn send_decline(
         &self,
         ctx: &mut EventContext,
@@ -188,7 +190,7 @@ impl Joining {
         );
         let forecast = Forecast::new(&replica.network, replica.sealed_state(), next, &coming);
         let can_seal = !monitoring.lacks_voters(replica);
-        let sealed_at = |round| can_seal.then(|| replica.chain().finish_of(round));
+        let sealed_at = |round| can_seal.then(|| replica.chain().sealable_at(round));
         let own = replica.key.public();
         keys.iter().map(|key| forecast.report(key, &self.join_requests, &own, sealed_at)).collect()
     }
@@ -201,7 +203,7 @@ impl Joining {
         members: &Members,
         round: Round,
         now: Now,
-    ) -> Vec<ComingBallot> {
+    ) -> Vec<PendingBallot> {
         let (sealed, own) = (replica.chain().sealed(), replica.key.public());
         let next_block = if has_block_to_come(replica, round, now) { round } else { round.next() };
         let find = |member: PublicKey, of: Round| {
@@ -212,21 +214,22 @@ impl Joining {
             // A ballot that came too late for the seal of its round is sent again.
             let round = if is_in_chain { of } else { next_block };
             let is_news = !is_in_chain || !sealed.checkpoint.closes(of);
-            is_news.then(|| ComingBallot { round, member, decisions: decisions.clone() })
+            is_news.then(|| PendingBallot { round, member, decisions: decisions.clone() })
         };
         let voters = sealed.state.voters.iter().map(|voter| voter.public_key);
         let held = voters.flat_map(|it| [find(it, round.previous()), find(it, round)]);
-        let mut coming: Vec<ComingBallot> = held.flatten().collect();
+        let mut coming: Vec<PendingBallot> = held.flatten().collect();
         if signing.is_blocked(replica) {
             return coming;
         }
-        // Blocks take one ballot of ours in a round, so what is not on that one follows in the next.
+        // Blocks take one ballot of ours in a round, so what is not on that one follows in the
+        // next.
         if find(own, round).is_none() {
-            let decisions = members.ballot().whole(sealed, round, &replica.network);
-            coming.push(ComingBallot { round: next_block, member: own, decisions });
+            let decisions = members.ballot().full_ballot(sealed, round, &replica.network);
+            coming.push(PendingBallot { round: next_block, member: own, decisions });
         }
         let decisions = members.ballot().decisions();
-        coming.push(ComingBallot { round: round.next(), member: own, decisions });
+        coming.push(PendingBallot { round: round.next(), member: own, decisions });
         coming
     }
 }
@@ -244,7 +247,8 @@ fn knows_join_reports(replica: &Replica, peer: PeerId) -> bool {
     replica.peers.get(peer).is_some_and(|it| it.knows_extensions())
 }
 
-/// The round that the next round seal will close. It is the one before the present `round` until the voters have agreed on that.
+/// The round that the next round seal will close. It is the one before the present `round` until
+/// the voters have agreed on that.
 fn next_sealed_round(replica: &Replica, round: Round) -> Round {
     let sealed = &replica.chain().sealed().checkpoint;
     match replica.chain().tip().at {

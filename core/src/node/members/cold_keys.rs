@@ -1,4 +1,5 @@
-//! Reads the orders of cold keys from sealed records, and writes those that a new board brings (`membership/cold_keys.rs`).
+//! Reads the orders of cold keys from sealed records, and writes those that a new board brings
+//! (`membership/cold_keys.rs`).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,7 +7,7 @@ use super::Members;
 use crate::contract::event::WriteOrder;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::{pruned, tables};
-use crate::membership::cold_keys::{ColdKeys, admission};
+use crate::membership::cold_keys::{ColdKeys, requested_admission};
 use crate::node::records::Records;
 use crate::node::replica::Replica;
 use crate::node::signing::Signing;
@@ -29,13 +30,15 @@ pub(super) struct ColdKeyReader {
     keys: ColdKeys,
     /// The blocks up to this height have been read.
     read: Height,
-    /// Orders from the block read last whose signatures are not checked yet, each with its writer and round.
+    /// Orders from the block read last whose signatures are not checked yet, each with its writer
+    /// and round.
     orders: VecDeque<(ColdOrder, PublicKey, Round)>,
     /// The index of the last seal up to which all records have been read.
     seal: Option<u64>,
     /// The cold key of each member at `seal`.
     of_members: BTreeMap<Address, ColdKey>,
-    /// The last order that we have written for each seat, so that a repeated request writes nothing.
+    /// The last order that we have written for each seat, so that a repeated request writes
+    /// nothing.
     written: BTreeMap<usize, ColdOrder>,
 }
 
@@ -53,7 +56,8 @@ impl Members {
             && (self.cold_keys.read < record_index.end() || !self.cold_keys.orders.is_empty())
     }
 
-    /// Reads the orders in a few more indexed blocks. Once it has reached the newest seal, it votes as the cold keys ask.
+    /// Reads the orders in a few more indexed blocks. Once it has reached the newest seal, it votes
+    /// as the cold keys ask.
     pub(in crate::node) fn read_cold_orders(
         &mut self,
         ctx: &mut EventContext,
@@ -77,16 +81,17 @@ impl Members {
         if !is_read || reader.seal.replace(sealed.seal.index) == Some(sealed.seal.index) {
             return;
         }
-        let all: Vec<_> = reader.keys.of_members(&sealed.state, &replica.network).collect();
+        let all: Vec<_> = reader.keys.member_keys(&sealed.state, &replica.network).collect();
         let vote = |(cold, member): &(ColdKey, &_)| {
-            admission(cold, member, &replica.network).map(|it| (member.address, it))
+            requested_admission(cold, member, &replica.network).map(|it| (member.address, it))
         };
         self.ballot.replacements = all.iter().filter_map(vote).collect();
         reader.of_members = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
-    /// Lets our votes about a member follow its seat to a new key. Otherwise a member could shake off the first votes against it
-    /// with its cold key, again and again. Returns false while we cannot tell yet, because orders are still being read.
+    /// Lets our votes about a member follow its seat to a new key. Otherwise a member could shake
+    /// off the first votes against it with its cold key, again and again. Returns false while we
+    /// cannot tell yet, because orders are still being read.
     pub(super) fn follow_seats(
         &mut self,
         ctx: &mut EventContext,
@@ -94,7 +99,7 @@ impl Members {
         storage: &Storage,
     ) -> bool {
         let sealed = replica.chain().sealed();
-        let departed = self.ballot.departed(sealed);
+        let departed = self.ballot.departed_members(sealed);
         if departed.is_empty() || replica.network.source != Source::Members {
             return true;
         }
@@ -109,10 +114,13 @@ impl Members {
         true
     }
 
-    /// Verifies and applies waiting orders as far as the event's budget allows. Returns whether all are done.
+    /// Verifies and applies waiting orders as far as the event's budget allows. Returns whether all
+    /// are done.
     fn apply_cold_orders(&mut self, ctx: &mut EventContext, replica: &Replica) -> bool {
         while ctx.budget.left_for(Consumer::Messages) >= 2 {
-            let Some((order, writer, round)) = self.cold_keys.orders.pop_front() else { return true };
+            let Some((order, writer, round)) = self.cold_keys.orders.pop_front() else {
+                return true;
+            };
             ctx.budget.spend(2);
             self.cold_keys.keys.apply(&order, writer, round, &replica.network, &replica.verifier);
         }

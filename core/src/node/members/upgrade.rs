@@ -1,4 +1,5 @@
-//! Votes for new rules, and reports for whose update the network waits (`docs/protocol/19-rules-2.md`, `22-switch.md`).
+//! Votes for new rules, and reports for whose update the network waits
+//! (`docs/protocol/19-rules-2.md`, `22-switch.md`).
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,8 @@ const WAITED_FOR_SHOWN_MAX: usize = 16;
 pub struct SwitchStatus {
     /// Calls in blocks above this one run by the new rules. Null before the switch.
     pub height: Option<Height>,
-    /// Members that are not known to run a version with the switch: their names or addresses, at most 16.
+    /// Members that are not known to run a version with the switch: their names or addresses, at
+    /// most 16.
     pub waits_for: Vec<String>,
     pub waits_for_count: u32,
     /// Whether this node votes for the switch at present.
@@ -62,12 +64,14 @@ impl Members {
         Ok(())
     }
 
-    /// Finds out, once in a round, whether we vote for the switch by ourselves. A running network waits until every member has had
-    /// a day to roll its update back. A new one has nothing to go back to, unless a friend with an older version is joining.
+    /// Finds out, once in a round, whether we vote for the switch by ourselves. A running network
+    /// waits until every member has had a day to roll its update back. A new one has nothing to go
+    /// back to, unless a friend with an older version is joining.
     pub(super) fn check_switch_readiness(&mut self, replica: &Replica, now: Now, round: Round) {
         let sealed = replica.chain().sealed();
         let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);
-        // A node that catches up with an old network sees its first seals, too, but long after their rounds.
+        // A node that catches up with an old network sees its first seals, too, but long after
+        // their rounds.
         let is_founding =
             sealed.seal.index < FOUNDING_SEALS && round.0 <= state.round.0 + FOUNDING_SEALS;
         upgrade.has_seen_founding |= is_founding && replica.network.profile.is_some();
@@ -147,7 +151,8 @@ impl Members {
         }
     }
 
-    /// The members that run this version or a later one, each with the time since which blocks show that. The version of a live connection overrides what blocks show.
+    /// The members that run this version or a later one, each with the time since which blocks show
+    /// that. The version of a live connection overrides what blocks show.
     fn updated_members(
         &self,
         replica: &Replica,

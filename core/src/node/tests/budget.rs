@@ -1,4 +1,5 @@
-//! However much peers send at once, one event verifies a bounded number of signatures (`docs/protocol.md` §11).
+//! However much peers send at once, one event verifies a bounded number of signatures
+//! (`docs/protocol.md` §11).
 
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use crate::contract::limits::Limits;
 use crate::contract::note::{Note, Ruling};
 use crate::fetch::serve;
 use crate::fetch::sync::WINDOW_MAX;
-use crate::finality::certificates::SealVerdict;
+use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::types::block::Block;
@@ -402,8 +402,8 @@ fn peers_on_a_chain_that_conflicts_with_a_seal_are_ignored_and_not_banned() {
     assert_eq!(world.blamed(), []);
 }
 
-/// Two nodes that share five sealed rounds: in the round before this one the first sealed its own blocks, the other forged
-/// one with messages of two.
+/// Two nodes that share five sealed rounds: in the round before this one the first sealed its own
+/// blocks, the other forged one with messages of two.
 fn parted() -> (SingleNode, SingleNode, Vec<Block>) {
     let (mut one, mut other) = (single_node(5, 0), single_node(5, 0));
     let blocks = one.round(99_999, &[0, 1], &[1, 2]);

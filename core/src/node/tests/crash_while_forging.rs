@@ -1,5 +1,6 @@
-//! A node that dies after each effect of the event in which it forges, and comes back in the same slot with other
-//! messages: it never shows a second block for that slot. The simulator tries this at random, here is each case.
+//! A node that dies after each effect of the event in which it forges, and comes back in the same
+//! slot with other messages: it never shows a second block for that slot. The simulator tries this
+//! at random, here is each case.
 
 use super::*;
 use crate::contract::event::{Fault, Request, RequestId};
@@ -13,7 +14,8 @@ use crate::types::tx::{Body, Tx};
 enum Database {
     /// What it had written.
     Kept,
-    /// A copy from before the event. Who is there has not seen the block either: only the sign state knows better.
+    /// A copy from before the event. Who is there has not seen the block either: only the sign
+    /// state knows better.
     Restored,
 }
 
@@ -60,7 +62,8 @@ impl World {
         self.network.address_of(&fixture::key(founder).public()).to_string()
     }
 
-    /// Node 0 forges, and is gone after so many effects of that event. What it signed, and how many they are.
+    /// Node 0 forges, and is gone after so many effects of that event. What it signed, and how many
+    /// they are.
     fn die_after(&mut self, count: usize) -> (BlockRecord, usize) {
         self.now_ms += 100;
         let now = self.now();

@@ -1,4 +1,5 @@
-//! A node that may not sign, or has halted, or whose key is used elsewhere: it follows, and signs nothing.
+//! A node that may not sign, or has halted, or whose key is used elsewhere: it follows, and signs
+//! nothing.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -130,7 +131,8 @@ fn sign_state_older_than_own_vote_in_the_newest_seal_is_noticed_at_start() {
 fn node_goes_on_after_waiting_though_a_second_node_had_contradicted_it() {
     let mut world = World::new(2);
     world.run_until(3 * ROUND_MS);
-    // The last block and vote on both disks now count as those of a second node: ours has signed others at their places.
+    // The last block and vote on both disks now count as those of a second node: ours has signed
+    // others at their places.
     let signed = &mut world.disks[0].signed;
     signed.block.as_mut().expect("it forged").hash = BlockHash(Hash([9; 32]));
     signed.vote.as_mut().expect("it voted").value = Some(Hash([9; 32]));

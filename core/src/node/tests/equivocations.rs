@@ -1,5 +1,6 @@
-//! A member that contradicts itself: three nodes in a line, and a fourth founder, who talks to the one in the middle. What it has
-//! signed twice must become known to all, and must not hold anybody up.
+//! A member that contradicts itself: three nodes in a line, and a fourth founder, who talks to the
+//! one in the middle. What it has signed twice must become known to all, and must not hold anybody
+//! up.
 
 use super::*;
 use crate::contract::discovery::DialFailure;
@@ -243,7 +244,8 @@ fn second_block_of_a_slot_reaches_a_node_that_saw_only_the_first() {
     line.ends_in_a_penalty(OffenceKind::Blocks { round });
 }
 
-/// The ends are given two headers whose messages never come, and so have no room for the real block, which the middle follows.
+/// The ends are given two headers whose messages never come, and so have no room for the real
+/// block, which the middle follows.
 #[test]
 fn juror_cannot_stop_the_network_by_giving_nodes_different_blocks_for_its_slot() {
     let mut line = Line::new();
@@ -282,7 +284,8 @@ fn surplus_block_is_not_stored_just_because_sync_has_taken_its_header() {
     assert_eq!(blocks.iter().map(stored).collect::<Vec<_>>(), [true, true, false].map(Some));
 }
 
-/// A member that says ever new things of itself must not make honest nodes close each other for flooding.
+/// A member that says ever new things of itself must not make honest nodes close each other for
+/// flooding.
 #[test]
 fn few_of_many_backdated_life_signs_are_passed_on() {
     let mut line = Line::new();

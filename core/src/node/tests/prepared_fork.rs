@@ -1,5 +1,6 @@
-//! The block that has a prepare quorum is on a fork that everybody has left. A node that lacks it must get it, and one that has it must
-//! give it. Voters are locked on that block, so a voter that never gets it can stop all sealing.
+//! The block that has a prepare quorum is on a fork that everybody has left. A node that lacks it
+//! must get it, and one that has it must give it. Voters are locked on that block, so a voter that
+//! never gets it can stop all sealing.
 
 use std::collections::VecDeque;
 
@@ -124,7 +125,8 @@ impl Fixture {
         slots.filter(is_others).take(count).collect()
     }
 
-    /// Empty blocks for these slots, on top of each other from genesis on. Each `variant` gives another chain.
+    /// Empty blocks for these slots, on top of each other from genesis on. Each `variant` gives
+    /// another chain.
     fn chain(&self, slots: &[(Round, Slot)], variant: u64) -> Vec<Block> {
         let (genesis, state) = (*self.builder.chain(&Disk::default()).tip(), self.builder.state());
         let mut blocks: Vec<Block> = Vec::new();
@@ -135,7 +137,8 @@ impl Fixture {
         blocks
     }
 
-    /// Founder 4 announces the blocks of these chains, each in its slot. The first chain must be the longest.
+    /// Founder 4 announces the blocks of these chains, each in its slot. The first chain must be
+    /// the longest.
     fn announce(&mut self, chains: &[&[Block]]) {
         for (number, first) in chains[0].iter().enumerate() {
             let header = &first.header.header;
@@ -148,7 +151,8 @@ impl Fixture {
         }
     }
 
-    /// Makes a fork of so many blocks that the node has never seen, and lets the node follow a better chain.
+    /// Makes a fork of so many blocks that the node has never seen, and lets the node follow a
+    /// better chain.
     fn miss_a_fork(&mut self, length: usize) -> Vec<Block> {
         let slots = self.slots(length + 10);
         let better = self.chain(&slots, 1);
@@ -157,7 +161,8 @@ impl Fixture {
         self.chain(&slots[..length], 2)
     }
 
-    /// Gives the node the headers of other blocks for these slots, as a hostile juror would. Each stands on the node's best chain.
+    /// Gives the node the headers of other blocks for these slots, as a hostile juror would. Each
+    /// stands on the node's best chain.
     fn add_decoys(&mut self, slots: &[(Round, Slot)], for_each_slot: u64) {
         let (db, state) = (Overlay::new(&self.disk), self.builder.state());
         let genesis = *self.builder.chain(&Disk::default()).tip();
@@ -175,8 +180,9 @@ impl Fixture {
         }
     }
 
-    /// Founder 4 shows the prepare quorum of the fork's last block, and answers the node's questions about the fork for half a minute.
-    /// `twist` may change each answer. Returns whether the node has the whole fork then.
+    /// Founder 4 shows the prepare quorum of the fork's last block, and answers the node's
+    /// questions about the fork for half a minute. `twist` may change each answer. Returns whether
+    /// the node has the whole fork then.
     fn offer(&mut self, fork: &[Block], mut twist: impl FnMut(Message) -> Option<Message>) -> bool {
         let quorum = self.prepared(fork.last().expect("a fork has blocks"));
         let mut heard = VecDeque::from(self.say(4, Message::Prepared(Box::new(quorum))));
@@ -195,8 +201,8 @@ fn end(blocks: &[Block]) -> Point {
     blocks.last().expect("a chain has blocks").header.point()
 }
 
-/// Plays an honest peer that has the blocks in `fork`: returns its reply to a request for their headers or bodies. Returns `None` for
-/// other messages, and for blocks that are not in `fork`.
+/// Plays an honest peer that has the blocks in `fork`: returns its reply to a request for their
+/// headers or bodies. Returns `None` for other messages, and for blocks that are not in `fork`.
 fn answer(fork: &[Block], question: &Message) -> Option<Message> {
     let position = |point: &Point| fork.iter().position(|block| block.header.point() == *point);
     if let Message::WantAncestors { request, of } = question {
@@ -209,8 +215,8 @@ fn answer(fork: &[Block], question: &Message) -> Option<Message> {
     Some(Message::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
 }
 
-/// Two voters are locked on the last block of a long fork. Suppose that the third never got that block,
-/// and sealing would stop.
+/// Two voters are locked on the last block of a long fork. Suppose that the third never got that
+/// block, and sealing would stop.
 #[test]
 fn prepared_block_is_fetched_with_a_fork_of_any_length() {
     for length in [1, ANCESTORS_MAX, 2 * ANCESTORS_MAX + 5] {
@@ -255,8 +261,8 @@ fn prepared_block_is_asked_for_again_after_silence_and_after_gone() {
     assert_eq!(answers, 3);
 }
 
-/// The limit of two blocks for a slot does not apply to these answers. If we took any header in them, a hostile juror could fill our
-/// disk with its blocks.
+/// The limit of two blocks for a slot does not apply to these answers. If we took any header in
+/// them, a hostile juror could fill our disk with its blocks.
 #[test]
 fn headers_that_do_not_lead_to_the_prepared_block_are_refused() {
     for lie in 0..4 {

@@ -51,7 +51,8 @@ fn status_names_the_voters_that_sealing_waits_for() {
     assert_eq!((seal.round, seal.age_rounds, seal.open), (Round(2), Some(1), None));
 }
 
-/// Whichever of the two nodes proposes, in one of the runs node 0 has sent its prepare, and dies before its commit.
+/// Whichever of the two nodes proposes, in one of the runs node 0 has sent its prepare, and dies
+/// before its commit.
 #[test]
 fn status_names_a_voter_that_dies_between_two_of_its_votes() {
     for vote in 1..=3 {
@@ -95,8 +96,8 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     }
 }
 
-/// Node 0 dies in the event of a vote of its in round 0, after so many of its effects, and comes back later. Whether it
-/// came to that.
+/// Node 0 dies in the event of a vote of its in round 0, after so many of its effects, and comes
+/// back later. Whether it came to that.
 fn dies_voting(vote: usize, effects: usize, away_ms: u64) -> bool {
     let mut world = World::new(2);
     world.run_until(5 * SLOT_MS - 100);

@@ -1,5 +1,6 @@
-//! After an outage hostile jurors have many unused slots. With them they can promise a heavier chain again and again, and never
-//! deliver its bodies. Nothing that a node has to do may wait for that chain.
+//! After an outage hostile jurors have many unused slots. With them they can promise a heavier
+//! chain again and again, and never deliver its bodies. Nothing that a node has to do may wait for
+//! that chain.
 
 use std::rc::Rc;
 
@@ -14,8 +15,9 @@ const OUTAGE_MS: u64 = 600 * SLOT_MS;
 const HEAD_START: usize = 200;
 const ATTACK_SECONDS: usize = 90;
 
-/// Two members of three come back after an outage. Node 0 has a sign state of this kind, and gets a new header every second.
-/// For brevity the headers fill all old slots, each signed with the key of its juror.
+/// Two members of three come back after an outage. Node 0 has a sign state of this kind, and gets a
+/// new header every second. For brevity the headers fill all old slots, each signed with the key of
+/// its juror.
 fn attacked(protection: ProtectionState) -> World {
     let mut world = World::of(network(3), 2);
     world.now_ms += OUTAGE_MS;

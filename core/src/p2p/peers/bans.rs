@@ -1,8 +1,9 @@
 //! Bans: peers to which we do not talk for a while, because of what they did.
 //!
-//! A stranger can make up a new key for each connection, a masternode cannot: its key is registered, and that costs
-//! collateral. So a full list forgets strangers first. Otherwise a masternode that was banned could have itself pushed
-//! out of the list by a thousand keys made up for that.
+//! A stranger can make up a new key for each connection, a masternode cannot: its key is
+//! registered, and that costs collateral. So a full list forgets strangers first. Otherwise a
+//! masternode that was banned could have itself pushed out of the list by a thousand keys made up
+//! for that.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,12 +18,12 @@ use crate::types::message::ByeReason;
 
 /// The most keys that are banned at the same time.
 const BANS_MAX: usize = 1024;
-pub const BAN_MS: u64 = 5 * 60_000;
+pub(crate) const BAN_MS: u64 = 5 * 60_000;
 /// The status shows this many of the latest bans.
 const SHOWN_MAX: usize = 64;
 
 #[derive(Debug, Default)]
-pub struct Bans {
+pub(crate) struct Bans {
     keys: BTreeMap<PublicKey, Ban>,
 }
 
@@ -36,7 +37,7 @@ struct Ban {
 
 impl Bans {
     /// Bans a key from now on, for [`BAN_MS`].
-    pub fn add(&mut self, key: PublicKey, peer: &Peer, reason: ByeReason, now: Monotonic) {
+    pub(crate) fn add(&mut self, key: PublicKey, peer: &Peer, reason: ByeReason, now: Monotonic) {
         let (masternode, until, endpoint) = (peer.masternode, now.plus(BAN_MS), peer.endpoint);
         self.keys.insert(key, Ban { masternode, until, endpoint, reason });
         if self.keys.len() > BANS_MAX {
@@ -46,20 +47,20 @@ impl Bans {
         }
     }
 
-    pub fn contains(&self, key: &PublicKey) -> bool {
+    pub(crate) fn contains(&self, key: &PublicKey) -> bool {
         self.keys.contains_key(key)
     }
 
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.keys.len()
     }
 
-    pub fn expire(&mut self, now: Monotonic) {
+    pub(crate) fn expire(&mut self, now: Monotonic) {
         self.keys.retain(|_, it| it.until > now);
     }
 
     /// The latest bans, the newest first.
-    pub fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<BannedPeer> {
+    pub(crate) fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<BannedPeer> {
         let mut list: Vec<_> = self.keys.iter().collect();
         list.sort_by_key(|(_, it)| Reverse(it.until));
         let status = |(key, it): (&PublicKey, &Ban)| {

@@ -34,7 +34,7 @@ pub struct Budget {
 
 /// The budgets of disconnected masternodes, kept for the few seconds until they are full again.
 #[derive(Debug, Default)]
-pub struct Budgets(BTreeMap<PublicKey, Budget>);
+pub(crate) struct Budgets(BTreeMap<PublicKey, Budget>);
 
 impl Budget {
     /// The initial budget of a peer that is not known to be a masternode.
@@ -62,7 +62,7 @@ impl Budget {
         self.left += u64::from(self.read_frames != 0);
     }
 
-    pub fn earn_seal(&mut self) {
+    pub fn credit_quick_seal(&mut self) {
         self.left = (self.left + BUDGET_PER_SEAL).min(BUDGET_MAX);
     }
 
@@ -74,7 +74,7 @@ impl Budget {
 
 impl Budgets {
     /// Keeps the budget of a masternode that has disconnected.
-    pub fn save(&mut self, key: PublicKey, budget: Budget, now: Monotonic) {
+    pub(crate) fn save(&mut self, key: PublicKey, budget: Budget, now: Monotonic) {
         self.0.retain(|_, it| {
             it.left + now.since(it.refilled_at) * BUDGET_PER_SECOND / 1000 < BUDGET_MAX
         });
@@ -82,7 +82,7 @@ impl Budgets {
     }
 
     /// The budget of a masternode that connects: the saved one, or else a full one.
-    pub fn restore(&mut self, key: &PublicKey, now: Monotonic) -> Budget {
+    pub(crate) fn restore(&mut self, key: &PublicKey, now: Monotonic) -> Budget {
         self.0.remove(key).unwrap_or(Budget { left: BUDGET_MAX, refilled_at: now, read_frames: 0 })
     }
 }

@@ -1,5 +1,5 @@
-//! The members that we dial, above all those on the dial list of the round: who they are, and which of them are connected. `dialler.rs`
-//! decides when and where to dial.
+//! The members that we dial, above all those on the dial list of the round: who they are, and which
+//! of them are connected. `dialler.rs` decides when and where to dial.
 
 use std::net::IpAddr;
 
@@ -44,7 +44,8 @@ impl Peers {
         self.due = Monotonic(0);
     }
 
-    /// Sets the members that we connect to beside the dial list, because we have tests with them in this slot.
+    /// Sets the members that we connect to beside the dial list, because we have tests with them in
+    /// this slot.
     pub(crate) fn set_test_partners(&mut self, partners: Vec<Target>) {
         self.dialler.set_test_partners(partners);
         self.due = Monotonic(0);
@@ -57,8 +58,8 @@ impl Peers {
     }
 
     /// Handles the result of a DNS lookup.
-    pub(crate) fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
-        self.dialler.resolved(name, ips);
+    pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+        self.dialler.on_resolved(name, ips);
         self.due = Monotonic(0);
     }
 
@@ -69,7 +70,7 @@ impl Peers {
     }
 
     /// Redials all missing members at once, because our own internet connection has changed.
-    pub(crate) fn line_changed(&mut self) {
+    pub(crate) fn on_uplink_changed(&mut self) {
         self.dialler.reset_backoffs();
         self.due = Monotonic(0);
     }
@@ -100,7 +101,7 @@ impl Peers {
     }
 
     /// Handles a dial or probe that did not lead to a connection.
-    pub(crate) fn dial_failed(
+    pub(crate) fn on_dial_failed(
         &mut self,
         ctx: &mut EventContext,
         endpoint: Endpoint,
@@ -168,15 +169,16 @@ impl Peers {
     /// Whether we would hear of signatures that another node makes with our key. That needs a
     /// connected masternode of our dial list. With an empty list we may be the only member. But if
     /// the operator has named peers, we may have lost our database, and need some connection.
-    pub(crate) fn is_listening(&self) -> bool {
+    pub(crate) fn can_hear_members(&self) -> bool {
         match self.dialler.list.len() {
             0 => self.dialler.configured.is_empty() || self.ready().next().is_some(),
             _ => self.peers.values().any(|peer| peer.on_dial_list),
         }
     }
 
-    /// How many masternodes of our dial list are connected, whoever dialled, and how many of them share this tip.
-    pub(crate) fn dial_list_sharing(&self, tip: &Point) -> (u32, u32) {
+    /// How many masternodes of our dial list are connected, whoever dialled, and how many of them
+    /// share this tip.
+    pub(crate) fn count_sharing_tip(&self, tip: &Point) -> (u32, u32) {
         let mut counts = (0, 0);
         for peer in self.peers.values().filter(|peer| peer.on_dial_list) {
             counts.0 += 1;

@@ -1,14 +1,18 @@
 //! Decides which endpoint we dial when (`docs/protocol.md` §18).
 //!
-//! We want to be connected with our *targets*, above all the members on the dial list of the round. Each may have several endpoints, which
-//! we try one after the other. While a target is missing we also dial *entry points*, where we do not know who will answer: the `peers`
-//! that the operator has named, and neighbours in the local network.
+//! We want to be connected with our *targets*, above all the members on the dial list of the round.
+//! Each may have several endpoints, which we try one after the other. While a target is missing we
+//! also dial *entry points*, where we do not know who will answer: the `peers` that the operator
+//! has named, and neighbours in the local network.
 //!
-//! The simple way is to repeat each failed dial every half minute. But then a member that is away for weeks costs thousands of dials a day,
-//! at an address that has long gone to somebody else. And a hostile member could aim the whole network at a victim, by naming the victim's
-//! address as its own. To back off for hours is no answer either: when our own uplink comes back, we must be connected within a minute.
+//! The simple way is to repeat each failed dial every half minute. But then a member that is away
+//! for weeks costs thousands of dials a day, at an address that has long gone to somebody else. And
+//! a hostile member could aim the whole network at a victim, by naming the victim's address as its
+//! own. To back off for hours is no answer either: when our own uplink comes back, we must be
+//! connected within a minute.
 //!
-//! So the [`Pace`] depends on whether the endpoint is trusted, and on how likely it is that the fault is on our side:
+//! So the [`Pace`] depends on whether the endpoint is trusted, and on how likely it is that the
+//! fault is on our side:
 //!
 //! | we are connected with | trusted endpoint of a target | other endpoint of a target | entry point |
 //! |---|---|---|---|
@@ -22,8 +26,8 @@
 //! member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has
 //! answered there.
 //!
-//! The network is *split* if nobody whom we can ask reaches a third of the members. Having few connections does not show that: behind a
-//! closed port it is normal.
+//! The network is *split* if nobody whom we can ask reaches a third of the members. Having few
+//! connections does not show that: behind a closed port it is normal.
 //!
 //! Neighbours get backoff instead of a quota. Dials to them stay in the local network, and false
 //! announcements could use up a quota.
@@ -48,12 +52,13 @@ use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
 use crate::types::rng::Rng;
 
-pub use attempt::DialOutcome;
+pub(crate) use attempt::DialOutcome;
 use attempt::{DialHistory, Pace, WAIT_MAX_MS};
 use lookups::Lookups;
 use quota::{DialQuotas, Owner};
 
-/// How many neighbours we remember, each at another IP address, and for how long after its last announcement.
+/// How many neighbours we remember, each at another IP address, and for how long after its last
+/// announcement.
 const NEIGHBOURS_MAX: usize = 8;
 const NEIGHBOUR_TTL_MS: u64 = 45_000;
 /// The most entry points that are dialled at once. They must leave room for dials to targets.
@@ -63,9 +68,11 @@ const ENTRY_DIALS_MAX: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub key: PublicKey,
-    /// The names and addresses of the member, in the order in which we try them. Empty if we know none.
+    /// The names and addresses of the member, in the order in which we try them. Empty if we know
+    /// none.
     pub hosts: Vec<HostPort>,
-    /// Endpoints for which we have more than the member's word: we have met it there, or the registry or the network file names them.
+    /// Endpoints for which we have more than the member's word: we have met it there, or the
+    /// registry or the network file names them.
     pub trusted: Vec<Endpoint>,
     /// The date of the member's newest record, or 0.
     pub signed_at: Timestamp,
@@ -80,12 +87,13 @@ impl Target {
 }
 
 /// The present connections, as far as the dialler must know them.
-pub struct Connections<'a> {
+pub(crate) struct Connections<'a> {
     /// How many members are connected.
     pub members: usize,
     /// Whether a third of the members cannot be reached, not even through others.
     pub is_split: bool,
-    /// Whether we want no new connection with a key: it is connected without a detour or relay, banned, or our own.
+    /// Whether we want no new connection with a key: it is connected without a detour or relay,
+    /// banned, or our own.
     pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
     /// Whether we have a connection to an endpoint, or a probe.
     pub is_in_use: &'a dyn Fn(&Endpoint) -> bool,
@@ -93,13 +101,14 @@ pub struct Connections<'a> {
 
 /// Targets and entry points, and how the dials to them went.
 #[derive(Debug, Default)]
-pub struct Dialler {
+pub(crate) struct Dialler {
     /// The dial list of the round.
     pub list: Vec<Target>,
     /// Members with which we have a test in this slot.
     test_partners: Vec<Target>,
-    /// Members that we dial beside the list. In a small network these are all others. In a large one they are some that have been away
-    /// for so long that they are on no dial list: when one returns, it may know none of our addresses.
+    /// Members that we dial beside the list. In a small network these are all others. In a large
+    /// one they are some that have been away for so long that they are on no dial list: when one
+    /// returns, it may know none of our addresses.
     pub extra_targets: Vec<Target>,
     /// The entry points that our operator has named.
     pub configured: Vec<HostPort>,
@@ -120,29 +129,30 @@ struct Candidate {
 }
 
 impl Dialler {
-    pub fn is_on_list(&self, key: &PublicKey) -> bool {
+    pub(crate) fn is_on_list(&self, key: &PublicKey) -> bool {
         self.list.iter().any(|target| target.key == *key)
     }
 
-    pub fn target(&self, key: &PublicKey) -> Option<&Target> {
+    pub(crate) fn target(&self, key: &PublicKey) -> Option<&Target> {
         self.targets().find(|target| target.key == *key)
     }
 
     /// The endpoints at which we look for a target.
-    pub fn endpoints_of(&self, key: &PublicKey) -> impl Iterator<Item = Endpoint> {
+    pub(crate) fn endpoints_of(&self, key: &PublicKey) -> impl Iterator<Item = Endpoint> {
         self.target(key).into_iter().flat_map(|target| self.endpoints(&target.hosts))
     }
 
     /// Schedules one immediate dial to each endpoint of a target, ignoring pace and quota. This is
     /// for hole punching: the target is dialling us at the same moment.
-    pub fn dial_at_once(&mut self, key: &PublicKey) {
+    pub(crate) fn dial_at_once(&mut self, key: &PublicKey) {
         for endpoint in self.endpoints_of(key).collect::<Vec<_>>() {
             self.attempts.entry(endpoint).or_default().is_punch_due = true;
         }
     }
 
-    /// Sets the dial list and the extra targets of a round. Those of the round before stay connected until `rotate_at`.
-    pub fn set_targets(
+    /// Sets the dial list and the extra targets of a round. Those of the round before stay
+    /// connected until `rotate_at`.
+    pub(crate) fn set_targets(
         &mut self,
         list: Vec<Target>,
         extra_targets: Vec<Target>,
@@ -152,13 +162,13 @@ impl Dialler {
         self.forget_unused();
     }
 
-    pub fn set_test_partners(&mut self, partners: Vec<Target>) {
+    pub(crate) fn set_test_partners(&mut self, partners: Vec<Target>) {
         self.test_partners = partners;
         self.forget_unused();
     }
 
     /// Replaces the hosts of each target with those that `find` returns.
-    pub fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
+    pub(crate) fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
         for target in
             self.list.iter_mut().chain(&mut self.test_partners).chain(&mut self.extra_targets)
         {
@@ -175,21 +185,23 @@ impl Dialler {
     }
 
     /// Handles the result of a DNS lookup.
-    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+    pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.configured);
         let hosts: Vec<HostPort> = hosts.filter(|it| it.name() == Some(name)).cloned().collect();
-        // New addresses take over the backoff of the old ones. Otherwise a name server could reset it with each answer.
+        // New addresses take over the backoff of the old ones. Otherwise a name server could reset
+        // it with each answer.
         let waits = self.endpoints(&hosts).filter_map(|it| Some(self.attempts.get(&it)?.wait_ms));
         let wait_ms = waits.max().unwrap_or(0);
-        self.lookups.resolved(name, ips);
+        self.lookups.on_resolved(name, ips);
         for endpoint in hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
             self.attempts.entry(endpoint).or_insert_with(|| DialHistory::with_wait(wait_ms));
         }
         self.forget_unused();
     }
 
-    /// A node has announced itself in the local network. A flood of announcements does not push out the neighbours that we know.
-    pub fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
+    /// A node has announced itself in the local network. A flood of announcements does not push out
+    /// the neighbours that we know.
+    pub(crate) fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
         let known = self.neighbours.get(&endpoint.ip);
         let fits = known.map_or(self.neighbours.len() < NEIGHBOURS_MAX, |it| it.0 == endpoint.port);
         if fits && endpoint.is_dialable() {
@@ -198,20 +210,21 @@ impl Dialler {
     }
 
     /// Resets the backoff of all endpoints, for when our own internet connection has changed.
-    pub fn reset_backoffs(&mut self) {
+    pub(crate) fn reset_backoffs(&mut self) {
         self.attempts.values_mut().for_each(DialHistory::reset_backoff);
     }
 
-    /// Whether we keep a connection that we have dialled, when this key answers. At the endpoint of a target it must be a target, or a
-    /// member could have us connect to whomever it likes. It may be another target, as when two boards have swapped their addresses.
-    pub fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
+    /// Whether we keep a connection that we have dialled, when this key answers. At the endpoint of
+    /// a target it must be a target, or a member could have us connect to whomever it likes. It may
+    /// be another target, as when two boards have swapped their addresses.
+    pub(crate) fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
         self.targets().any(|target| target.key == *key)
             || self.entry_points().any(|entry| entry == *endpoint)
             || self.targets_at(*endpoint).next().is_none()
     }
 
     /// Whether this is the endpoint of a target, but not of the one with this key.
-    pub fn is_detour(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
+    pub(crate) fn is_detour(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
         let mut owners = self.targets_at(*endpoint).peekable();
         owners.peek().is_some() && owners.all(|target| target.key != *key)
     }
@@ -221,19 +234,19 @@ impl Dialler {
         self.targets().filter(move |target| self.endpoints(&target.hosts).any(|it| it == endpoint))
     }
 
-    pub fn is_dialling(&self, endpoint: &Endpoint, now: Monotonic) -> bool {
+    pub(crate) fn is_dialling(&self, endpoint: &Endpoint, now: Monotonic) -> bool {
         self.attempts.get(endpoint).is_some_and(|attempt| attempt.is_dialling(now))
     }
 
     /// Records which key has answered at an endpoint that we dialled.
-    pub fn on_answer(&mut self, endpoint: Endpoint, key: PublicKey) {
+    pub(crate) fn on_answer(&mut self, endpoint: Endpoint, key: PublicKey) {
         self.attempts.entry(endpoint).or_default().record_answer(key);
         self.quotas.refund(endpoint, |owner| owner.is_none_or(|owner| owner == key));
     }
 
     /// Records that a dial has failed or its connection has ended. `ready` is when the peer proved
     /// its key, if it did.
-    pub fn on_dial_ended(
+    pub(crate) fn on_dial_ended(
         &mut self,
         endpoint: Endpoint,
         outcome: DialOutcome,
@@ -248,7 +261,7 @@ impl Dialler {
     }
 
     /// Restarts the long backoff for a member whose connection has just ended, whoever had dialled.
-    pub fn on_member_lost(&mut self, key: &PublicKey, now: Monotonic) {
+    pub(crate) fn on_member_lost(&mut self, key: &PublicKey, now: Monotonic) {
         let Some(target) = self.target(key).cloned() else { return };
         for host in &target.hosts {
             for endpoint in self.lookups.endpoints(host) {
@@ -263,7 +276,7 @@ impl Dialler {
     /// The connections of earlier dial lists that should be closed now. One stays for each member
     /// of the new list that we have not reached. Otherwise a node that nobody accepts would close
     /// its last connections.
-    pub fn obsolete_connections(
+    pub(crate) fn obsolete_connections(
         &self,
         now: Monotonic,
         peers: &BTreeMap<PeerId, Peer>,
@@ -285,7 +298,7 @@ impl Dialler {
     }
 
     /// Begins the dials and lookups that are due. Returns when to call again.
-    pub fn dial(
+    pub(crate) fn dial(
         &mut self,
         now: Monotonic,
         connections: &Connections,
@@ -295,7 +308,8 @@ impl Dialler {
         let missing = self.targets().filter(|target| !(connections.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
             next = self.look_up(&target.hosts, Some(target.key), now, connections, out).min(next);
-            // If we dialled two endpoints of one member at once, we might close one connection as a duplicate, and the member the other.
+            // If we dialled two endpoints of one member at once, we might close one connection as a
+            // duplicate, and the member the other.
             if self.endpoints(&target.hosts).any(|endpoint| self.is_dialling(&endpoint, now)) {
                 continue;
             }
@@ -317,15 +331,17 @@ impl Dialler {
         next
     }
 
-    /// Whether the last dial to some endpoint has found a node of another network or protocol version.
-    pub fn has_met_incompatible(&self) -> bool {
+    /// Whether the last dial to some endpoint has found a node of another network or protocol
+    /// version.
+    pub(crate) fn has_met_incompatible(&self) -> bool {
         self.attempts
             .values()
             .any(|it| it.outcome == Some(DialOutcome::Failed(DialFailure::Incompatible)))
     }
 
-    /// Says for each host why we are not connected there. `expected` is the member that should answer.
-    pub fn explain_failures(
+    /// Says for each host why we are not connected there. `expected` is the member that should
+    /// answer.
+    pub(crate) fn explain_failures(
         &self,
         hosts: &[HostPort],
         expected: Option<PublicKey>,
@@ -376,7 +392,8 @@ impl Dialler {
         None
     }
 
-    /// Asks the driver to look up each of these host names whose lookup is due. Returns the time of the next lookup.
+    /// Asks the driver to look up each of these host names whose lookup is due. Returns the time of
+    /// the next lookup.
     fn look_up(
         &mut self,
         hosts: &[HostPort],
@@ -456,20 +473,23 @@ impl Dialler {
         }
     }
 
-    /// Whether we are alone or split off, or we and the connected members are at most half of those who should be together.
+    /// Whether we are alone or split off, or we and the connected members are at most half of those
+    /// who should be together.
     fn is_minority(&self, connections: &Connections) -> bool {
         connections.members == 0
             || connections.is_split
             || 2 * connections.members < self.list.len()
     }
 
-    /// Entry points are needed while a member is missing. They are also needed if the dial list is empty: the node may have lost its database.
+    /// Entry points are needed while a member is missing. They are also needed if the dial list is
+    /// empty: the node may have lost its database.
     fn needs_entry_points(&self, is_there: impl Fn(&PublicKey) -> bool) -> bool {
         self.list.is_empty()
             || self.list.iter().chain(&self.extra_targets).any(|it| !is_there(&it.key))
     }
 
-    /// Whether this is a trusted endpoint of a target. Then it need not be dialled as an entry point, too.
+    /// Whether this is a trusted endpoint of a target. Then it need not be dialled as an entry
+    /// point, too.
     fn is_trusted_endpoint(&self, endpoint: &Endpoint) -> bool {
         self.targets().any(|target| target.trusted.contains(endpoint))
     }

@@ -1,12 +1,16 @@
 //! Chooses which accepted connection is evicted when there are too many of one kind.
 //!
-//! To turn away the newcomer would let whoever came first keep everybody else out, with idle connections that cost nothing.
-//! So the newcomer always gets in, and one of the others goes. Who goes is chosen so that an attacker mostly evicts its own connections:
+//! To turn away the newcomer would let whoever came first keep everybody else out, with idle
+//! connections that cost nothing. So the newcomer always gets in, and one of the others goes. Who
+//! goes is chosen so that an attacker mostly evicts its own connections:
 //!
-//! 1. Connections that we want to keep stay as long as there are others. Which these are depends on what is known of the
-//!    peer; before it has proven its identity that is its address alone, see [`before_identity`].
-//! 2. Of the others, one from the subnet (/24 or /56) with most connections goes: addresses next to each other are cheap to rent together.
-//! 3. Of those, the oldest goes: an honest peer is through with this stage within a round trip or two, and an idle one is not.
+//! 1. Connections that we want to keep stay as long as there are others. Which these are depends on
+//!    what is known of the peer; before it has proven its identity that is its address alone, see
+//!    [`before_identity`].
+//! 2. Of the others, one from the subnet (/24 or /56) with most connections goes: addresses next to
+//!    each other are cheap to rent together.
+//! 3. Of those, the oldest goes: an honest peer is through with this stage within a round trip or
+//!    two, and an idle one is not.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,7 +24,7 @@ pub type MemberAddresses = Rc<BTreeMap<IpAddr, usize>>;
 
 /// Chooses the connection to evict. `connections` are given oldest first, each with its IP address
 /// and whether we prefer to keep it.
-pub fn choose_evicted<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
+pub(crate) fn choose_evicted<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
     let mut sizes: BTreeMap<(bool, IpAddr), usize> = BTreeMap::new();
     for (_, ip, keep) in connections {
         *sizes.entry((*keep, subnet(*ip))).or_default() += 1;

@@ -1,23 +1,29 @@
-//! Connects every two members of a small network, also if both have closed ports (`docs/protocol.md` §18).
+//! Connects every two members of a small network, also if both have closed ports
+//! (`docs/protocol.md` §18).
 //!
-//! Blocks and votes find their way through any member with an open port. But fresh reads, watchers and presence work best between
-//! members that are connected, and a network that hangs on one port falls apart when that home loses its power.
+//! Blocks and votes find their way through any member with an open port. But fresh reads, watchers
+//! and presence work best between members that are connected, and a network that hangs on one port
+//! falls apart when that home loses its power.
 //!
-//! The dialler does most of the work: it dials members from the listening port, and two closed nodes that do so at the same time
-//! get through most routers. This file handles the pairs for which that has not worked after a few seconds:
+//! The dialler does most of the work: it dials members from the listening port, and two closed
+//! nodes that do so at the same time get through most routers. This file handles the pairs for
+//! which that has not worked after a few seconds:
 //!
 //! 1. One of the two asks a member with an open port, the *relay*, to connect them.
-//! 2. The relay sends both a ticket. Both dial the relay and show it, and the relay's driver passes their bytes on. They do the usual
-//!    handshake and hello with each other, so the relay can neither read nor change what they say.
-//! 3. From time to time, counted from the start of that connection, both dial each other at the same moment. They do so between
-//!    their listening ports, and also between two fresh ones: routers remember a dead connection or a failed
-//!    attempt for minutes, and let nothing new through between the same ports. A direct connection replaces the relayed one, and outlives
+//! 2. The relay sends both a ticket. Both dial the relay and show it, and the relay's driver passes
+//!    their bytes on. They do the usual handshake and hello with each other, so the relay can
+//!    neither read nor change what they say.
+//! 3. From time to time, counted from the start of that connection, both dial each other at the
+//!    same moment. They do so between their listening ports, and also between two fresh ones:
+//!    routers remember a dead connection or a failed attempt for minutes, and let nothing new
+//!    through between the same ports. A direct connection replaces the relayed one, and outlives
 //!    the relay.
 //!
-//! While no open port is within reach, there is no relay either. Then members that miss each other agree by the clock when to dial.
+//! While no open port is within reach, there is no relay either. Then members that miss each other
+//! agree by the clock when to dial.
 //!
-//! Members also tell each other whether their ports are open. So they know whom to ask, and whether a silent member has any way to
-//! reach them.
+//! Members also tell each other whether their ports are open. So they know whom to ask, and whether
+//! a silent member has any way to reach them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,18 +39,21 @@ use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 
-/// How long a member may be missing until the one with the lower key asks a relay. The other one waits twice as long, so that they
-/// seldom ask at once.
+/// How long a member may be missing until the one with the lower key asks a relay. The other one
+/// waits twice as long, so that they seldom ask at once.
 const ASK_RELAY_MS: u64 = 3_000;
-/// The wait between two requests doubles up to this. A member that returns after a long time asks at once itself.
+/// The wait between two requests doubles up to this. A member that returns after a long time asks
+/// at once itself.
 const ASK_RELAY_MAX_MS: u64 = 5 * 60_000;
-/// A relay makes one offer for a pair in this time. The second request of a pair would only replace the connection of the first.
+/// A relay makes one offer for a pair in this time. The second request of a pair would only replace
+/// the connection of the first.
 const OFFER_INTERVAL_MS: u64 = 5_000;
-/// When a relayed pair tries a direct connection, counted from the start of the relayed one. After that it tries once an hour.
+/// When a relayed pair tries a direct connection, counted from the start of the relayed one. After
+/// that it tries once an hour.
 const PUNCH_AFTER_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
 const HOUR_MS: u64 = 3_600_000;
-/// Without a relay, members dial each other whenever the clock shows a multiple of this. That happens less often as long as the
-/// others can seal without the missing members.
+/// Without a relay, members dial each other whenever the clock shows a multiple of this. That
+/// happens less often as long as the others can seal without the missing members.
 const RENDEZVOUS_MS: u64 = 30_000;
 const SLOW_RENDEZVOUS_MS: u64 = 10 * RENDEZVOUS_MS;
 /// Hole punching uses the 4,096 ports from this one on, which Linux does not give to other
@@ -54,11 +63,12 @@ const FIRST_PUNCH_PORT: u16 = 61_440;
 /// could name a victim's address and make us dial it again and again.
 const PUNCHES_MAX: u64 = 12;
 
-/// What a node remembers to keep the members of a small network connected. Each map has at most one entry for each member, or for
-/// each pair of members.
+/// What a node remembers to keep the members of a small network connected. Each map has at most one
+/// entry for each member, or for each pair of members.
 #[derive(Default)]
-pub struct Mesh {
-    /// Whether we are a member, and there are at most [`MESH_MAX`]. Then all others are targets of the dialler.
+pub(crate) struct Mesh {
+    /// Whether we are a member, and there are at most [`MESH_MAX`]. Then all others are targets of
+    /// the dialler.
     is_small: bool,
     is_port_open: Option<bool>,
     /// Whether our owner pays for traffic. Then we relay for nobody.
@@ -80,7 +90,7 @@ pub struct Mesh {
 
 /// How a connection runs through a relay.
 #[derive(Debug, Clone, Copy)]
-pub struct Relayed {
+pub(crate) struct Relayed {
     pub relay: PublicKey,
     /// The member that must say hello at the other end.
     pub member: PublicKey,
@@ -114,7 +124,7 @@ impl Peers {
         self.mesh.is_small
     }
 
-    pub(crate) fn set_port(&mut self, is_open: Option<bool>) {
+    pub(crate) fn set_port_open(&mut self, is_open: Option<bool>) {
         if std::mem::replace(&mut self.mesh.is_port_open, is_open) != is_open {
             self.changes += 1;
             self.due = Monotonic(0);
@@ -125,19 +135,22 @@ impl Peers {
         self.mesh.is_port_open
     }
 
-    /// The members with which we should be connected: all others in a small network, and the dial list in a large one.
+    /// The members with which we should be connected: all others in a small network, and the dial
+    /// list in a large one.
     pub(crate) fn wanted_members(&self) -> impl Iterator<Item = PublicKey> {
         let others = self.dialler.extra_targets.iter().filter(|_| self.mesh.is_small);
         self.dial_list().chain(others.map(|target| target.key))
     }
 
-    /// Whether a running member with a closed port may have a way to us: our port is open, or that of a connected member may be.
+    /// Whether a running member with a closed port may have a way to us: our port is open, or that
+    /// of a connected member may be.
     pub(crate) fn reaches_open_port(&self) -> bool {
         self.mesh.is_port_open == Some(true) || self.possible_relays().next().is_some()
     }
 
-    /// Whether we know an endpoint at which we have met this member, or that the registry or the network file names.
-    pub(crate) fn knows_way_to(&self, member: &PublicKey) -> bool {
+    /// Whether we know an endpoint at which we have met this member, or that the registry or the
+    /// network file names.
+    pub(crate) fn has_trusted_endpoint(&self, member: &PublicKey) -> bool {
         self.dialler.target(member).is_some_and(|target| !target.trusted.is_empty())
     }
 
@@ -161,7 +174,7 @@ impl Peers {
     }
 
     /// Registers a connection that the driver has made through a relay.
-    pub(crate) fn relayed(
+    pub(crate) fn on_relayed_connection(
         &mut self,
         ctx: &mut EventContext,
         id: PeerId,
@@ -183,7 +196,8 @@ impl Peers {
         self.mesh.missing.clear();
     }
 
-    /// Tells members about our port, asks for relays, and tries direct connections. Returns when to call again.
+    /// Tells members about our port, asks for relays, and tries direct connections. Returns when to
+    /// call again.
     pub(super) fn tick_mesh(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         self.announce_port(ctx);
         let now = ctx.now.mono;
@@ -193,8 +207,8 @@ impl Peers {
         due.into_iter().flatten().min()
     }
 
-    /// While no open port is within reach, dials the missing members at times and ports that follow from the clock. Returns when
-    /// the next time is.
+    /// While no open port is within reach, dials the missing members at times and ports that follow
+    /// from the clock. Returns when the next time is.
     fn punch_at_rendezvous(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let rendezvous = self.mesh.rendezvous.take();
         if !self.mesh.is_small || self.reaches_open_port() {
@@ -238,7 +252,8 @@ impl Peers {
         direct.filter(|peer| peer.ports.is_theirs_open != Some(false))
     }
 
-    /// Asks one relay after the other for each missing member. Returns when the next request is due.
+    /// Asks one relay after the other for each missing member. Returns when the next request is
+    /// due.
     fn ask_for_relays(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let now = ctx.now.mono;
         let wanted = self.wanted_members().filter(|_| self.mesh.is_small);
@@ -296,8 +311,8 @@ impl Peers {
         }
     }
 
-    /// A relay offers a connection. We take it only if we have none with that member: a hostile relay must not get between two
-    /// members that reach each other without it.
+    /// A relay offers a connection. We take it only if we have none with that member: a hostile
+    /// relay must not get between two members that reach each other without it.
     fn accept_offer(
         &mut self,
         ctx: &mut EventContext,
@@ -306,7 +321,8 @@ impl Peers {
         ticket: Ticket,
     ) {
         let Some(relay) = self.direct_member(from).filter(|_| self.mesh.is_small) else { return };
-        // If the other side asks our relay again, it has lost the connection, and we have not noticed yet.
+        // If the other side asks our relay again, it has lost the connection, and we have not
+        // noticed yet.
         let present = self.keys.get(&member).and_then(|id| self.peers.get(id)?.relayed);
         let is_needed = self.needs_relay(&member) || present.is_some_and(|it| it.relay == relay);
         let is_dialling = self.mesh.pending.values().any(|it| {
@@ -328,7 +344,8 @@ impl Peers {
         self.get(id).filter(|peer| peer.masternode && peer.relayed.is_none())?.key
     }
 
-    /// Where a connected member listens. It is always at the IP address of its connection, so that it cannot send us to a victim.
+    /// Where a connected member listens. It is always at the IP address of its connection, so that
+    /// it cannot send us to a victim.
     fn listening_endpoint(&self, id: PeerId) -> Option<Endpoint> {
         let peer = self.get(id)?;
         let announced = self.dialler.endpoints_of(&peer.key?).find(|it| it.ip == peer.endpoint.ip);

@@ -240,7 +240,7 @@ impl Peer {
 
     /// How far the peer's clock is ahead of ours. Negative if ours is ahead.
     pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
-        i64::try_from(self.activity.clock? - now.wall_less_mono()).ok()
+        i64::try_from(self.activity.clock? - now.wall_offset_ms()).ok()
     }
 
     /// This peer as `hypernode peers` shows it.

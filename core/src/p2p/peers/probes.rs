@@ -1,7 +1,9 @@
-//! Tries the port of a member that has asked for it, and tells the member what we found (`docs/protocol.md` §18).
+//! Tries the port of a member that has asked for it, and tells the member what we found
+//! (`docs/protocol.md` §18).
 //!
-//! We are connected with that member already, and a second connection between two nodes would replace the first. So a probe never says
-//! hello. It only reads the hello of the other side, which proves who listens there, and then closes.
+//! We are connected with that member already, and a second connection between two nodes would
+//! replace the first. So a probe never says hello. It only reads the hello of the other side, which
+//! proves who listens there, and then closes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,15 +19,16 @@ use crate::types::peer_record::{AddressMessage, PortState};
 
 /// The most probes under way. They must leave room for our own dials.
 const PROBES_MAX: usize = 8;
-/// A member has to wait this long between two requests for one family. While half of the probes are taken, it has to wait much longer:
-/// so members that ask all the time leave the other half to those that ask rarely. The long pause also holds for any other address
-/// than the one from which it asks, since that may be the address of a victim.
+/// A member has to wait this long between two requests for one family. While half of the probes are
+/// taken, it has to wait much longer: so members that ask all the time leave the other half to
+/// those that ask rarely. The long pause also holds for any other address than the one from which
+/// it asks, since that may be the address of a victim.
 const PAUSE_MS: u64 = 5_000;
 const LONG_PAUSE_MS: u64 = 4 * 60_000;
 
 /// The probes under way, and recent requests.
 #[derive(Default)]
-pub struct Probes {
+pub(crate) struct Probes {
     /// The members for whom we try each endpoint.
     running: BTreeMap<Endpoint, BTreeSet<PublicKey>>,
     /// When we last began a probe for a member, in each family.
@@ -33,7 +36,7 @@ pub struct Probes {
 }
 
 impl Probes {
-    pub fn is_probing(&self, endpoint: &Endpoint) -> bool {
+    pub(crate) fn is_probing(&self, endpoint: &Endpoint) -> bool {
         self.running.contains_key(endpoint)
     }
 }
@@ -47,7 +50,8 @@ impl Peers {
         };
         let (now, probes) = (ctx.now.mono, &mut self.probes);
         if let Some(askers) = probes.running.get_mut(&endpoint) {
-            // Two members behind one router have one endpoint, and after a power cut they ask at the same moments.
+            // Two members behind one router have one endpoint, and after a power cut they ask at
+            // the same moments.
             askers.insert(key);
             return;
         }
@@ -95,7 +99,8 @@ impl Peers {
         self.end_probe(ctx, endpoint, |_| found);
     }
 
-    /// Ends a probe, and tells each member that has asked for it what was `found` for its key, if anything.
+    /// Ends a probe, and tells each member that has asked for it what was `found` for its key, if
+    /// anything.
     pub(super) fn end_probe(
         &mut self,
         ctx: &mut EventContext,
@@ -125,7 +130,7 @@ mod tests {
             peers.probe(&mut ctx, PeerId(member.into()), endpoint(9));
         }
         fixture::sent(&mut ctx);
-        peers.dial_failed(&mut ctx, endpoint(9), DialFailure::Silent);
+        peers.on_dial_failed(&mut ctx, endpoint(9), DialFailure::Silent);
         let closed = Message::Addresses(AddressMessage::Probed(endpoint(9), PortState::Closed));
         assert_eq!(fixture::sent(&mut ctx), [(PeerId(2), closed.clone()), (PeerId(3), closed)]);
     }

@@ -1,26 +1,35 @@
-//! How reliable peers have been when we asked them for something, and whom to ask next (`docs/protocol.md` §12).
+//! How reliable peers have been when we asked them for something, and whom to ask next
+//! (`docs/protocol.md` §12).
 //!
-//! A node that is catching up depends on answers, and some peers may want it to stay behind. They never answer; they hang up just
-//! before the deadline, and come back; they answer one question in twenty, or with a single item just before the deadline; they
-//! claim the highest tip so that they are asked first. A node that always asks the peer that looks best is helpless against them,
+//! A node that is catching up depends on answers, and some peers may want it to stay behind. They
+//! never answer; they hang up just before the deadline, and come back; they answer one question in
+//! twenty, or with a single item just before the deadline; they claim the highest tip so that they
+//! are asked first. A node that always asks the peer that looks best is helpless against them,
 //! since they only have to look best.
 //!
-//! So a question goes to a peer *drawn by lot* among all that may have the answer. Each key has a **failure score** that makes it
-//! less likely to be drawn: a key with score `s` is drawn `1 + s` times less often than a key with score 0.
+//! So a question goes to a peer *drawn by lot* among all that may have the answer. Each key has a
+//! **failure score** that makes it less likely to be drawn: a key with score `s` is drawn `1 + s`
+//! times less often than a key with score 0.
 //!
-//! 1. A failure doubles the score and adds 15. It is a failure when an answer is slow, missing or nearly empty, or when the connection
-//!    ends while a question is open. A useful answer takes an eighth of the score away, and 1 more. So a peer that fails once must give
-//!    some ten useful answers before it is drawn as often as the others again.
-//! 2. The score of a member (a registered masternode) belongs to its key and outlives its connection, so reconnecting wins nothing.
-//! 3. Strangers have as many keys as they like. So each begins with the highest score, and is forgotten when it leaves.
+//! 1. A failure doubles the score and adds 15. It is a failure when an answer is slow, missing or
+//!    nearly empty, or when the connection ends while a question is open. A useful answer takes an
+//!    eighth of the score away, and 1 more. So a peer that fails once must give some ten useful
+//!    answers before it is drawn as often as the others again.
+//! 2. The score of a member (a registered masternode) belongs to its key and outlives its
+//!    connection, so reconnecting wins nothing.
+//! 3. Strangers have as many keys as they like. So each begins with the highest score, and is
+//!    forgotten when it leaves.
 //!
-//! Nobody is left out for good: where only strangers or only unreliable peers have the answer, they are asked.
+//! Nobody is left out for good: where only strangers or only unreliable peers have the answer, they
+//! are asked.
 //!
-//! Scores can be manipulated in both directions. A hostile member clears its own with answers that cost it nothing, such as headers
-//! that we know already. And it raises those of honest members by making us ask them for bodies that only it has. So now and then a
-//! draw ignores the scores ([`Lottery`]). Scores make catching up fast, but it must not depend on them.
+//! Scores can be manipulated in both directions. A hostile member clears its own with answers that
+//! cost it nothing, such as headers that we know already. And it raises those of honest members by
+//! making us ask them for bodies that only it has. So now and then a draw ignores the scores
+//! ([`Lottery`]). Scores make catching up fast, but it must not depend on them.
 //!
-//! Bodies come from several peers at once, in an order that uses the scores, too (`Sync::peers_in_asking_order`).
+//! Bodies come from several peers at once, in an order that uses the scores, too
+//! (`Sync::peers_in_asking_order`).
 
 use std::collections::BTreeMap;
 
@@ -32,18 +41,21 @@ use crate::types::key::PublicKey;
 
 /// A failure doubles a peer's score, and then adds this much.
 const FAILURE_PENALTY: u16 = 15;
-/// The score of a stranger, and the most that a member can get: after an outage of our own uplink it must not be
-/// worse to be registered than to be a stranger.
+/// The score of a stranger, and the most that a member can get: after an outage of our own uplink
+/// it must not be worse to be registered than to be a stranger.
 const SCORE_MAX: u16 = 255;
-/// An answer is slow after a quarter of the time that it may take. The peer may just have a slow uplink, so it is not banned; but its
-/// score rises, and others are asked first.
+/// An answer is slow after a quarter of the time that it may take. The peer may just have a slow
+/// uplink, so it is not banned; but its score rises, and others are asked first.
 const SLOW_DIVISOR: u64 = 4;
-/// An answer may take two slots, but not less or more than these bounds. They leave time for the largest answer over a slow uplink.
+/// An answer may take two slots, but not less or more than these bounds. They leave time for the
+/// largest answer over a slow uplink.
 const ANSWER_MIN_MS: u64 = 4_000;
 const ANSWER_MAX_MS: u64 = 15_000;
-/// Once in this many answer timeouts, a draw ignores the scores. It may hit a peer that never answers, which costs one answer time.
+/// Once in this many answer timeouts, a draw ignores the scores. It may hit a peer that never
+/// answers, which costs one answer time.
 const EVEN_DRAW_EVERY: u64 = 4;
-/// How many scores are kept. Only those of members outlive a connection, so the table fills up only after members have left the registry.
+/// How many scores are kept. Only those of members outlive a connection, so the table fills up only
+/// after members have left the registry.
 const KEYS_MAX: usize = REGISTRY_MAX;
 
 /// How long a peer may take to answer when we catch up.
@@ -53,7 +65,7 @@ pub fn answer_ms(slot_ms: u64) -> u64 {
 
 /// The failure scores of peers. Without an entry, a member has 0 and a stranger [`SCORE_MAX`].
 #[derive(Debug, Default)]
-pub struct Reliability {
+pub(crate) struct Reliability {
     scores: BTreeMap<PublicKey, u16>,
 }
 
@@ -155,7 +167,8 @@ impl Peers {
     }
 }
 
-/// Draws whom to ask, for one kind of question. Each kind has its own, so that questions of one kind cannot use up the even draws of another.
+/// Draws whom to ask, for one kind of question. Each kind has its own, so that questions of one
+/// kind cannot use up the even draws of another.
 #[derive(Debug)]
 pub struct Lottery {
     answer_ms: u64,
@@ -169,11 +182,13 @@ impl Lottery {
         Lottery { answer_ms, even_at: Monotonic(0) }
     }
 
-    /// Draws one of the peers that may have the answer: usually by their failure scores, but now and then evenly among the members.
+    /// Draws one of the peers that may have the answer: usually by their failure scores, but now
+    /// and then evenly among the members.
     pub fn draw(&mut self, now: Monotonic, from: &[PeerId], peers: &mut Peers) -> Option<PeerId> {
         let is_member = |id: &&PeerId| peers.get(**id).is_some_and(|peer| peer.masternode);
         let members: Vec<&PeerId> = from.iter().filter(is_member).collect();
-        // With a single member there is nothing to be fair about, and the even draw is kept for when a second one has the answer.
+        // With a single member there is nothing to be fair about, and the even draw is kept for
+        // when a second one has the answer.
         if now < self.even_at || members.len() < 2 {
             return peers.draw(from);
         }

@@ -361,7 +361,7 @@ fn banned_peer_is_refused_until_its_ban_is_over() {
     assert_eq!(test.dialled(100 + BAN_MS + 90_000), [fixture::endpoint(2)]);
     assert_eq!(test.peers.ban_count(), 0);
     test.connect(500_000, 3, 3, false);
-    test.at(500_001, |_, peers, ctx| peers.disconnected(ctx, PeerId(3), Fault::Malformed));
+    test.at(500_001, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(3), Fault::Malformed));
     assert_eq!(test.connect(500_002, 4, 3, false), [(4, ByeReason::Banned)]);
 }
 
@@ -374,7 +374,7 @@ fn failed_dial_is_tried_again_with_growing_delay() {
     assert_eq!(test.dialled(ms), [fixture::endpoint(2)]);
     for failures in 0..30_u32 {
         test.at(ms, |_, peers, ctx| {
-            peers.dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
+            peers.on_dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
         });
         // No member is connected, so the wait ends at 10 s.
         let wait = 500_u64.saturating_mul(1 << failures.min(20)).min(10_000);
@@ -474,11 +474,11 @@ fn clock_counts_as_ahead_when_more_than_half_of_the_dial_list_say_so() {
 #[test]
 fn node_without_a_dial_list_stays_with_those_whom_its_operator_has_named() {
     let mut test = Fixture::new(&[]);
-    assert!(test.peers.is_listening(), "it is alone");
+    assert!(test.peers.can_hear_members(), "it is alone");
     test.peers.set_entry_points(vec![HostPort::Ip(fixture::endpoint(2))]);
-    assert!(!test.peers.is_listening());
+    assert!(!test.peers.can_hear_members());
     test.connect(0, 1, 2, true);
-    assert!(test.peers.is_listening());
+    assert!(test.peers.can_hear_members());
     test.target(&[], 1_000);
     assert_eq!(test.closed(2_000, |_, peers, ctx| peers.tick(ctx)), []);
     test.target(&[3], 3_000);

@@ -1,7 +1,7 @@
 //! Finds out whether the host name in the `public` setting leads to this node.
 //!
-//! Members that are connected do not need the name. So a typing error or an expired account for dynamic DNS would go unnoticed until a
-//! friend cannot join, or until all addresses change.
+//! Members that are connected do not need the name. So a typing error or an expired account for
+//! dynamic DNS would go unnoticed until a friend cannot join, or until all addresses change.
 
 use std::net::IpAddr;
 
@@ -14,11 +14,12 @@ use crate::types::host_port::HostName;
 /// The time between two lookups, and the shorter one after a failure.
 const PAUSE_MS: u64 = 5 * 60_000;
 const RETRY_MS: u64 = 60_000;
-/// A name that has worked may fail this many lookups in a row. Dynamic DNS takes minutes to follow a new address.
+/// A name that has worked may fail this many lookups in a row. Dynamic DNS takes minutes to follow
+/// a new address.
 const FAILURES_ALLOWED: u32 = 15;
 
 /// Checks periodically that our own host name resolves to this node.
-pub struct NameCheck {
+pub(crate) struct NameCheck {
     pub name: HostName,
     /// The result of the last lookup.
     pub ips: Vec<IpAddr>,
@@ -28,12 +29,12 @@ pub struct NameCheck {
 }
 
 impl NameCheck {
-    pub fn new(name: HostName) -> NameCheck {
+    pub(crate) fn new(name: HostName) -> NameCheck {
         NameCheck { name, ips: Vec::new(), asked_at: None, has_worked: false, failures: 0 }
     }
 
     /// Asks the driver to look up our host name, if that is due.
-    pub fn tick(&mut self, now: Monotonic, out: &mut Outbox) {
+    pub(crate) fn tick(&mut self, now: Monotonic, out: &mut Outbox) {
         let pause_ms = if self.failures > 0 { RETRY_MS } else { PAUSE_MS };
         if self.asked_at.is_none_or(|at| now >= at.plus(pause_ms)) {
             self.asked_at = Some(now);
@@ -41,8 +42,9 @@ impl NameCheck {
         }
     }
 
-    /// Compares the addresses of the name with our `own`. The lookup has failed if it found none, or only those of others.
-    pub fn resolved(&mut self, ips: &[IpAddr], own: &[IpAddr]) {
+    /// Compares the addresses of the name with our `own`. The lookup has failed if it found none,
+    /// or only those of others.
+    pub(crate) fn on_resolved(&mut self, ips: &[IpAddr], own: &[IpAddr]) {
         self.ips = ips.to_vec();
         if ips.iter().any(|ip| own.iter().any(|own| is_same_machine(*own, *ip))) {
             (self.has_worked, self.failures) = (true, 0);
@@ -54,7 +56,7 @@ impl NameCheck {
     }
 
     /// What to report to the owner if our host name does not resolve to this node.
-    pub fn wrong_name(&self) -> Option<WrongName> {
+    pub(crate) fn wrong_name(&self) -> Option<WrongName> {
         let allowed = if self.has_worked { FAILURES_ALLOWED } else { 0 };
         (self.failures > allowed).then(|| WrongName {
             name: self.name.as_str().to_owned(),
@@ -68,8 +70,9 @@ fn is_same_machine(own: IpAddr, other: IpAddr) -> bool {
     own == other || own.is_ipv6() && subnet(own) == subnet(other)
 }
 
-/// Whether we can tell that an address of the name is not ours. We cannot before we know our public address of that family. And a private
-/// address says nothing, because the name server at home may give another answer than the one that our friends get.
+/// Whether we can tell that an address of the name is not ours. We cannot before we know our public
+/// address of that family. And a private address says nothing, because the name server at home may
+/// give another answer than the one that our friends get.
 fn can_compare(ip: IpAddr, own: &[IpAddr]) -> bool {
     let is_unknown =
         own.is_empty() || own.iter().any(|it| it.is_ipv4() == ip.is_ipv4() && !is_public(*it));
@@ -87,7 +90,7 @@ mod tests {
         let mut check = NameCheck::new(host.name().unwrap().clone());
         let (ours, other) = (IpAddr::from([11; 4]), IpAddr::from([12; 4]));
         let mut wrong_name = |ips: &[IpAddr]| {
-            check.resolved(ips, &[ours]);
+            check.on_resolved(ips, &[ours]);
             check.wrong_name().map(|it| it.leads_to)
         };
         assert_eq!(wrong_name(&[]), Some(None));

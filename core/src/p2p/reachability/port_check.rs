@@ -1,9 +1,11 @@
 //! Finds out whether our port is open, by asking other members to connect to it.
 //!
-//! Waiting for connections does not tell: in a small network we may have dialled everybody ourselves. The router does not tell either: its
-//! owner may have forwarded the port by hand, or the provider may block it. So we ask up to three members outside our home to *probe* it
-//! (`peers/probes.rs` is their side). They may lie, and their own uplink may be at fault. So the port is open if one of them says so and
-//! a connection did arrive. It is closed if more than half of them say so. Otherwise we do not know.
+//! Waiting for connections does not tell: in a small network we may have dialled everybody
+//! ourselves. The router does not tell either: its owner may have forwarded the port by hand, or
+//! the provider may block it. So we ask up to three members outside our home to *probe* it
+//! (`peers/probes.rs` is their side). They may lie, and their own uplink may be at fault. So the
+//! port is open if one of them says so and a connection did arrive. It is closed if more than half
+//! of them say so. Otherwise we do not know.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,7 +22,8 @@ use crate::types::peer_record::{AddressMessage, PortState};
 
 /// How many members are asked to probe our port in one check.
 const PROBERS: usize = 3;
-/// A member is asked only after it has been connected for this long. By then others are connected, too, and it does not decide alone.
+/// A member is asked only after it has been connected for this long. By then others are connected,
+/// too, and it does not decide alone.
 const CONNECTED_MIN_MS: u64 = 3_000;
 /// How long we wait for the results of the probes.
 const PROBE_TIMEOUT_MS: u64 = 15_000;
@@ -32,7 +35,7 @@ const PAUSE_MIN_MS: u64 = 10_000;
 const PAUSE_MAX_MS: u64 = 5 * 60_000;
 
 /// Checks periodically whether other members can connect to one of our endpoints.
-pub struct PortCheck {
+pub(crate) struct PortCheck {
     pub endpoint: Endpoint,
     /// The result of the last conclusive check.
     pub state: Option<PortState>,
@@ -50,7 +53,7 @@ pub struct PortCheck {
 }
 
 impl PortCheck {
-    pub fn new(endpoint: Endpoint) -> PortCheck {
+    pub(crate) fn new(endpoint: Endpoint) -> PortCheck {
         PortCheck {
             endpoint,
             state: None,
@@ -65,13 +68,13 @@ impl PortCheck {
     }
 
     /// Forgets the last result, and checks again as soon as a member can help.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.answers.clear();
         (self.state, self.pause_ms) = (None, 0);
     }
 
     /// Begins or ends a check, if that is due.
-    pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
         let passed_ms = ctx.now.mono.since(self.asked_at);
         if self.answers.is_empty() {
             if passed_ms >= self.pause_ms {
@@ -83,7 +86,7 @@ impl PortCheck {
     }
 
     /// Records the result of a probe, if we had asked this peer for one.
-    pub fn on_probe_result(&mut self, by: PeerId, found: PortState) {
+    pub(crate) fn on_probe_result(&mut self, by: PeerId, found: PortState) {
         self.answers.entry(by).and_modify(|answer| *answer = Some(found));
     }
 
@@ -102,8 +105,8 @@ impl PortCheck {
 
     /// Whether a peer is a member whose probe would come the way that other members come.
     fn can_probe(&self, peer: &Peer, book: &AddressBook) -> bool {
-        // A relayed member sees only the relay's address, so it tries ours only once in four minutes. Its silence would count against
-        // those that answer.
+        // A relayed member sees only the relay's address, so it tries ours only once in four
+        // minutes. Its silence would count against those that answer.
         let is_direct = peer.direct_endpoint().is_some();
         let Some(key) = peer.key.filter(|_| peer.masternode && is_direct) else { return false };
         let said = book.hosts_of(&key).iter().filter_map(HostPort::endpoint);

@@ -208,8 +208,8 @@ fn each_changed_character_of_a_proof_is_refused() {
     }
 }
 
-/// Each change of the network file that leaves it readable makes it another network, or changes only what people may change: where
-/// founders listen.
+/// Each change of the network file that leaves it readable makes it another network, or changes
+/// only what people may change: where founders listen.
 #[test]
 fn each_changed_character_of_the_network_file_is_refused() {
     let (network, proof) = proof_with(5);

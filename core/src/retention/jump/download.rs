@@ -9,7 +9,7 @@ use crate::types::message::{Message, STATE_PART_BYTES};
 use crate::types::network::Network;
 
 /// The download of a base and its states from one peer.
-pub struct Download {
+pub(crate) struct Download {
     /// The verified links from our root to the seal to jump to.
     pub links: Vec<SignedSeal>,
     /// The height of the last link, and the median of the chain weights that peers report there.
@@ -20,12 +20,12 @@ pub struct Download {
 }
 
 impl Download {
-    pub fn new(links: Vec<SignedSeal>, weight: Option<(Height, u64)>) -> Download {
+    pub(crate) fn new(links: Vec<SignedSeal>, weight: Option<(Height, u64)>) -> Download {
         Download { links, weight, start: None, bytes: Vec::new() }
     }
 
     /// The next request to send, or `None` when the download is complete.
-    pub fn next_request(&self, request: u32) -> Option<Message> {
+    pub(crate) fn next_request(&self, request: u32) -> Option<Message> {
         let Some(start) = &self.start else {
             return Some(Message::WantPast { request, question: PastQuestion::Base });
         };
@@ -33,8 +33,9 @@ impl Download {
         Some(Message::WantState { request, index: start.missing_state()?.index, part })
     }
 
-    /// Takes the base. False if it is of no use: wrong, or of a seal that is too far from the trusted one.
-    pub fn on_base(&mut self, base: &Base, network: &Network) -> bool {
+    /// Takes the base. False if it is of no use: wrong, or of a seal that is too far from the
+    /// trusted one.
+    pub(crate) fn on_base(&mut self, base: &Base, network: &Network) -> bool {
         let Some(trusted) = self.links.last().filter(|_| self.start.is_none()) else {
             return false;
         };
@@ -46,7 +47,7 @@ impl Download {
     }
 
     /// Takes a part of a state. False if it is wrong.
-    pub fn on_state_part(&mut self, bytes_total: u32, part: &[u8]) -> bool {
+    pub(crate) fn on_state_part(&mut self, bytes_total: u32, part: &[u8]) -> bool {
         let total = usize::try_from(bytes_total).unwrap_or(usize::MAX);
         let Some(start) = self.start.as_mut().filter(|_| total <= STATE_BYTES_MAX) else {
             return false;

@@ -1,7 +1,7 @@
 //! Stores the result of a jump in one atomic batch.
 
-use crate::contract::pruned::{self, Fetched, Floor, Gap};
-use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::contract::pruned::{self, Floor, MissingRecords, WriterProgress};
+use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::records::index::RecordIndex;
 use crate::retention::base::PendingBase;
 use crate::retention::old_blocks;
@@ -16,14 +16,14 @@ use crate::types::tx::Tx;
 const SEARCHED_BLOCKS_MAX: usize = 256;
 
 /// The verified result of a jump: the base to start from, and the links that lead to it.
-pub struct Landing {
+pub(crate) struct VerifiedJump {
     pub(super) links: Vec<SignedSeal>,
     pub(super) start: PendingBase,
 }
 
-impl Landing {
+impl VerifiedJump {
     /// The certificate that we trusted, if the new state contradicts the seal that we have adopted.
-    pub fn contradiction(&self, db: &dyn Reader, adopted: &Anchor) -> Option<&Quorum> {
+    pub(crate) fn contradiction(&self, db: &dyn Reader, adopted: &Anchor) -> Option<&Quorum> {
         let keeps = |state: &SealedState| {
             adopted.state.writers.iter().all(|it| state.last_record(&it.public_key) >= it.last)
         };
@@ -33,12 +33,12 @@ impl Landing {
     }
 
     /// Whether the jump leads beyond the seal `index`. The node may have caught up meanwhile.
-    pub fn is_above(&self, index: u64) -> bool {
+    pub(crate) fn is_above(&self, index: u64) -> bool {
         self.start.seal().index > index
     }
 
     /// Drops all that is above the adopted seal, and stores the start.
-    pub fn store(&self, db: &mut Overlay, adopted: &Anchor, index: &RecordIndex) {
+    pub(crate) fn store(&self, db: &mut Overlay, adopted: &Anchor, index: &RecordIndex) {
         let (seal, above) = (self.start.seal(), adopted.checkpoint.height.next());
         let Some(state) = self.start.state() else { return };
         let gap = self.missing_records(db, adopted, state, index);
@@ -51,48 +51,48 @@ impl Landing {
             keys.into_iter().for_each(|key| db.delete(table, key));
         }
         for link in &self.links {
-            pruned::put(db, Extra::Link, &link.index().to_be_bytes(), link);
+            pruned::put(db, RowKind::Link, &link.index().to_be_bytes(), link);
         }
         self.start.store(db);
         let floor = Floor { height: seal.height, seal: seal.index, is_weight_borrowed: true };
-        pruned::put(db, Extra::Floor, &[], &floor);
+        pruned::put(db, RowKind::Floor, &[], &floor);
         if gap.writers.iter().any(|it| it.have < it.all) {
-            pruned::put(db, Extra::Gap, &[], &gap);
+            pruned::put(db, RowKind::MissingRecords, &[], &gap);
         }
     }
 
-    /// The records to fetch. Our last block with records is among them: its path shows that the new history holds our old
-    /// one, and completes the paths of all blocks below it.
+    /// The records to fetch. Our last block with records is among them: its path shows that the new
+    /// history holds our old one, and completes the paths of all blocks below it.
     fn missing_records(
         &self,
         db: &dyn Reader,
         adopted: &Anchor,
         state: &SealedState,
         index: &RecordIndex,
-    ) -> Gap {
+    ) -> MissingRecords {
         let sealed = adopted.checkpoint.height;
-        let mut gap = pruned::get(db, Extra::Gap, &[]).unwrap_or_else(|| {
+        let mut gap = pruned::get(db, RowKind::MissingRecords, &[]).unwrap_or_else(|| {
             let last = last_with_records(db, sealed, index);
             let from = last.as_ref().map_or(Height(1), |(point, _)| point.height);
             let numbers = last.map(|(_, messages)| old_blocks::record_number_ranges(&messages));
             let writers = adopted.state.writers.iter().filter_map(|it| {
                 let first =
                     numbers.as_ref()?.get(&it.public_key).map_or(it.last + 1, |(low, _)| *low);
-                Some(Fetched {
+                Some(WriterProgress {
                     writer: it.public_key,
                     have: first - 1,
                     all: 0,
                     above: Height(from.0 - 1),
                 })
             });
-            Gap { from, until: sealed, writers: writers.collect() }
+            MissingRecords { from, until: sealed, writers: writers.collect() }
         });
         // A new writer has written nothing up to where the gap ended before.
         let above = if gap.writers.is_empty() { Height(0) } else { gap.until };
         let writers = state.writers.iter().map(|it| {
             let known = gap.writers.binary_search_by_key(&it.public_key, |known| known.writer);
-            let new = Fetched { writer: it.public_key, have: 0, all: 0, above };
-            Fetched { all: it.last, ..known.map_or(new, |at| gap.writers[at]) }
+            let new = WriterProgress { writer: it.public_key, have: 0, all: 0, above };
+            WriterProgress { all: it.last, ..known.map_or(new, |at| gap.writers[at]) }
         });
         (gap.writers, gap.until) = (writers.collect(), self.start.seal().height);
         gap

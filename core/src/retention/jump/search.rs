@@ -9,9 +9,10 @@ use crate::types::network::Network;
 use crate::types::seal::Step;
 
 /// The search for verified links from our trusted seal to one peer's newest seal.
-pub struct Search {
+pub(crate) struct Search {
     trusted: Trusted,
-    /// A listed checkpoint above the root. Links must go through it, or through a seal that its voters have signed.
+    /// A listed checkpoint above the root. Links must go through it, or through a seal that its
+    /// voters have signed.
     listed: Option<Checkpoint>,
     /// The seal that the links must reach next: the listed checkpoint's, or the peer's newest.
     goal: Option<SignedSeal>,
@@ -26,7 +27,7 @@ pub struct Search {
 
 /// What a search needs next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SearchStep {
+pub(crate) enum SearchStep {
     /// The peer must be asked for its first link from this seal index on.
     Link(u64),
     /// The signature budget is spent, so the search continues in the next event.
@@ -36,7 +37,7 @@ pub enum SearchStep {
 
 /// Why a search has ended without a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub(crate) enum Failure {
     /// The peer has nothing that follows from our root. It may be on another chain.
     Unconnected,
     /// The peer has sent a certificate that is invalid on every chain.
@@ -44,7 +45,7 @@ pub enum Failure {
 }
 
 impl Search {
-    pub fn new(root: Trusted, network: &Network) -> Search {
+    pub(crate) fn new(root: Trusted, network: &Network) -> Search {
         let listed = network.checkpoints.last().map(|it| it.checkpoint);
         let listed = listed.filter(|it| it.index > root.checkpoint.index);
         Search {
@@ -60,17 +61,17 @@ impl Search {
     }
 
     /// All links, once they reach the peer's newest seal.
-    pub fn links(&self) -> Option<&[SignedSeal]> {
+    pub(crate) fn links(&self) -> Option<&[SignedSeal]> {
         self.is_complete.then_some(&self.links)
     }
 
     /// The peer's newest seal, once verified links reach it.
-    pub fn newest(&self) -> Option<&Trusted> {
+    pub(crate) fn newest(&self) -> Option<&Trusted> {
         self.is_complete.then_some(&self.trusted)
     }
 
     /// Takes the link that was asked for.
-    pub fn receive(&mut self, link: SignedSeal, weight: Option<u64>) -> Result<(), Failure> {
+    pub(crate) fn receive(&mut self, link: SignedSeal, weight: Option<u64>) -> Result<(), Failure> {
         let Some((goal, probe)) = self.goal.as_ref().zip(self.probe.as_mut()) else {
             self.weight = weight;
             // The link for the listed checkpoint may be the peer's newest seal, too.
@@ -95,7 +96,7 @@ impl Search {
     }
 
     /// Verifies links within this event's signature budget, and returns what is needed next.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         ctx: &mut EventContext,
         network: &Network,
@@ -132,9 +133,15 @@ impl Search {
             link.electorate(&self.trusted, network).map_err(|_| Failure::Unconnected)?;
         let most = ctx.budget.left_for(Consumer::Certificates);
         let mut left = most;
-        let counts = (&mut done, &mut left);
         let verified = electorate.check_weight(&link.certificate).and_then(|()| {
-            electorate.verify_some(&link.certificate, Step::Commit, counts, network, verifier)
+            electorate.verify_within_budget(
+                &link.certificate,
+                Step::Commit,
+                &mut done,
+                &mut left,
+                network,
+                verifier,
+            )
         });
         ctx.budget.spend(most - left);
         if !verified.map_err(|_| Failure::Invalid)? {

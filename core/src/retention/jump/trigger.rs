@@ -1,6 +1,7 @@
 //! When a node jumps: it is far behind, or the blocks that it lacks are pruned.
 //!
-//! Peers can claim anything here. That only begins an attempt, and nothing changes before seals have proven it.
+//! Peers can claim anything here. That only begins an attempt, and nothing changes before seals
+//! have proven it.
 
 use crate::blocks::chain::Chain;
 use crate::contract::pruned;
@@ -16,14 +17,14 @@ const STALL_TIMEOUTS: u64 = 3;
 
 /// Why a node jumps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub(crate) enum Cause {
     FarBehind,
     Pruned,
 }
 
 /// Tracks since when each reason to jump has held.
 #[derive(Default)]
-pub struct Trigger {
+pub(crate) struct Trigger {
     far_since: Option<Monotonic>,
     /// Since when a peer has pruned blocks that we lack, and the index of our adopted seal then.
     pruned_since: Option<(Monotonic, u64)>,
@@ -31,7 +32,7 @@ pub struct Trigger {
 
 impl Cause {
     /// The lowest seal index that is worth a jump from the seal `adopted`.
-    pub fn least_index(self, adopted: u64) -> u64 {
+    pub(crate) fn least_index(self, adopted: u64) -> u64 {
         match self {
             Cause::FarBehind => adopted + WALK_SEALS_MAX + 1,
             Cause::Pruned => adopted + 1,
@@ -41,7 +42,7 @@ impl Cause {
 
 impl Trigger {
     /// Returns the present reason to jump, if any, and the earliest time to start.
-    pub fn evaluate(
+    pub(crate) fn evaluate(
         &mut self,
         now: Monotonic,
         chain: &Chain,

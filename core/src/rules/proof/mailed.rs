@@ -1,7 +1,8 @@
 //! Proofs that went through a mail, a chat or an editor.
 //!
-//! These break long lines, quote them, and put a greeting around them. So a proof is read as words: its title, then the names of its
-//! parts, each followed by hex digits in any number of pieces. Nothing is believed for being found: the proof is checked afterwards.
+//! These break long lines, quote them, and put a greeting around them. So a proof is read as words:
+//! its title, then the names of its parts, each followed by hex digits in any number of pieces.
+//! Nothing is believed for being found: the proof is checked afterwards.
 
 use super::{Proof, ProofError, TITLE};
 use crate::types::text::mailed_words;
@@ -51,7 +52,8 @@ impl Proof {
         found.map(|proof| (proof, false)).ok_or(ProofError::Text(error))
     }
 
-    /// The text of the proof in lines so short that no mail breaks them. [`Proof::find`] reads it, and [`Proof::parse`] does not.
+    /// The text of the proof in lines so short that no mail breaks them. [`Proof::find`] reads it,
+    /// and [`Proof::parse`] does not.
     pub fn to_wrapped_text(&self) -> String {
         let mut text = String::new();
         for word in self.to_text().split_whitespace() {

@@ -1,6 +1,7 @@
 //! How a newcomer learns where its request to join stands (`docs/protocol/05-registry.md`).
 //!
-//! Votes are in blocks, and a private network sends a newcomer none. So it asks the members, and they tell it of every change.
+//! Votes are in blocks, and a private network sends a newcomer none. So it asks the members, and
+//! they tell it of every change.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,8 @@ pub enum JoinMessage {
     Ask,
     /// A member answers `Ask`.
     Report(JoinReport),
-    /// A member tells another that its operator has declined the request that was made with this invitation.
+    /// A member tells another that its operator has declined the request that was made with this
+    /// invitation.
     Declined { invitation: PublicKey },
 }
 
@@ -33,7 +35,8 @@ pub struct JoinReport {
     pub name: Option<Name>,
     /// The voters who are for the admission.
     pub yes: Vec<Address>,
-    /// The voters who have declined the request. After a revocation it is the member who had invited.
+    /// The voters who have declined the request. After a revocation it is the member who had
+    /// invited.
     pub no: Vec<Address>,
     /// The voters who have said nothing, while their votes are needed.
     pub waits_for: Vec<Address>,
@@ -41,11 +44,13 @@ pub struct JoinReport {
     pub needed: u16,
     /// Whether the member who had invited has revoked the invitation.
     pub is_revoked: bool,
-    /// When the seal that admits the key is expected. `None` while votes are missing, or no seal can come.
+    /// When the seal that admits the key is expected. `None` while votes are missing, or no seal
+    /// can come.
     pub expected: Option<Timestamp>,
 }
 
-/// How far an admission is. Where members disagree, a newcomer believes the one that reports the later variant.
+/// How far an admission is. Where members disagree, a newcomer believes the one that reports the
+/// later variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -79,7 +84,7 @@ impl JoinMessage {
 }
 
 impl JoinReport {
-    pub(crate) fn at(stage: JoinStage) -> JoinReport {
+    pub(crate) fn with_stage(stage: JoinStage) -> JoinReport {
         JoinReport {
             stage,
             name: None,
@@ -103,7 +108,7 @@ mod tests {
     fn report_that_names_too_many_members_is_refused() {
         let is_read = |count| {
             let no = vec![Address([7; 25]); count];
-            let report = JoinReport { no, ..JoinReport::at(JoinStage::Declined) };
+            let report = JoinReport { no, ..JoinReport::with_stage(JoinStage::Declined) };
             let frame = Extension::Join(JoinMessage::Report(report)).to_frame();
             Extension::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
         };

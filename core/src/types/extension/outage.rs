@@ -1,7 +1,8 @@
 //! What members tell each other about outages (`docs/protocol.md` §21).
 //!
-//! Each member keeps a [`Log`] of what it has seen itself, and gives it to the members that it is connected with. Nobody passes on
-//! the log of another member, so the connection proves who wrote it.
+//! Each member keeps a [`Log`] of what it has seen itself, and gives it to the members that it is
+//! connected with. Nobody passes on the log of another member, so the connection proves who wrote
+//! it.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,8 @@ pub(crate) const LINKS_MAX: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum OutageMessage {
-    /// The digest of the sender's log. It is sent on a new connection, and whenever the log has changed.
+    /// The digest of the sender's log. It is sent on a new connection, and whenever the log has
+    /// changed.
     Offer(Hash),
     /// Asks for the log that was offered.
     Want,
@@ -47,17 +49,19 @@ pub(crate) struct Entry {
 /// What the writer of a log says about a span of time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Fact {
-    /// The writer has started at the end of the span, without a clean stop before. The span begins at the last time at which its
-    /// database shows it running, which may be long before it went off.
+    /// The writer has started at the end of the span, without a clean stop before. The span begins
+    /// at the last time at which its database shows it running, which may be long before it went
+    /// off.
     Off,
     /// The log's writer was shut down cleanly.
     Stopped,
-    /// The writer ran and was connected with no member. `links` are the members whose direct connections it had just lost.
+    /// The writer ran and was connected with no member. `links` are the members whose direct
+    /// connections it had just lost.
     Alone { links: Vec<Address> },
     /// The writer knows nothing about this time.
     Unrecorded,
-    /// The writer missed a member. `was_heard` says that the span begins when the member was last heard, and not merely when the
-    /// writer began to look for it.
+    /// The writer missed a member. `was_heard` says that the span begins when the member was last
+    /// heard, and not merely when the writer began to look for it.
     Missed { member: Address, was_heard: bool, said_goodbye: bool },
     /// The log's writer does not know whether this member was online.
     Unsure { member: Address },

@@ -1,4 +1,5 @@
-//! How two members that cannot reach each other arrange a connection through a third (`docs/protocol.md` §18).
+//! How two members that cannot reach each other arrange a connection through a third
+//! (`docs/protocol.md` §18).
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,8 @@ pub enum RelayMessage {
     Port { is_open: bool },
 }
 
-/// A secret by which a relay pairs two connections. It is good for one pair, and only for a few seconds.
+/// A secret by which a relay pairs two connections. It is good for one pair, and only for a few
+/// seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ticket(Hash);
 

@@ -1,7 +1,9 @@
-//! Turns messages into frames and back: `kind u8 ‖ length u32 ‖ postcard body` (`docs/protocol.md` §11).
+//! Turns messages into frames and back: `kind u8 ‖ length u32 ‖ postcard body`
+//! (`docs/protocol.md` §11).
 //!
-//! The kind comes first, and each kind has a limit. So a frame that is too long is refused before memory is reserved for its
-//! body. Kinds from 64 up may be unknown to a peer: a node skips those that it does not know.
+//! The kind comes first, and each kind has a limit. So a frame that is too long is refused before
+//! memory is reserved for its body. Kinds from 64 up may be unknown to a peer: a node skips those
+//! that it does not know.
 
 use std::fmt;
 
@@ -54,8 +56,8 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
-/// The most bytes that the body of a kind may have. We do not know the limits of later kinds, and skip them up to the usual
-/// limit.
+/// The most bytes that the body of a kind may have. We do not know the limits of later kinds, and
+/// skip them up to the usual limit.
 pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     match kind {
         1..=6 | 8 | 9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => Ok(CONTROL_MAX),
@@ -261,33 +263,14 @@ impl Message {
                 }
                 PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_MAX,
             },
-            Message::Hello(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::WantPast { .. }
-            | Message::Sending(_)
-            | Message::Test(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Intersect { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::Gone { .. }
-            | Message::Vote(_)
-            | Message::WantSeals { .. }
-            | Message::WantState { .. }
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Bye(_) => true,
+            _ => true,
         }
     }
 }
 
 /// Builds a frame of this kind around the canonical bytes of `body`.
 pub(crate) fn encode_frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
-    let mut frame = codec::encode_after(&[kind, 0, 0, 0, 0], body);
+    let mut frame = codec::encode_with_prefix(&[kind, 0, 0, 0, 0], body);
     let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
     frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
     frame

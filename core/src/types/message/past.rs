@@ -1,4 +1,5 @@
-//! What a node asks for to start at the newest seal, and to fetch older blocks afterwards (`docs/protocol/12-sync.md`).
+//! What a node asks for to start at the newest seal, and to fetch older blocks afterwards
+//! (`docs/protocol/12-sync.md`).
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,8 @@ use crate::types::point::SealRef;
 use crate::types::seal::Quorum;
 use crate::types::tx::Tx;
 
-/// The most certificates in a [`Base`]. It has one or two, unless seals came late, and up to two quick seals before each.
+/// The most certificates in a [`Base`]. It has one or two, unless seals came late, and up to two
+/// quick seals before each.
 pub(crate) const BASE_SEALS_MAX: usize = 12;
 /// The most blocks in one answer.
 pub(crate) const OLD_BLOCKS_MAX: usize = 256;
@@ -22,14 +24,16 @@ pub enum PastQuestion {
     Link { from: u64 },
     /// Asks for the data that is needed to start at the peer's newest adopted seal.
     Base,
-    /// Blocks from `from` to `until`: all, or those with records. Their paths lead to the root over the first `size` blocks.
+    /// Blocks from `from` to `until`: all, or those with records. Their paths lead to the root over
+    /// the first `size` blocks.
     Blocks { from: Height, until: Height, size: u64, all: bool },
 }
 
 /// The answer to a [`PastQuestion`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PastAnswer {
-    /// A certificate, all who could sign it, and the weight of the chain at its block if the peer has that.
+    /// A certificate, all who could sign it, and the weight of the chain at its block if the peer
+    /// has that.
     Link {
         certificate: Quorum,
         voters: Vec<Voter>,
@@ -63,12 +67,14 @@ pub struct Base {
 pub struct OldBlock {
     pub(crate) header: SignedHeader,
     pub(crate) messages: Vec<Tx>,
-    /// The weight of the chain here, and the anchor of the round. Nothing proves them, and they are only shown.
+    /// The weight of the chain here, and the anchor of the round. Nothing proves them, and they are
+    /// only shown.
     pub(crate) weight: u64,
     pub(crate) anchor: SealRef,
     /// The block's Merkle path in the history. `None` if its child follows and proves it.
     pub(crate) path: Option<Vec<Hash>>,
-    /// The seal that it names, and the registry there. Each is left out if an earlier block has brought it.
+    /// The seal that it names, and the registry there. Each is left out if an earlier block has
+    /// brought it.
     pub(crate) named: Option<Checkpoint>,
     pub(crate) registry: Option<Vec<Registered>>,
 }

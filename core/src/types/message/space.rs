@@ -1,4 +1,5 @@
-//! What members ask each other for the programs that run beside them (`docs/protocol/20-programs.md`).
+//! What members ask each other for the programs that run beside them
+//! (`docs/protocol/20-programs.md`).
 
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +40,7 @@ pub struct SnapshotPart {
 
 impl SpaceMessage {
     /// Whether this message belongs to a fresh read. Such messages are short and cheap to handle.
-    pub(crate) fn is_of_read(&self) -> bool {
+    pub(crate) fn is_fresh_read(&self) -> bool {
         matches!(self, SpaceMessage::WantIndex { .. } | SpaceMessage::Index { .. })
     }
 }

@@ -3,18 +3,19 @@
 use super::Parameters;
 use super::parameter::RECORD_BYTES_MAX;
 
-/// The largest `voting_rounds`. With it an absent member would lose its vote after more than a year on the main network.
+/// The largest `voting_rounds`. With it an absent member would lose its vote after more than a year
+/// on the main network.
 const VOTING_ROUNDS_MAX: u32 = 10_000;
 
 /// The result of a check: if a value is out of its bounds, its key and the reason.
-pub type BoundsResult = Result<(), (&'static str, String)>;
+pub(crate) type BoundsResult = Result<(), (&'static str, String)>;
 
-pub fn invalid(key: &'static str, why: impl Into<String>) -> BoundsResult {
+pub(crate) fn invalid(key: &'static str, why: impl Into<String>) -> BoundsResult {
     Err((key, why.into()))
 }
 
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.
-pub fn check_parameters(parameters: &Parameters) -> BoundsResult {
+pub(crate) fn check_parameters(parameters: &Parameters) -> BoundsResult {
     if !(1..=1000).contains(&parameters.messages_max) {
         return invalid("parameters.messages_max", "expected 1 to 1000");
     }

@@ -23,11 +23,13 @@ use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::pow::AddressForms;
 
-/// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the rest.
-pub const DEFINITION_BYTES_MAX: usize = REGISTRY_MAX * 55 + 1024;
+/// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the
+/// rest.
+pub(crate) const DEFINITION_BYTES_MAX: usize = REGISTRY_MAX * 55 + 1024;
 /// Longest name of a network, in bytes.
 const NAME_MAX: usize = 32;
-/// The latest origin: the start of the year 10000. Up to there no calculation in milliseconds overflows.
+/// The latest origin: the start of the year 10000. Up to there no calculation in milliseconds
+/// overflows.
 const ORIGIN_MAX: u64 = 253_402_300_800;
 
 /// The file as written, before its bounds are checked.
@@ -60,7 +62,8 @@ struct NetworkFile {
     checkpoint: Vec<listed::Entry>,
 }
 
-/// What all nodes of a network must share. The identity of the network is its hash, so nothing in it can ever change.
+/// What all nodes of a network must share. The identity of the network is its hash, so nothing in
+/// it can ever change.
 #[derive(Serialize, Deserialize)]
 struct Definition {
     name: String,
@@ -80,9 +83,11 @@ struct Definition {
 /// What is wrong with a network file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NetworkError {
-    /// The text is not TOML, or a key is unknown, missing or of the wrong type. `why` is in the words of the parser.
+    /// The text is not TOML, or a key is unknown, missing or of the wrong type. `why` is in the
+    /// words of the parser.
     Syntax { line: Option<usize>, why: String },
-    /// A value is out of its bounds. If the key belongs to a list, `item` is the position in it, from 0.
+    /// A value is out of its bounds. If the key belongs to a list, `item` is the position in it,
+    /// from 0.
     Value { key: &'static str, item: Option<usize>, why: String },
 }
 
@@ -360,8 +365,9 @@ fn check_ledger(file: &NetworkFile) -> BoundsResult {
     Ok(())
 }
 
-/// The ids of `main` and `test` without founders. They take all addresses, although their definitions do not say so: nodes
-/// have stored these ids, and as nothing is sealed without founders, no seal can contradict the rule.
+/// The ids of `main` and `test` without founders. They take all addresses, although their
+/// definitions do not say so: nodes have stored these ids, and as nothing is sealed without
+/// founders, no seal can contradict the rule.
 const IDS_WITHOUT_FOUNDERS: [&str; 2] = [
     "0a3179ffbe7fad3623c96671879e967558fe1ea393134791cd247e89d4f45cb0",
     "43e610d0ec38ca0d2855c88f5aca9fa8c2265498d05d6b626fc24512e4101d2c",
@@ -370,7 +376,7 @@ const IDS_WITHOUT_FOUNDERS: [&str; 2] = [
 /// The table `[ledger]` of a network file, before its values are checked.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LedgerTable {
+pub(crate) struct LedgerTable {
     pub depth: u64,
     pub step: u64,
     pub first_height: u64,
@@ -381,7 +387,7 @@ pub struct LedgerTable {
 
 /// A network's `Source` and `AddressForms` as one value, so that definitions keep their encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DefinedSource {
+pub(crate) enum DefinedSource {
     Members,
     Ledger,
     LedgerWithAllAddresses,

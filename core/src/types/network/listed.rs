@@ -1,10 +1,12 @@
 //! Checkpoints that a network file lists (`docs/protocol.md` §2).
 //!
-//! Such a checkpoint is trusted without any votes, because the operator trusts the file. It is needed in two cases:
+//! Such a checkpoint is trusted without any votes, because the operator trusts the file. It is
+//! needed in two cases:
 //!
-//! - A newcomer cannot know whether old voters still keep their keys safe. Whoever has these keys could certify a false history.
-//! - When more than a third of the voters are gone for good, nobody can seal any more. Then the operators agree on a
-//!   checkpoint that names new voters.
+//! - A newcomer cannot know whether old voters still keep their keys safe. Whoever has these keys
+//!   could certify a false history.
+//! - When more than a third of the voters are gone for good, nobody can seal any more. Then the
+//!   operators agree on a checkpoint that names new voters.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +20,14 @@ use crate::types::clock::Height;
 use crate::types::hash::{BlockHash, Hash};
 
 /// The most checkpoints in one file. That is one each quarter for a century.
-pub const LISTED_MAX: usize = 400;
+pub(crate) const LISTED_MAX: usize = 400;
 
 /// A checkpoint that counts as a certified seal, even if voters have certified another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
     pub checkpoint: Checkpoint,
-    /// New voters in place of those that follow from the chain, sorted by address. They are also the only active members at
-    /// first.
+    /// New voters in place of those that follow from the chain, sorted by address. They are also
+    /// the only active members at first.
     pub voters: Option<Vec<Voter>>,
     /// Parameters that replace the decided ones, to recover from a harmful value. Needs `voters`.
     pub parameters: Option<Parameters>,
@@ -101,8 +103,14 @@ impl Listed {
     }
 }
 
-/// Checks an entry. `before` is the one before it in the file, `first` the first round of the network.
-pub fn check(entry: &Entry, before: Option<&Entry>, first: Round, prefix: u8) -> BoundsResult {
+/// Checks an entry. `before` is the one before it in the file, `first` the first round of the
+/// network.
+pub(crate) fn check(
+    entry: &Entry,
+    before: Option<&Entry>,
+    first: Round,
+    prefix: u8,
+) -> BoundsResult {
     if entry.index == 0 || before.is_some_and(|before| before.index >= entry.index) {
         return invalid("checkpoint.index", "from 1, ascending");
     }

@@ -1,11 +1,12 @@
-//! The parameters that members change by decisions: their numbers, their names, and which values can be decided
-//! (`docs/protocol.md` §2, §5).
+//! The parameters that members change by decisions: their numbers, their names, and which values
+//! can be decided (`docs/protocol.md` §2, §5).
 //!
-//! In ballots and in the sealed state a parameter is a number. So a program can read and count votes for a parameter that only newer
-//! versions know, and comes to the same state as they do.
+//! In ballots and in the sealed state a parameter is a number. So a program can read and count
+//! votes for a parameter that only newer versions know, and comes to the same state as they do.
 //!
-//! A member that votes cannot foresee everything. So the values that can be decided have tighter bounds than those of a network file:
-//! whatever is decided, the next decision must still be possible.
+//! A member that votes cannot foresee everything. So the values that can be decided have tighter
+//! bounds than those of a network file: whatever is decided, the next decision must still be
+//! possible.
 
 use std::ops::RangeInclusive;
 
@@ -105,7 +106,8 @@ impl Parameter {
         }
     }
 
-    /// The values that can be decided on a network with this many members, whose parameters are these at present.
+    /// The values that can be decided on a network with this many members, whose parameters are
+    /// these at present.
     pub fn range(
         self,
         present: &Parameters,
@@ -114,8 +116,8 @@ impl Parameter {
     ) -> RangeInclusive<u64> {
         let range = match self {
             Parameter::MessagesMax => {
-                // A single block must have room for the heartbeat and the ballot of every member. Then members can still decide when only
-                // one block in a round is forged.
+                // A single block must have room for the heartbeat and the ballot of every member.
+                // Then members can still decide when only one block in a round is forged.
                 let of_all = u32::try_from(2 * members).unwrap_or(u32::MAX);
                 let least = of_all.clamp(MESSAGES_FLOOR, MESSAGES_CEILING);
                 least.max(constants.messages_min).max(constants.senders_min)..=MESSAGES_CEILING

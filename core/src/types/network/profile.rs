@@ -1,11 +1,11 @@
-//! What a network is made for, and so which values its members vote for when it goes over to rules 2
-//! (`docs/protocol/19-rules-2.md`).
+//! What a network is made for, and so which values its members vote for when it goes over to rules
+//! 2 (`docs/protocol/19-rules-2.md`).
 
 use super::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 use crate::types::clock::Clock;
 
-/// Begins the line of a network file that names the profile. It is a comment, since release 0.1.0 refuses unknown keys, and
-/// checks proofs with this file.
+/// Begins the line of a network file that names the profile. It is a comment, since release 0.1.0
+/// refuses unknown keys, and checks proofs with this file.
 const LINE_PREFIX: &str = "# Rules 2 for:";
 /// The time from one beat to the next on an idle network of friends or programs.
 const BEAT_INTERVAL_MS: u64 = 30 * 60_000;
@@ -52,7 +52,7 @@ impl Profile {
     }
 
     /// The `beat_rounds` setting of this profile. Deciding on it turns rules 2 on.
-    pub(crate) fn switch(self, clock: &Clock) -> Setting {
+    pub(crate) fn beat_setting(self, clock: &Clock) -> Setting {
         let value = match self {
             Profile::Friends | Profile::Programs => (BEAT_INTERVAL_MS / clock.round_ms()).max(1),
             Profile::Devnet | Profile::Ledger => 1,

@@ -1,8 +1,8 @@
 //! Which rules hold on a network, and in what they differ (`docs/protocol/19-rules-2.md`).
 //!
 //! Only this file knows which version has brought which rule. Other code asks for the rule that it
-//! needs, and keeps no copy of the answer. The version itself matters only for voting on an upgrade,
-//! and for peers that have not made it.
+//! needs, and keeps no copy of the answer. The version itself matters only for voting on an
+//! upgrade, and for peers that have not made it.
 
 use super::parameter::{BEAT_ROUNDS, Setting};
 
@@ -47,7 +47,8 @@ impl RuleSet {
         self >= RuleSet::V2
     }
 
-    /// Whether records can carry calls of programs. They may then be longer, have a larger quota, and be pruned.
+    /// Whether records can carry calls of programs. They may then be longer, have a larger quota,
+    /// and be pruned.
     pub(crate) fn has_program_records(self) -> bool {
         self >= RuleSet::V2
     }

@@ -1,7 +1,8 @@
 //! Bismuth's newer addresses, which begin with `Bis1` (`docs/protocol/05-registry.md`).
 //!
-//! Such an address holds up to 32 bytes, and a registry's entry has room for 28. So the entry has a digest of its text. The
-//! text itself is in the ledger, and [`crate::rules::registry::Registry::text_of`] gives it back.
+//! Such an address holds up to 32 bytes, and a registry's entry has room for 28. So the entry has a
+//! digest of its text. The text itself is in the ledger, and
+//! [`crate::rules::registry::Registry::text_of`] gives it back.
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +32,8 @@ impl AddressForms {
     pub fn read(self, text: &str) -> Option<PowAddress> {
         match self {
             AddressForms::Hex => PowAddress::parse(text),
-            // Coins that are sent to the hex digits of a digest are lost. They must not count for its owner.
+            // Coins that are sent to the hex digits of a digest are lost. They must not count for
+            // its owner.
             AddressForms::All => {
                 PowAddress::parse(text).filter(|it| !it.is_digest()).or_else(|| digest(text))
             }
@@ -60,8 +62,8 @@ impl PowAddress {
     }
 }
 
-/// The digest of a text that Bismuth takes for a `Bis1` address (`address_is_valid` of its library polysign). Bismuth does
-/// not test the checksum, and all must agree with the ledger.
+/// The digest of a text that Bismuth takes for a `Bis1` address (`address_is_valid` of its library
+/// polysign). Bismuth does not test the checksum, and all must agree with the ledger.
 fn digest(text: &str) -> Option<PowAddress> {
     let is_base58 = |byte: u8| byte.is_ascii_alphanumeric() && !b"0OIl".contains(&byte);
     let is_address = matches!(text.len(), 32..=49 | 51..=56)

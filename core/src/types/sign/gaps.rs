@@ -1,12 +1,13 @@
 //! Which slots before the newest signed one are known to be unsigned.
 //!
-//! The simple rule would be: sign only for slots later than the newest signed one. But when the clock of a node is hours
-//! ahead, it signs a block for a slot that is still to come. Once the clock is right again, this rule would keep the key
-//! silent for hours.
+//! The simple rule would be: sign only for slots later than the newest signed one. But when the
+//! clock of a node is hours ahead, it signs a block for a slot that is still to come. Once the
+//! clock is right again, this rule would keep the key silent for hours.
 //!
-//! A complete sign state knows more. When it goes from one signed slot to a later one, nothing was signed in between. It
-//! remembers the newest of these gaps. After the clock is set right, the present lies in such a gap, and the node signs
-//! there. The slots that it signed ahead of time stay taken.
+//! A complete sign state knows more. When it goes from one signed slot to a later one, nothing was
+//! signed in between. It remembers the newest of these gaps. After the clock is set right, the
+//! present lies in such a gap, and the node signs there. The slots that it signed ahead of time
+//! stay taken.
 //!
 //! It is always safe to forget a gap: its slots then count as signed.
 
@@ -14,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::clock::{Round, Slot};
 
-/// This many gaps are remembered. We forget the gap of the present only if the clock jumps ahead more often than this, further each
-/// time.
+/// This many gaps are remembered. We forget the gap of the present only if the clock jumps ahead
+/// more often than this, further each time.
 const GAPS_MAX: usize = 8;
 /// A sentinel that is later than every real slot.
 const END: RoundSlot = (Round(u64::MAX), Slot(u32::MAX));
@@ -34,7 +35,8 @@ pub struct Gap {
 /// The newest ranges of slots for which a key is known to have signed nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Gaps {
-    /// All slots up to this one count as signed, because the key may have been used elsewhere until then.
+    /// All slots up to this one count as signed, because the key may have been used elsewhere until
+    /// then.
     since: Option<RoundSlot>,
     /// The gaps in ascending order, without overlaps. Unused entries are empty gaps, and come last.
     list: [Gap; GAPS_MAX],
@@ -50,8 +52,8 @@ impl Gap {
         self.after.unwrap_or_default() >= self.before
     }
 
-    /// Whether it is as long as a round, wherever that begins. Shorter gaps arise all the time between the slots of a juror, and
-    /// would push out those that matter.
+    /// Whether it is as long as a round, wherever that begins. Shorter gaps arise all the time
+    /// between the slots of a juror, and would push out those that matter.
     fn spans_a_round(&self) -> bool {
         let (round, slot) = self.after.unwrap_or_default();
         (round.next(), slot) <= self.before
@@ -59,8 +61,8 @@ impl Gap {
 }
 
 impl Gaps {
-    /// Takes gaps from an exported document. Returns `None` when no sign state can have held them: they must be in order,
-    /// not empty, and below the newest signed slot.
+    /// Takes gaps from an exported document. Returns `None` when no sign state can have held them:
+    /// they must be in order, not empty, and below the newest signed slot.
     pub fn read(since: Option<RoundSlot>, gaps: &[Gap], newest: Option<RoundSlot>) -> Option<Gaps> {
         let mut end = since;
         for gap in gaps {
@@ -84,7 +86,8 @@ impl Gaps {
 
     /// Whether a slot is known to be unsigned, `newest` being the newest signed one.
     pub fn is_free(&self, newest: Option<RoundSlot>, slot: RoundSlot) -> bool {
-        // This is asked at every event. Nearly always the slot is later than all signed ones, so look at that first.
+        // This is asked at every event. Nearly always the slot is later than all signed ones, so
+        // look at that first.
         self.since.max(newest) < Some(slot)
             || self.free_ranges(newest).any(|gap| gap.contains(slot))
     }
@@ -134,8 +137,8 @@ impl Gaps {
         self.iter().copied().chain([rest])
     }
 
-    /// Keeps the newest of these gaps, which are in order. The one without an end is left out: it follows from the newest
-    /// signature.
+    /// Keeps the newest of these gaps, which are in order. The one without an end is left out: it
+    /// follows from the newest signature.
     fn from_sorted(since: Option<RoundSlot>, gaps: &[Gap]) -> Gaps {
         let real = |gap: &&Gap| !gap.is_empty() && gap.before != END;
         let gaps: Vec<Gap> = gaps.iter().filter(real).copied().collect();

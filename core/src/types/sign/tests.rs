@@ -157,7 +157,8 @@ fn slots_unknown_to_the_state_count_as_signed() {
     assert!(!ahead.is_free(Round(49), Slot(0)) && ahead.is_free(Round(51), Slot(0)));
 }
 
-/// The clock jumps back and forth, and the state is merged with old copies of itself, in random order.
+/// The clock jumps back and forth, and the state is merged with old copies of itself, in random
+/// order.
 #[test]
 fn no_slot_is_ever_signed_twice_however_the_clock_jumps() {
     let mut rng = Rng::from_text("clock jumps");
@@ -173,7 +174,8 @@ fn no_slot_is_ever_signed_twice_however_the_clock_jumps() {
                 1 => now += rng.below(400),
                 2 => now = now.saturating_sub(rng.below(400)).max(1),
                 3 => copies.push(state),
-                // As when an export is imported, or the state is compared with the database: nothing signed is forgotten.
+                // As when an export is imported, or the state is compared with the database:
+                // nothing signed is forgotten.
                 4 => state = state.merged(&copies[rng.index(copies.len())]),
                 5 => {
                     let older = state.closed(Round(now / 10), Slot(0));

@@ -1,5 +1,5 @@
-//! Shows the node signatures of its own key, and checks what it concludes: nothing, that its sign state is incomplete, or that
-//! another node has its key.
+//! Shows the node signatures of its own key, and checks what it concludes: nothing, that its sign
+//! state is incomplete, or that another node has its key.
 
 use std::rc::Rc;
 
@@ -72,7 +72,8 @@ impl Fixture {
         Fixture { network, verifier, double_sign, signed, inputs }
     }
 
-    /// Handles one event at the beginning of a slot: does `act`, and then calls `tick`, as the node does.
+    /// Handles one event at the beginning of a slot: does `act`, and then calls `tick`, as the node
+    /// does.
     fn event(
         &mut self,
         at: (u64, u32),
@@ -225,7 +226,8 @@ fn blocks_that_the_sign_state_covers_change_nothing() {
     for (at, byte) in [((START, 7), 1), ((START, 6), 9), ((START - 1, 18), 1)] {
         assert_eq!(test.hear((START, 8), &test.block(at, byte)), Outcome::default(), "{at:?}");
     }
-    // A different block for the slot of the one that we hold is from another node, however old it is.
+    // A different block for the slot of the one that we hold is from another node, however old it
+    // is.
     let mut test = Fixture::new(SignState::default());
     test.signed.block = Some(test.block_record((START - 2, 7), 1));
     test.look((START, 5));
@@ -245,7 +247,8 @@ fn invalid_foreign_or_untimely_signatures_change_nothing() {
     let other = Fixture::on(fixture::network(3, &[]), &Disk::default(), SignState::default());
     let foreign = other.header(&fixture::key(OWN), (START, 6), 1);
     let of_peer = test.header(&fixture::key(2), (START, 6), 1);
-    // Two are for slots still to come, by the clock of a forger that was ahead. One is for a slot in which nobody forges.
+    // Two are for slots still to come, by the clock of a forger that was ahead. One is for a slot
+    // in which nobody forges.
     let early = test.header(&fixture::key(OWN), (START, 7), 1);
     let last = test.header(&fixture::key(OWN), (u64::MAX, 3), 1);
     let sealing = test.header(&fixture::key(OWN), (START - 1, 19), 1);
@@ -260,8 +263,8 @@ fn invalid_foreign_or_untimely_signatures_change_nothing() {
 #[test]
 fn vote_unknown_to_the_sign_state_is_judged_by_its_position_and_time() {
     let held = with_vote(3, Step::Prepare, 1);
-    // A vote later than the last one that we hold counts as ours from before the start. After two rounds of listening it counts
-    // as that of another node.
+    // A vote later than the last one that we hold counts as ours from before the start. After two
+    // rounds of listening it counts as that of another node.
     let elsewhere = (ProtectionState::Unproven(UnprovenReason::Elsewhere), true);
     let older = (ProtectionState::Unproven(UnprovenReason::Older), false);
     let proven = (ProtectionState::Proven, false);
@@ -371,7 +374,8 @@ fn own_vote_is_found_in_a_certificate() {
 #[test]
 fn heartbeat_that_we_did_not_send_is_from_another_node() {
     for (sent, of, at, stops) in [
-        // The heartbeat of the round in which we started, or of the next one, may be ours from before the start.
+        // The heartbeat of the round in which we started, or of the next one, may be ours from
+        // before the start.
         (None, START, START, false),
         (None, START + 1, START + 1, false),
         (None, START + 2, START + 2, true),

@@ -1,7 +1,8 @@
 //! Finds the slots that we missed because the process was stopped or the machine slept.
 //!
-//! Afterwards it is too late to ask which slots were ours: the chain may have other jurors for these rounds by now, or we can no
-//! longer draw them. So we remember our slots before they come. When we look again, those that the clock has passed were missed.
+//! Afterwards it is too late to ask which slots were ours: the chain may have other jurors for
+//! these rounds by now, or we can no longer draw them. So we remember our slots before they come.
+//! When we look again, those that the clock has passed were missed.
 
 use std::collections::VecDeque;
 
@@ -12,7 +13,7 @@ use crate::types::network::Network;
 
 /// Our slots in this round and the next one, remembered so that we notice if we sleep through them.
 #[derive(Debug, Default)]
-pub struct UpcomingSlots {
+pub(crate) struct UpcomingSlots {
     slots: VecDeque<(Round, Slot)>,
     /// The slot in which the list was last updated.
     at: Option<(Round, Slot)>,
@@ -21,7 +22,7 @@ pub struct UpcomingSlots {
 impl UpcomingSlots {
     /// Updates the list, and returns our slots that have passed since the last call. Call this only
     /// while the clock is trusted: if it has jumped ahead, the skipped slots are still to come.
-    pub fn update(
+    pub(crate) fn update(
         &mut self,
         now: (Round, Slot),
         own: &Address,

@@ -1,8 +1,9 @@
 //! Remembers in which slots a block was needed, whoever their juror was.
 //!
-//! Between beats a juror forges only if a message waits. The chain does not say when that was so, and so cannot tell an idle slot from a
-//! missed one. A node that is connected sees the waiting messages itself. It keeps that in memory only, because an idle node must not
-//! write to its card. Of all other slots it knows nothing.
+//! Between beats a juror forges only if a message waits. The chain does not say when that was so,
+//! and so cannot tell an idle slot from a missed one. A node that is connected sees the waiting
+//! messages itself. It keeps that in memory only, because an idle node must not write to its card.
+//! Of all other slots it knows nothing.
 
 use std::collections::VecDeque;
 
@@ -14,7 +15,7 @@ const RUNS_MAX: usize = 2_048;
 
 /// In which slots a block was needed, as far as this node has seen since its start.
 #[derive(Debug, Default)]
-pub struct NeededBlocks {
+pub(crate) struct NeededBlocks {
     /// The runs of observed slots, oldest first. They do not overlap.
     runs: VecDeque<SlotRun>,
     /// The slot of the last update.
@@ -33,14 +34,14 @@ struct SlotRun {
 
 impl NeededBlocks {
     /// Whether the slot that began at this time needed a block. `None` if we did not see it.
-    pub fn was_needed(&self, start: Timestamp) -> Option<bool> {
+    pub(crate) fn was_needed(&self, start: Timestamp) -> Option<bool> {
         let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
         (run.from <= start).then_some(run.is_needed)
     }
 
     /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
     /// each event and at the end of each slot.
-    pub fn update(&mut self, now: Timestamp, inputs: &ForgeInputs) {
+    pub(crate) fn update(&mut self, now: Timestamp, inputs: &ForgeInputs) {
         let at = inputs.network.clock.at(now);
         if let Some(last) = std::mem::replace(&mut self.at, at).filter(|last| Some(*last) != at) {
             self.record_finished_slots(last, now, inputs);
@@ -62,7 +63,7 @@ impl NeededBlocks {
         while self.runs.back().is_some_and(|run| run.until > from.min(now)) {
             self.runs.pop_back();
         }
-        let (connected, _) = inputs.peers.dial_list_sharing(&chain.tip().point);
+        let (connected, _) = inputs.peers.count_sharing_tip(&chain.tip().point);
         let is_alone = connected == 0 && inputs.peers.dial_list_len() > 0;
         let has_slept = now.since(from) > clock.round_ms();
         if is_alone || has_slept || chain.is_behind() {

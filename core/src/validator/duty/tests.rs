@@ -78,12 +78,12 @@ impl Fixture {
             key: &fixture::key(1),
             distrust: self.distrust,
             signing_blocked: self.signing_blocked,
-            settled: self.settled,
+            has_run_for_a_slot: self.settled,
         };
         let forged = self.duty.tick(&mut ctx, &inputs, &self.signed);
         if let Some(forged) = &forged {
             self.join(&mut ctx, &forged.block);
-            self.duty.settled(&mut ctx, forged, true);
+            self.duty.record_forged(&mut ctx, forged, true);
         }
         let EventContext { db, mut out, .. } = ctx;
         let effects = out.take(db.into_batch());
@@ -410,7 +410,8 @@ fn heartbeat_is_sent_once_at_the_beginning_of_each_round() {
             .filter(|ms| {
                 let wall = network.clock.start_of(Round(round), Slot(0)).plus(*ms);
                 let now = Now { wall, mono: Monotonic(0), synchronised: true };
-                !duty.has_sent(Round(round)) && duty.heartbeat(now, Round(round), network, false)
+                !duty.has_sent_heartbeat(Round(round))
+                    && duty.take_due_heartbeat(now, Round(round), network, false)
             })
             .collect();
         assert_eq!(sent.len(), 1, "round {round}");

@@ -1,4 +1,5 @@
-//! Reads, writes, deletes and watches keys in plain JSON. Keys and values are texts, and base64 only where they are no UTF-8.
+//! Reads, writes, deletes and watches keys in plain JSON. Keys and values are texts, and base64
+//! only where they are no UTF-8.
 
 use hypernode_kv::messages::{
     Compare, CompareTarget, DeleteRangeRequest, Event, EventType, KeyValue, PutRequest, Query,
@@ -8,7 +9,7 @@ use hypernode_kv::{Code, Json, Refusal};
 use serde_json::{Value, json};
 
 use super::options::Options;
-use crate::service::{Right, Service};
+use crate::service::{RequestContext, Service};
 use crate::wire::invalid;
 
 /// The most keys in one answer. Even with the longest values, they fit the store's answer limit.
@@ -20,7 +21,7 @@ const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Answers `GET /v1/kv` with one page of keys.
 pub(super) async fn list(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let (mut key, range_end) =
@@ -42,7 +43,7 @@ pub(super) async fn list(
 /// Reads a range with the options `limit` and `stale`, plus one key to find the next page's start.
 pub(super) async fn range(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     request: RangeRequest,
     mut options: Options,
 ) -> Result<RangeResponse, Refusal> {
@@ -51,7 +52,7 @@ pub(super) async fn range(
     if limit > LIMIT_MAX {
         return Err(options.refusal(format!("limit is 1 to {LIMIT_MAX}")));
     }
-    options.end()?;
+    options.reject_unknown()?;
     let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
     let mut done =
         service.txn(context, RequestOp { request_range, ..RequestOp::default() }.into()).await?;
@@ -78,12 +79,12 @@ pub(super) fn page(
 /// Answers `POST /v1/kv/put`, which sets one key.
 pub(super) async fn put(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let (key, value) = (options.bytes("key")?, options.bytes("value")?);
     let expected = options.number("if_revision", 0)?;
-    options.end()?;
+    options.reject_unknown()?;
     let (key, value) = key.zip(value).ok_or_else(|| {
         invalid(r#"expected a key and a value, such as {"key": "door", "value": "open"}"#)
     })?;
@@ -96,11 +97,11 @@ pub(super) async fn put(
 /// Answers `POST /v1/kv/delete`, which deletes a key or all keys with a prefix.
 pub(super) async fn delete(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let (span, expected) = (take_key_range(&mut options)?, options.number("if_revision", 0)?);
-    options.end()?;
+    options.reject_unknown()?;
     let (key, range_end) = span.ok_or_else(|| invalid("expected a key or a prefix"))?;
     if expected.is_some() && !range_end.is_empty() {
         return Err(invalid("if_revision is for one key, not for a prefix"));
@@ -117,7 +118,7 @@ pub(super) async fn delete(
 /// Runs `step`, unless `expected` is given and is not the revision in which `key` last changed.
 async fn write_if_unchanged(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     key: Vec<u8>,
     expected: Option<i64>,
     step: RequestOp,
@@ -140,16 +141,16 @@ async fn write_if_unchanged(
 /// Answers `GET /v1/kv/changes`, a long poll for the changes from a revision on.
 pub(super) async fn changes(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let (key, range_end) =
         take_key_range(&mut options)?.unwrap_or_else(|| prefix_range(Vec::new()));
     let from = options.number("from", 1)?;
-    options.end()?;
+    options.reject_unknown()?;
     let Some(start_revision) = from else {
         let present =
-            service.read(context.share, Query { fresh: true, ..Query::default() }).await?.revision;
+            service.read(context.permit, Query { fresh: true, ..Query::default() }).await?.revision;
         return Ok(json!({ "changes": [], "next": present + 1 }));
     };
     let watches = vec![WatchCreateRequest {
@@ -158,7 +159,8 @@ pub(super) async fn changes(
         start_revision,
         ..WatchCreateRequest::default()
     }];
-    let mut found = super::look(service, context, Query { watches, ..Query::default() }).await?;
+    let mut found =
+        super::run_query(service, context, Query { watches, ..Query::default() }).await?;
     let news = found.news.pop().unwrap_or_default();
     if news.canceled {
         let message = match news.cancel_reason {

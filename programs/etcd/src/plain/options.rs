@@ -1,4 +1,5 @@
-//! The options of a request, from its query or its JSON body. Each is taken once, and one that is left over is an error.
+//! The options of a request, from its query or its JSON body. Each is taken once, and one that is
+//! left over is an error.
 
 use hypernode_kv::{Code, Json, Refusal};
 use serde_json::{Map, Value};
@@ -17,7 +18,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    pub fn of_query(query: &str) -> Result<Options, Refusal> {
+    pub(crate) fn from_query(query: &str) -> Result<Options, Refusal> {
         let mut options = Options { remaining: Map::new(), known: Vec::new(), is_query: true };
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             if options.remaining.insert(name.to_string(), value.into()).is_some() {
@@ -27,18 +28,18 @@ impl Options {
         Ok(options)
     }
 
-    pub fn of_body(body: &[u8]) -> Result<Options, Refusal> {
+    pub(crate) fn from_body(body: &[u8]) -> Result<Options, Refusal> {
         let remaining =
             parse_object(body)?.into_iter().filter(|(_, value)| !value.is_null()).collect();
         Ok(Options { remaining, known: Vec::new(), is_query: false })
     }
 
-    pub fn refusal(&self, message: String) -> Refusal {
+    pub(crate) fn refusal(&self, message: String) -> Refusal {
         if self.is_query { Refusal { code: BAD_QUERY, message } } else { invalid(message) }
     }
 
     /// Refuses the option `space` if it names another key space than the one that we serve.
-    pub fn check_space(&mut self, ours: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_space(&mut self, ours: &str) -> Result<(), Refusal> {
         match self.take::<String>("space")?.is_none_or(|name| name == ours) {
             true => Ok(()),
             false => Err(Refusal::new(
@@ -48,14 +49,14 @@ impl Options {
         }
     }
 
-    pub fn take<T: Json>(&mut self, name: &str) -> Result<Option<T>, Refusal> {
+    pub(crate) fn take<T: Json>(&mut self, name: &str) -> Result<Option<T>, Refusal> {
         self.known.push(name.to_owned());
         let value = self.remaining.remove(name).map(|value| T::from_json(&value));
         value.transpose().map_err(|why| self.refusal(format!("{name}: {why}")))
     }
 
     /// Takes an integer option, which must be at least `least`.
-    pub fn number(&mut self, name: &str, least: i64) -> Result<Option<i64>, Refusal> {
+    pub(crate) fn number(&mut self, name: &str, least: i64) -> Result<Option<i64>, Refusal> {
         match self.take(name)? {
             Some(number) if number < least => {
                 Err(self.refusal(format!("{name} is {least} or more")))
@@ -65,7 +66,7 @@ impl Options {
     }
 
     /// Takes an option of bytes, given as text under `name` or as base64 under `NAME_base64`.
-    pub fn bytes(&mut self, name: &str) -> Result<Option<Vec<u8>>, Refusal> {
+    pub(crate) fn bytes(&mut self, name: &str) -> Result<Option<Vec<u8>>, Refusal> {
         match (self.take::<String>(name)?, self.take(&format!("{name}_base64"))?) {
             (Some(_), Some(_)) => {
                 Err(self.refusal(format!("{name} and {name}_base64 exclude each other")))
@@ -74,7 +75,7 @@ impl Options {
         }
     }
 
-    pub fn end(self) -> Result<(), Refusal> {
+    pub(crate) fn reject_unknown(self) -> Result<(), Refusal> {
         let unknown = |name: &String| {
             self.refusal(format!(
                 "unknown option {}; the options are {}",

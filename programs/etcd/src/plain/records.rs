@@ -11,19 +11,19 @@ use serde_json::{Value, json};
 
 use super::keys;
 use super::options::Options;
-use crate::service::{Right, Service, in_time};
+use crate::service::{RequestContext, Service, with_timeout};
 use crate::wire::invalid;
 
 /// Answers `POST /v1/kv/records`, which appends a record to a topic.
 pub(super) async fn append(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let key = take_topic_prefix(&mut options)?;
     let content = options.bytes("content")?;
     let wait = options.take::<String>("wait")?;
-    options.end()?;
+    options.reject_unknown()?;
     let value = content.ok_or_else(|| {
         invalid(r#"expected a content, such as {"topic": "door", "content": "open"}"#)
     })?;
@@ -37,7 +37,7 @@ pub(super) async fn append(
             Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
         }
         Some("stored") => Ok(
-            json!({ "revision": null, "number": in_time(service.space.accept(&command, context.key)).await? }),
+            json!({ "revision": null, "number": with_timeout(service.space.accept(&command, context.idempotency_key)).await? }),
         ),
         Some(_) => Err(invalid("wait is sealed or stored")),
     }
@@ -46,7 +46,7 @@ pub(super) async fn append(
 /// Answers `GET /v1/kv/records` with one page of a topic's records.
 pub(super) async fn list(
     service: &Service,
-    context: Right<'_>,
+    context: RequestContext<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let prefix = take_topic_prefix(&mut options)?;

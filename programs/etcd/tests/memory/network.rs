@@ -1,4 +1,5 @@
-//! Members that serve the store on loopback, and share a log in memory instead of a chain. The gateway's tests use this, too.
+//! Members that serve the store on loopback, and share a log in memory instead of a chain. The
+//! gateway's tests use this, too.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};

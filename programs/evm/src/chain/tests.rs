@@ -98,7 +98,8 @@ fn hostile_transactions_fail_by_themselves() {
     with_wallet(|wallet| {
         let blob_proof = wallet.send(Address::with_last_byte(10).into(), 0, &[0; 192]).unwrap();
         assert!(!blob_proof.has_succeeded);
-        // A loop; memory at 4 GiB and at 2^64; a copy of 4 GiB; contracts that make each other without end.
+        // A loop; memory at 4 GiB and at 2^64; a copy of 4 GiB; contracts that make each other
+        // without end.
         let codes: [&[u8]; 5] = [
             &hex!("5b5f56"),
             &hex!("5f64010000000052"),

@@ -26,13 +26,13 @@ struct DryRun<'a, 'b> {
 }
 
 /// Answers `eth_call` with the output that a transaction would return.
-pub fn call(state: &State<'_>, params: &Params) -> RpcResult {
+pub(crate) fn call(state: &State<'_>, params: &Params) -> RpcResult {
     let trial = DryRun::new(state, params, false)?;
     Ok(hex(require_success(trial.run(trial.tx.gas_limit)?)?.into_output().unwrap_or_default()))
 }
 
 /// Searches for the lowest gas limit at which a transaction succeeds, which can exceed its use.
-pub fn estimate_gas(state: &State<'_>, params: &Params) -> RpcResult {
+pub(crate) fn estimate_gas(state: &State<'_>, params: &Params) -> RpcResult {
     let trial = DryRun::new(state, params, true)?;
     let used = require_success(trial.run(trial.tx.gas_limit)?)?.gas_used();
     // Most transactions need what they use or a little more, so the search starts there.

@@ -24,7 +24,7 @@ const POLL_BLOCKS_MAX: u64 = 1_000;
 
 /// Selects logs by block range, address and topics. An empty list matches everything.
 #[derive(Clone, Default)]
-pub struct LogFilter {
+pub(crate) struct LogFilter {
     /// The first block as the client named it: by tag, number or hash.
     from: Value,
     to: Value,
@@ -49,14 +49,14 @@ struct Filter {
 
 /// The filters that clients have installed, by id.
 #[derive(Default)]
-pub struct Filters {
+pub(crate) struct Filters {
     all: BTreeMap<U256, Filter>,
     uses: u64,
 }
 
 impl LogFilter {
     /// Parses the filter object of `eth_getLogs` or `eth_newFilter`.
-    pub fn parse(request: &Value) -> Result<LogFilter, RpcError> {
+    pub(crate) fn parse(request: &Value) -> Result<LogFilter, RpcError> {
         let topics = request["topics"].as_array().into_iter().flatten();
         let topics = topics.map(parse_choices).collect::<Result<Vec<_>, _>>()?;
         if !request.is_object() || topics.len() > 4 {
@@ -79,7 +79,7 @@ impl LogFilter {
     }
 
     /// Returns all matching logs in the filter's block range.
-    pub fn find_all(&self, state: &State<'_>) -> RpcResult {
+    pub(crate) fn find_all(&self, state: &State<'_>) -> RpcResult {
         let (head, from) = (blocks::head(state)?, params::block_number(state, &self.from)?);
         // A client that asks for pruned blocks must not mistake a partial answer for all logs.
         if from.max(1) < head.oldest {
@@ -130,7 +130,7 @@ fn parse_choices<T: std::str::FromStr>(request: &Value) -> Result<Vec<T>, RpcErr
 
 impl Filters {
     /// Uninstalls the filter whose id is the first parameter, and returns whether it existed.
-    pub fn remove(&mut self, params: &Params) -> Result<bool, RpcError> {
+    pub(crate) fn remove(&mut self, params: &Params) -> Result<bool, RpcError> {
         Ok(self.all.remove(&params.read(0)?).is_some())
     }
 

@@ -11,23 +11,23 @@ use crate::blocks::{self, Block};
 use crate::world::{PAST_BLOCKS, World};
 
 /// The positional parameters of a request.
-pub struct Params(pub Vec<Value>);
+pub(crate) struct Params(pub Vec<Value>);
 
 impl Params {
     /// The parameter at `index`, or null if it was omitted.
-    pub fn at(&self, index: usize) -> &Value {
+    pub(crate) fn at(&self, index: usize) -> &Value {
         self.0.get(index).unwrap_or(&Value::Null)
     }
 
     /// Parses a required parameter.
-    pub fn read<T: FromStr>(&self, index: usize) -> Result<T, RpcError> {
+    pub(crate) fn read<T: FromStr>(&self, index: usize) -> Result<T, RpcError> {
         optional(self.at(index))?
             .ok_or_else(|| invalid(format_args!("parameter {} is missing", index + 1)))
     }
 }
 
 /// Parses a number, an address, a hash or bytes. Null gives `None`.
-pub fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError> {
+pub(crate) fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError> {
     let text = match value {
         Value::Null => return Ok(None),
         Value::String(text) => text.clone(),
@@ -45,12 +45,12 @@ pub fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError> {
 }
 
 /// Parses an optional number, which saturates at `u64::MAX`.
-pub fn optional_u64(value: &Value) -> Result<Option<u64>, RpcError> {
+pub(crate) fn optional_u64(value: &Value) -> Result<Option<u64>, RpcError> {
     Ok(optional::<U256>(value)?.map(|it| it.saturating_to()))
 }
 
 /// Resolves a block tag, number or hash. Every block is final, so most tags mean the newest.
-pub fn block_number(state: &State<'_>, name: &Value) -> Result<u64, RpcError> {
+pub(crate) fn block_number(state: &State<'_>, name: &Value) -> Result<u64, RpcError> {
     let name = name.get("blockNumber").or(name.get("blockHash")).unwrap_or(name);
     Ok(match name.as_str() {
         _ if name.is_null() => blocks::head(state)?.newest,
@@ -76,7 +76,7 @@ fn block_by_hash(state: &State<'_>, hash: &Value) -> Result<Option<Block>, RpcEr
 }
 
 /// The state after the block that is named, and that block.
-pub fn world_at<'a, 'b>(
+pub(crate) fn world_at<'a, 'b>(
     state: &'a State<'b>,
     name: &Value,
 ) -> Result<(World<'a, 'b>, Block), RpcError> {
@@ -90,6 +90,6 @@ pub fn world_at<'a, 'b>(
     Ok((World { state, block: (wanted < newest).then_some(wanted) }, block))
 }
 
-pub fn invalid(why: impl std::fmt::Display) -> RpcError {
+pub(crate) fn invalid(why: impl std::fmt::Display) -> RpcError {
     RpcError::new(Code::InvalidParams, format_args!("invalid params: {why}"))
 }

@@ -16,10 +16,10 @@ const FEE_BLOCKS_MAX: u64 = 1_024;
 const PERCENTILES_MAX: usize = 100;
 
 /// A function that answers one read-only method.
-pub type ReadMethod = fn(&State<'_>, &Params) -> RpcResult;
+pub(crate) type ReadMethod = fn(&State<'_>, &Params) -> RpcResult;
 
 /// Looks up a read-only method by its JSON-RPC name.
-pub fn method(name: &str) -> Option<ReadMethod> {
+pub(crate) fn method(name: &str) -> Option<ReadMethod> {
     Some(match name {
         "eth_chainId" => |state, _| Ok(quantity(blocks::head(state)?.chain_id)),
         "net_version" => |state, _| Ok(blocks::head(state)?.chain_id.to_string().into()),

@@ -10,17 +10,17 @@ use serde_json::{Value, json};
 use crate::blocks::Block;
 
 /// Encodes bytes as a hex string that begins with `0x`.
-pub fn hex(bytes: impl AsRef<[u8]>) -> Value {
+pub(crate) fn hex(bytes: impl AsRef<[u8]>) -> Value {
     alloy_primitives::hex::encode_prefixed(bytes).into()
 }
 
 /// Encodes a number as a JSON-RPC quantity: hex with `0x`, without leading zeros.
-pub fn quantity(number: impl LowerHex) -> Value {
+pub(crate) fn quantity(number: impl LowerHex) -> Value {
     format!("{number:#x}").into()
 }
 
 /// Renders a block, with its full transaction if `is_full`, and otherwise with only its hash.
-pub fn block(block: &Block, is_full: bool) -> Value {
+pub(crate) fn block(block: &Block, is_full: bool) -> Value {
     let header = block.header();
     let shown = |tx: TxEnvelope| if is_full { transaction(block) } else { hex(tx.tx_hash()) };
     json!({
@@ -38,7 +38,7 @@ pub fn block(block: &Block, is_full: bool) -> Value {
 }
 
 /// The transaction of a block; null if it has none.
-pub fn transaction(block: &Block) -> Value {
+pub(crate) fn transaction(block: &Block) -> Value {
     let Some(tx) = block.transaction() else { return Value::Null };
     let signature = tx.signature();
     let (parity, kind) = (u128::from(signature.v()), u8::from(tx.tx_type()));
@@ -66,7 +66,7 @@ pub fn transaction(block: &Block) -> Value {
 }
 
 /// The receipt of a block's transaction; null if it has none.
-pub fn receipt(block: &Block) -> Value {
+pub(crate) fn receipt(block: &Block) -> Value {
     let Some(tx) = block.transaction() else { return Value::Null };
     json!({
         "transactionHash": hex(tx.tx_hash()), "type": quantity(u8::from(tx.tx_type())), "from": hex(block.sender), "to": tx.to().map(hex),
@@ -79,7 +79,7 @@ pub fn receipt(block: &Block) -> Value {
 }
 
 /// Renders the logs of a block that pass `is_wanted`.
-pub fn logs(block: &Block, is_wanted: impl Fn(&Log) -> bool) -> Vec<Value> {
+pub(crate) fn logs(block: &Block, is_wanted: impl Fn(&Log) -> bool) -> Vec<Value> {
     let mut hash = None;
     let shown = |(index, log): (usize, &Log)| {
         json!({

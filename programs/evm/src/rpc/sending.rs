@@ -1,7 +1,7 @@
 //! `eth_sendRawTransaction`. It answers when the transaction is final.
 //!
-//! There is no pool of transactions. But a wallet may send several at once, and they may overtake each other. So one whose nonce
-//! is too high waits a moment for those before it.
+//! There is no pool of transactions. But a wallet may send several at once, and they may overtake
+//! each other. So one whose nonce is too high waits a moment for those before it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const RESEND_WINDOW: u64 = 16;
 
 /// The transactions of this server that are not final yet.
 #[derive(Default)]
-pub struct PendingNonces {
+pub(crate) struct PendingNonces {
     /// For each sender: how many transactions await their seal, and the nonce after the highest.
     in_flight: BTreeMap<Address, (u32, u64)>,
     /// Wakes the transactions, by sender and nonce, that wait for the previous nonce to be sent.

@@ -216,7 +216,8 @@ fn put(key: Vec<u8>, bytes: usize, lease: i64) -> Vec<u8> {
     Command { put, ..Command::default() }.encode_to_vec()
 }
 
-/// A mark, a compaction, or a transaction on a few keys. Some of those are refused after they have changed many rows.
+/// A mark, a compaction, or a transaction on a few keys. Some of those are refused after they have
+/// changed many rows.
 fn any_entry(rng: &mut Rng) -> Entry {
     let key = |number: u64| format!("k{number:02}").into_bytes();
     let (from, count) = (rng.below(60), 1 + rng.below(12));

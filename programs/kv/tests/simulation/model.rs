@@ -1,4 +1,5 @@
-//! The store as a plain map. It takes from the real one only whether a call was done, and which way a transaction went.
+//! The store as a plain map. It takes from the real one only whether a call was done, and which way
+//! a transaction went.
 
 use std::collections::BTreeMap;
 

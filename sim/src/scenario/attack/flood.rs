@@ -1,5 +1,6 @@
-//! Members that sign twice on purpose, for many rounds, and show all the evidence at once (`docs/protocol.md` §7): it costs them
-//! nothing more than their tickets, and could keep the heartbeats of others out of the mempools and out of the blocks.
+//! Members that sign twice on purpose, for many rounds, and show all the evidence at once
+//! (`docs/protocol.md` §7): it costs them nothing more than their tickets, and could keep the
+//! heartbeats of others out of the mempools and out of the blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

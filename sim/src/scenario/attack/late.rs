@@ -1,5 +1,5 @@
-//! A block withheld until its round is sealed without it (`docs/protocol.md` §8): a seal closes its round, and whoever
-//! shows or relays such a block is not to blame.
+//! A block withheld until its round is sealed without it (`docs/protocol.md` §8): a seal closes its
+//! round, and whoever shows or relays such a block is not to blame.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,5 +1,5 @@
-//! A private block proposed by its forger (`docs/protocol.md` §10): if voters accepted any valid proposal, one turn to
-//! propose would be enough to have it sealed.
+//! A private block proposed by its forger (`docs/protocol.md` §10): if voters accepted any valid
+//! proposal, one turn to propose would be enough to have it sealed.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -176,8 +176,8 @@ impl Script for PrivateProposer {
     }
 }
 
-/// Seven members, each forging one block of a round. The first proposer keeps its blocks to itself, while at least two
-/// others forge beside each, and proposes them when it is its turn.
+/// Seven members, each forging one block of a round. The first proposer keeps its blocks to itself,
+/// while at least two others forge beside each, and proposes them when it is its turn.
 pub fn private_block(seed: &str) -> PrivateBlocks {
     let spec = runner::spec(7, 7);
     let participants = runner::participants(seed, &spec, |participants| {

@@ -1,5 +1,5 @@
-//! Two ways to abuse records (`docs/protocol.md` §7): one member writes as much as it may, or a third of the members tries to keep the
-//! records of another out of the chain.
+//! Two ways to abuse records (`docs/protocol.md` §7): one member writes as much as it may, or a
+//! third of the members tries to keep the records of another out of the chain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,13 +65,15 @@ pub struct Censored {
     /// For each record, the round in which it was submitted, and the round of the block that
     /// finally includes it.
     pub records: Vec<(Round, Option<Round>)>,
-    /// The rounds in which more of the jurors were honest than hostile. A juror with several slots counts once.
+    /// The rounds in which more of the jurors were honest than hostile. A juror with several slots
+    /// counts once.
     pub honest_rounds: BTreeSet<Round>,
     pub violations: Vec<Violation>,
 }
 
-/// Takes no message and no block from honest members, unless a seal forces it to. So the attackers build a fork of their own in each round,
-/// without the records. If that fork is the better one, honest members follow it.
+/// Takes no message and no block from honest members, unless a seal forces it to. So the attackers
+/// build a fork of their own in each round, without the records. If that fork is the better one,
+/// honest members follow it.
 struct Censor {
     attackers: usize,
 }

@@ -1,5 +1,6 @@
-//! Voters just below a third that let every second seal fail as often as they can (`docs/protocol.md` §10): each view whose proposer
-//! is one of them is lost, and the seal has to come in a later one.
+//! Voters just below a third that let every second seal fail as often as they can
+//! (`docs/protocol.md` §10): each view whose proposer is one of them is lost, and the seal has to
+//! come in a later one.
 
 use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::key::PublicKey;
@@ -22,7 +23,8 @@ pub enum Trick {
 #[derive(Debug)]
 pub struct Sabotage {
     pub rounds: u64,
-    /// Rounds that all honest members had sealed before the forging slots of the next one were half over.
+    /// Rounds that all honest members had sealed before the forging slots of the next one were half
+    /// over.
     pub sealed: u64,
     /// The longest time from the end of a round's forging slots until all honest members had sealed
     /// it.

@@ -1,8 +1,10 @@
-//! Masternodes that try to keep the heartbeats of others from spreading (`docs/protocol.md` §11): whoever is not heard in
-//! blocks loses first its tickets and then its vote, so silencing others is a way to take the network.
+//! Masternodes that try to keep the heartbeats of others from spreading (`docs/protocol.md` §11):
+//! whoever is not heard in blocks loses first its tickets and then its vote, so silencing others is
+//! a way to take the network.
 //!
-//! The attackers are registered and forge like everybody. They pass on no message of others, and use announcements, which
-//! cost them nothing, to have honest nodes wait for bodies that never come.
+//! The attackers are registered and forge like everybody. They pass on no message of others, and
+//! use announcements, which cost them nothing, to have honest nodes wait for bodies that never
+//! come.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +22,8 @@ use crate::world::World;
 
 /// The attack begins before this round.
 const FIRST_ROUND: u64 = 2;
-/// Frames with made-up ids that each honest peer gets at first: as many ids as a registry has members.
+/// Frames with made-up ids that each honest peer gets at first: as many ids as a registry has
+/// members.
 const FRAMES_AT_FIRST: usize = 64;
 /// The frames of made-up ids that each honest peer gets after every pause.
 const FRAMES_MORE: usize = 10;

@@ -1,5 +1,6 @@
-//! A private chain of a fifth of the members while seals stall for 200 rounds (`docs/protocol.md` §6, §9): plans come from the
-//! last seal, so it draws no more slots than were its own, and the chain of the others stays the better one.
+//! A private chain of a fifth of the members while seals stall for 200 rounds
+//! (`docs/protocol.md` §6, §9): plans come from the last seal, so it draws no more slots than were
+//! its own, and the chain of the others stays the better one.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -239,7 +240,8 @@ fn anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
     tips.map(|tip| world.checks.oracle.anchor(&tip, round)).collect()
 }
 
-/// One in five members forges in private, as many withhold their votes for 200 rounds; then the private chain is shown.
+/// One in five members forges in private, as many withhold their votes for 200 rounds; then the
+/// private chain is shown.
 pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let mut spec = runner::spec(nodes, 4);
     // Short slots keep 200 rounds fast. The long activity window keeps the private forgers in the

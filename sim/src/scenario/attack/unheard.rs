@@ -1,8 +1,10 @@
-//! Some members keep the messages of others out of all blocks, and wait for them to lose their vote.
+//! Some members keep the messages of others out of all blocks, and wait for them to lose their
+//! vote.
 //!
-//! How the attacker silences them does not matter here: what an honest victim announces simply never leaves it. Blocks
-//! and votes travel as ever, so rounds go on and are sealed, and only the rule for who votes (`docs/protocol.md` §6)
-//! stands between the attackers and the network. The attackers take no messages of others into their own blocks.
+//! How the attacker silences them does not matter here: what an honest victim announces simply
+//! never leaves it. Blocks and votes travel as ever, so rounds go on and are sealed, and only the
+//! rule for who votes (`docs/protocol.md` §6) stands between the attackers and the network. The
+//! attackers take no messages of others into their own blocks.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -1,5 +1,6 @@
-//! A clock that is hours ahead for a while: the host may sign a block of a slot that is still to come, and has to go on
-//! signing in the present once the clock is right again, never twice for one slot.
+//! A clock that is hours ahead for a while: the host may sign a block of a slot that is still to
+//! come, and has to go on signing in the present once the clock is right again, never twice for one
+//! slot.
 
 use hypernode_core::contract::tables::{DutyRecord, Table, parse, parse_duty_key};
 use hypernode_core::types::clock::Round;
@@ -101,7 +102,8 @@ mod tests {
         world.run_until(world.now + 2 * round_ms(&world));
         assert_eq!(health(&world), (Health::Degraded, vec!["sealed_ahead".to_owned()]));
 
-        // The way out when that time is too far away: a copy of the database from before, and a listed checkpoint.
+        // The way out when that time is too far away: a copy of the database from before, and a
+        // listed checkpoint.
         world.switch_off(HOST);
         world.hosts[HOST].disk.restore();
         world.start_at(HOST, world.now);
@@ -115,8 +117,8 @@ mod tests {
     /// The round that `prepared_ahead` leaves prepared.
     const PREPARED: Round = Round(AHEAD_ROUND + 10);
 
-    /// A lone founder with its clock ahead loses its power between the prepare and the commit, and comes back with the right time.
-    /// Three rounds pass. Seed 20869 leads to this situation.
+    /// A lone founder with its clock ahead loses its power between the prepare and the commit, and
+    /// comes back with the right time. Three rounds pass. Seed 20869 leads to this situation.
     fn prepared_ahead() -> World {
         let mut world = honest_network("prepared ahead", &small(1));
         let ahead_ms =

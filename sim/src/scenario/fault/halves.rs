@@ -1,5 +1,6 @@
-//! Two halves that learn a seal at different times: one has its certificate, the other goes on without it. Their blocks
-//! name different seals, so the anchors of later rounds differ, until they hear each other again.
+//! Two halves that learn a seal at different times: one has its certificate, the other goes on
+//! without it. Their blocks name different seals, so the anchors of later rounds differ, until they
+//! hear each other again.
 
 use std::collections::BTreeSet;
 

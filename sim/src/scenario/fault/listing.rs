@@ -1,8 +1,10 @@
-//! Operators list a checkpoint after a history that the seed draws (`docs/operate/recovery.md`, "When voters are gone for good").
+//! Operators list a checkpoint after a history that the seed draws (`docs/operate/recovery.md`,
+//! "When voters are gone for good").
 //!
-//! `recovery.rs` goes through these steps once, in a network that is otherwise well. But operators take them when things have gone
-//! wrong: their chains have empty rounds and forks, and they may choose any round that is not sealed. A drawn plan of faults comes to
-//! a listed checkpoint very seldom, so here every run has one.
+//! `recovery.rs` goes through these steps once, in a network that is otherwise well. But operators
+//! take them when things have gone wrong: their chains have empty rounds and forks, and they may
+//! choose any round that is not sealed. A drawn plan of faults comes to a listed checkpoint very
+//! seldom, so here every run has one.
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;
@@ -51,7 +53,8 @@ pub fn after_mishaps(seed: &str) -> Vec<Violation> {
     world.checks.violations
 }
 
-/// For up to three rounds, some hosts are off, or cut off from the others. Then all is well for up to two rounds.
+/// For up to three rounds, some hosts are off, or cut off from the others. Then all is well for up
+/// to two rounds.
 fn disrupt(world: &mut World, stay: usize, rng: &mut Rng) {
     let all = rng.one_in(3);
     let hit: Vec<usize> = (0..stay).filter(|_| all || rng.one_in(2)).collect();
@@ -80,8 +83,8 @@ fn choose_checkpoint(world: &World, rng: &mut Rng) -> Listed {
     listed.expect("those who stay have forged since")
 }
 
-/// A host restarts with the new file. It may lose its power while it takes the checkpoint in. Any but host 0 may begin with a new
-/// database; host 0 may be the only one that has the listed block.
+/// A host restarts with the new file. It may lose its power while it takes the checkpoint in. Any
+/// but host 0 may begin with a new database; host 0 may be the only one that has the listed block.
 fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
     if host > 0 && rng.one_in(4) {
         world.switch_off(host);

@@ -1,5 +1,5 @@
-//! Power cuts around the commit: a voter that has locked a value must come back with its lock, whatever effect of the
-//! commit was its last.
+//! Power cuts around the commit: a voter that has locked a value must come back with its lock,
+//! whatever effect of the commit was its last.
 
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
@@ -20,8 +20,8 @@ const ROUND: u64 = 1;
 pub enum Cut {
     /// Everybody, for less than a slot.
     All,
-    /// More than a third, for more than a round, while the others have heard of no prepare but their own: they go on
-    /// forging, and the end of their chain is not what is locked.
+    /// More than a third, for more than a round, while the others have heard of no prepare but
+    /// their own: they go on forging, and the end of their chain is not what is locked.
     Third,
 }
 

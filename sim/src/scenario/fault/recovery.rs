@@ -1,6 +1,6 @@
-//! More than a third of the voters is gone for good: a checkpoint with new voters in the network file brings sealing back.
-//! If the old voters return without that file, the hosts that have it must ignore what they
-//! certify.
+//! More than a third of the voters is gone for good: a checkpoint with new voters in the network
+//! file brings sealing back. If the old voters return without that file, the hosts that have it
+//! must ignore what they certify.
 
 use hypernode_core::finality::halt::{self, HaltReason};
 use hypernode_core::types::checkpoint::Checkpoint;

@@ -1,9 +1,9 @@
-//! A PoW ledger that registers and unregisters masternodes at random, and reaches some nodes late or never, while all
-//! machines run (`docs/protocol.md` §5, §6): every round has blocks and is sealed, whoever is registered. Now and then the members void
-//! one of them, or take that back.
+//! A PoW ledger that registers and unregisters masternodes at random, and reaches some nodes late
+//! or never, while all machines run (`docs/protocol.md` §5, §6): every round has blocks and is
+//! sealed, whoever is registered. Now and then the members void one of them, or take that back.
 //!
-//! All members are founders, so that their nodes run from the start. The ledger begins with nobody: the first one who
-//! registers there drops all others from the registry.
+//! All members are founders, so that their nodes run from the start. The ledger begins with nobody:
+//! the first one who registers there drops all others from the registry.
 
 use std::rc::Rc;
 
@@ -60,7 +60,8 @@ impl Ledger {
         Ledger { registry, blocks: Vec::new(), rng, participants }
     }
 
-    /// Mines the next block: the first brings the collateral, in later ones masternodes come and go.
+    /// Mines the next block: the first brings the collateral, in later ones masternodes come and
+    /// go.
     fn mine(&mut self) {
         let height = self.blocks.len() as u64 + 1;
         let nodes = self.participants.nodes;

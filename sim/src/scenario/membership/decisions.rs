@@ -1,8 +1,9 @@
-//! Members who drop and admit each other and change parameters by votes at random, while all machines run (`docs/protocol.md` §5): all
-//! have the same registry and parameters at each seal, and the network always goes on.
+//! Members who drop and admit each other and change parameters by votes at random, while all
+//! machines run (`docs/protocol.md` §5): all have the same registry and parameters at each seal,
+//! and the network always goes on.
 //!
-//! All hosts are founders, so that their nodes run from the start. Up to a third of the weight votes for what it likes; the others
-//! agree on something in most rounds.
+//! All hosts are founders, so that their nodes run from the start. Up to a third of the weight
+//! votes for what it likes; the others agree on something in most rounds.
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;

@@ -1,5 +1,6 @@
-//! Members whose addresses change and whose ports are closed, and hostile members that lie about both (`docs/protocol.md` §18). A test says
-//! what happens, and looks at who is connected and what was dialled.
+//! Members whose addresses change and whose ports are closed, and hostile members that lie about
+//! both (`docs/protocol.md` §18). A test says what happens, and looks at who is connected and what
+//! was dialled.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -272,7 +272,8 @@ fn request_that_nobody_decides_on_is_told_as_expired() {
 #[test]
 fn no_time_is_promised_while_too_few_voters_run() {
     let mut village = Village::running("few", 4, 2);
-    // Votes at the end of a round share the ballots of the next. Its seal admits one newcomer, and the other has to wait.
+    // Votes at the end of a round share the ballots of the next. Its seal admits one newcomer, and
+    // the other has to wait.
     village.world.run_until(village.world.start_of(7) - 5 * SECOND_MS);
     for host in 4..6 {
         (0..3).for_each(|voter| village.vote(voter, host, true));

@@ -1,4 +1,5 @@
-//! Members test each other while one or two of them are broken or hostile (`docs/protocol.md` §17). What do the figures show then?
+//! Members test each other while one or two of them are broken or hostile (`docs/protocol.md` §17).
+//! What do the figures show then?
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -142,7 +143,8 @@ pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u
     Tested { figures, answers: answers.collect(), violations: world.checks.violations }
 }
 
-/// A host reports this outcome for everybody whom it had to test. If that is praise, it also reports that it has passed its own tests.
+/// A host reports this outcome for everybody whom it had to test. If that is praise, it also
+/// reports that it has passed its own tests.
 fn submit_false_reports(world: &mut World, host: usize, round: Round, of_others: Outcome) {
     world.submit_reports(host, round, |role| match role {
         TestRole::Tester => Some((of_others, 1)),

@@ -1,5 +1,6 @@
-//! Members decide on a parameter that the program of one of them does not know (`docs/protocol.md` §2). It says so in time, signs
-//! nothing from the first round on that has the parameter, blames nobody, and goes on by itself once it is updated.
+//! Members decide on a parameter that the program of one of them does not know
+//! (`docs/protocol.md` §2). It says so in time, signs nothing from the first round on that has the
+//! parameter, blames nobody, and goes on by itself once it is updated.
 
 use std::rc::Rc;
 
@@ -16,8 +17,8 @@ use crate::world::World;
 const HOSTS: usize = 5;
 /// Host 0 has the old program.
 const OLD_HOST: usize = 0;
-/// The round in which the others vote. Its seal carries out the decision, blocks of the next round name that seal, and so the round
-/// after that is the first one with the parameter.
+/// The round in which the others vote. Its seal carries out the decision, blocks of the next round
+/// name that seal, and so the round after that is the first one with the parameter.
 const VOTE_ROUND: u64 = 1;
 const FIRST_ROUND: u64 = VOTE_ROUND + 2;
 /// The round in the middle of which the old program is updated.

@@ -1,6 +1,6 @@
-//! A registry that some of the voters do not know yet and others are not in, while a tenth of them is silent
-//! (`docs/protocol.md` §5): seals come round after round, with the new registry as soon as enough know it, and with the
-//! present one until then.
+//! A registry that some of the voters do not know yet and others are not in, while a tenth of them
+//! is silent (`docs/protocol.md` §5): seals come round after round, with the new registry as soon
+//! as enough know it, and with the present one until then.
 
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::sealable;

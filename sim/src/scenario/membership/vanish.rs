@@ -1,5 +1,5 @@
-//! A member loses its power, and gets it back. Then the network is cut in two for two minutes. Who notices, how soon, and who is called away wrongly
-//! (`docs/protocol.md` §15)?
+//! A member loses its power, and gets it back. Then the network is cut in two for two minutes. Who
+//! notices, how soon, and who is called away wrongly (`docs/protocol.md` §15)?
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,5 +1,5 @@
-//! Configuration as written: texts by key, each with its source. Layers: file, `conf.d`, environment, flags;
-//! a later one wins. What the texts mean is not known here.
+//! Configuration as written: texts by key, each with its source. Layers: file, `conf.d`,
+//! environment, flags; a later one wins. What the texts mean is not known here.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

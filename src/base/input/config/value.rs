@@ -17,7 +17,7 @@ use crate::shell::memory::MemoryClass;
 use crate::shell::telemetry::parts::Levels;
 
 /// The value that lets the node choose a setting to suit the machine.
-pub const AUTO: &str = "auto";
+pub(crate) const AUTO: &str = "auto";
 /// The default port of etcd's clients.
 pub(crate) const ETCD_PORT: u16 = 2379;
 const MIB: u64 = 1 << 20;
@@ -25,7 +25,7 @@ const MIB: u64 = 1 << 20;
 const MEMORY_MIN: u64 = 256 * MIB;
 
 /// Parses `listen`. A port alone means all addresses, and an address alone the default port.
-pub fn endpoint(text: &str) -> Result<Endpoint, String> {
+pub(crate) fn endpoint(text: &str) -> Result<Endpoint, String> {
     let named =
         text.to_ascii_lowercase().replacen("localhost", &Ipv4Addr::LOCALHOST.to_string(), 1);
     let port = named.trim_start_matches(['*', ':']);
@@ -42,7 +42,8 @@ pub fn endpoint(text: &str) -> Result<Endpoint, String> {
     }
 }
 
-/// The TCP port of the API. A port alone is for this machine only, and `home` is for the home network.
+/// The TCP port of the API. A port alone is for this machine only, and `home` is for the home
+/// network.
 pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
     let lower = text.to_ascii_lowercase();
     let bare = lower.trim_start_matches("http://").trim_end_matches('/');
@@ -99,12 +100,12 @@ pub(crate) fn http_names(text: &str) -> Result<Vec<String>, String> {
 }
 
 /// Parses the node's public address. An empty text lets the node discover it.
-pub fn public(text: &str) -> Result<Option<HostPort>, String> {
+pub(crate) fn public(text: &str) -> Result<Option<HostPort>, String> {
     (!text.is_empty()).then(|| HostPort::typed(text)).transpose()
 }
 
 /// Parses a boolean such as `on`, `yes` or `0`.
-pub fn is_on(text: &str) -> Result<bool, String> {
+pub(crate) fn is_on(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "on" | "true" | "yes" | "1" => Ok(true),
         "off" | "false" | "no" | "0" => Ok(false),
@@ -113,7 +114,7 @@ pub fn is_on(text: &str) -> Result<bool, String> {
 }
 
 /// Parses a list of hosts, which may be empty.
-pub fn peers(text: &str) -> Result<Vec<HostPort>, String> {
+pub(crate) fn peers(text: &str) -> Result<Vec<HostPort>, String> {
     let list = HostPort::typed_list(text)?;
     if list.len() > PEERS_MAX {
         return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
@@ -122,7 +123,7 @@ pub fn peers(text: &str) -> Result<Vec<HostPort>, String> {
 }
 
 /// Parses `line`: whether the owner pays for internet traffic by volume.
-pub fn is_metered(text: &str) -> Result<bool, String> {
+pub(crate) fn is_metered(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "metered" => Ok(true),
         "unmetered" => Ok(false),
@@ -131,12 +132,12 @@ pub fn is_metered(text: &str) -> Result<bool, String> {
 }
 
 /// Parses where alerts for the owner go. An empty text means no contact.
-pub fn contact(text: &str) -> Result<Option<Contact>, String> {
+pub(crate) fn contact(text: &str) -> Result<Option<Contact>, String> {
     (!text.is_empty()).then(|| parse_contact(text)).transpose()
 }
 
 /// Parses a mail address or a webhook URL. `mailto:` and `https://` may be left out.
-pub fn parse_contact(text: &str) -> Result<Contact, String> {
+pub(crate) fn parse_contact(text: &str) -> Result<Contact, String> {
     // As mail programs show it: Anna <anna@example.org>.
     let inner = text.trim().strip_suffix('>').and_then(|it| it.rsplit_once('<'));
     let bare = inner.map_or(text.trim(), |(_, address)| address);
@@ -152,7 +153,7 @@ pub fn parse_contact(text: &str) -> Result<Contact, String> {
 }
 
 /// Parses `memory`: the name of a class, an amount of RAM, or `auto` for this machine's.
-pub fn memory(text: &str) -> Result<MemoryClass, String> {
+pub(crate) fn memory(text: &str) -> Result<MemoryClass, String> {
     if text.eq_ignore_ascii_case(AUTO) {
         return Ok(MemoryClass::of_machine());
     }
@@ -168,7 +169,7 @@ pub fn memory(text: &str) -> Result<MemoryClass, String> {
 }
 
 /// Parses the size of LMDB's map into bytes, rounded up to whole MiB. `auto` gives `None`.
-pub fn map_size(text: &str) -> Result<Option<u64>, String> {
+pub(crate) fn map_size(text: &str) -> Result<Option<u64>, String> {
     if text.eq_ignore_ascii_case(AUTO) {
         return Ok(None);
     }
@@ -212,7 +213,7 @@ pub(crate) fn keep(text: &str) -> Result<Keep, String> {
 }
 
 /// Parses `log`, and returns the level for components that have none of their own.
-pub fn level(text: &str) -> Result<LevelFilter, String> {
+pub(crate) fn level(text: &str) -> Result<LevelFilter, String> {
     levels(text).map(|it| it.general)
 }
 
@@ -240,7 +241,7 @@ fn one_level(text: &str) -> Result<LevelFilter, String> {
 }
 
 /// Parses a process id. An empty text gives `None`.
-pub fn lives_with(text: &str) -> Result<Option<u32>, String> {
+pub(crate) fn lives_with(text: &str) -> Result<Option<u32>, String> {
     if text.is_empty() {
         return Ok(None);
     }

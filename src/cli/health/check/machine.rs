@@ -1,5 +1,5 @@
-//! Checks the machine that a node runs on: its key, directories, disk, memory, limits, clock, port, PoW ledger, temperature and
-//! power supply, and how long its system gets security updates.
+//! Checks the machine that a node runs on: its key, directories, disk, memory, limits, clock, port,
+//! PoW ledger, temperature and power supply, and how long its system gets security updates.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -37,7 +37,7 @@ const FILES_LOW: u64 = 1024;
 const LEDGER_READ_TIME: Duration = Duration::from_millis(50);
 
 /// Runs all checks of the machine.
-pub fn check(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
+pub(crate) fn check(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
     let user = Caller::detect(config, status);
     let mut findings = vec![key(&config.key, user)];
     findings.push(match mount::check(&config.sign_dir, &config.data_dir) {

@@ -18,7 +18,7 @@ const OFFSET_MS: u64 = 2_000;
 
 /// Runs all checks on a node's status. `is_ready` means that no earlier check has found a reason
 /// against starting it.
-pub fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Finding> {
+pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Finding> {
     let document = match status {
         Ok(document) => document,
         Err(failure) if failure.is_not_running() => {
@@ -42,8 +42,9 @@ pub fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fi
     findings
 }
 
-/// The members that are away, or else those that this node has failed to reach. These are notes, since nothing is wrong here.
-pub fn missing_members(status: Option<Status>, mut messages: Vec<String>) -> Vec<Finding> {
+/// The members that are away, or else those that this node has failed to reach. These are notes,
+/// since nothing is wrong here.
+pub(crate) fn missing_members(status: Option<Status>, mut messages: Vec<String>) -> Vec<Finding> {
     for member in status.iter().flat_map(|it| &it.unreached) {
         let name = title(member.name, &member.address);
         if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
@@ -77,7 +78,8 @@ fn health(document: &StatusDocument) -> Vec<Finding> {
     findings
 }
 
-/// The ports at which other members have reached the node. A closed one is among the reasons of its health.
+/// The ports at which other members have reached the node. A closed one is among the reasons of its
+/// health.
 fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
     let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
     open.map(|port| Finding::good("port", reach::port(port)))

@@ -28,13 +28,13 @@ struct ExtraStatus {
 }
 
 /// A sentence about each member that the JSON of a status calls away.
-pub fn away(json: &str) -> Vec<String> {
+pub(crate) fn away(json: &str) -> Vec<String> {
     api::parse::<ExtraStatus>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
 }
 
 /// Formats upgrade, absent members, key spaces, tasks and system support. Each line starts with a
 /// newline.
-pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
+pub(crate) fn lines(json: &str, style: Style) -> Result<String, Failure> {
     let (ExtraStatus { spaces, tasks, switch, away }, mut lines) =
         (api::parse(json)?, String::new());
     let mut add = |mut name: &str, (text, is_well): (String, bool)| {
@@ -47,7 +47,7 @@ pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
     away.iter().for_each(|member| add("away", (away_sentence(member), false)));
     spaces.iter().for_each(|space| add("space", sentence(space)));
     for task in tasks {
-        task.sentence().into_iter().for_each(|it| add("task", (it, task.down.is_none())));
+        task.describe().into_iter().for_each(|it| add("task", (it, task.down.is_none())));
     }
     let now = SystemClock::start().now().wall;
     if let Some(support) = Support::of_machine().filter(|support| support.ends_soon(now)) {

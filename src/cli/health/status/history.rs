@@ -19,7 +19,7 @@ const DAY_HOURS: u64 = 24;
 const HOURLY_MAX: u64 = 72;
 
 /// Prints the node's history over the `last` period, a day by default.
-pub fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Output) -> Outcome {
+pub(crate) fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Output) -> Outcome {
     let hours = last.map_or(DAY_HOURS, |last| last.as_secs().div_ceil(3600)).clamp(1, HOURS);
     let path = format!("/v1/history?hours={hours}");
     if json {

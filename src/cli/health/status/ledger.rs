@@ -6,7 +6,7 @@ use crate::base::text::number::count;
 use crate::base::text::style::Style;
 
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
-pub fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
+pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
     let block = ledger.height.map_or(String::new(), |height| format!("block {height}, "));
     let registered = count(u64::from(ledger.registered), "member");
     let known = match (ledger.known_round, ledger.known_height) {

@@ -1,11 +1,12 @@
-//! The lines of `status`, `peers` and `check` that say whether this node can be reached, and why it cannot reach others.
+//! The lines of `status`, `peers` and `check` that say whether this node can be reached, and why it
+//! cannot reach others.
 
 use hypernode_core::contract::discovery::{DialFailure, Mapping};
 use hypernode_core::contract::status::{PortStatus, TriedHost, UnreachedMember};
 use hypernode_core::types::peer_record::PortState;
 
 /// One of our endpoints, and what members and router say about it.
-pub fn port(port: &PortStatus) -> String {
+pub(crate) fn port(port: &PortStatus) -> String {
     let state = match port.state {
         Some(PortState::Open) => "is open",
         Some(PortState::Closed) => "is closed",
@@ -23,7 +24,7 @@ pub fn port(port: &PortStatus) -> String {
 }
 
 /// Why a member is not connected: a sentence for each place at which we look for it.
-pub fn reasons(member: &UnreachedMember) -> Vec<String> {
+pub(crate) fn reasons(member: &UnreachedMember) -> Vec<String> {
     if member.tried.is_empty() {
         return vec!["no address of it is known; it has to connect to a member first".to_owned()];
     }
@@ -31,7 +32,7 @@ pub fn reasons(member: &UnreachedMember) -> Vec<String> {
 }
 
 /// Why there is no connection with one host.
-pub fn reason(tried: &TriedHost) -> String {
+pub(crate) fn reason(tried: &TriedHost) -> String {
     let TriedHost { host, message, .. } = tried;
     let message = match tried.endpoint.filter(|_| tried.code == DialFailure::NoRoute.code()) {
         Some(endpoint) => format!("{message} (no {}?)", endpoint.family()),

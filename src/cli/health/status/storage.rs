@@ -7,7 +7,7 @@ use crate::base::text::duration::words;
 use crate::base::text::number::bytes;
 
 /// One sentence on the database's size and one on its blocks. Older nodes report neither.
-pub fn sentences(status: &Status) -> Vec<String> {
+pub(crate) fn sentences(status: &Status) -> Vec<String> {
     let size = status.disk.map(|disk| size(&disk, status.time));
     let will_prune = status.disk.map(|disk| disk.will_prune);
     size.into_iter().chain(status.kept.as_ref().map(|kept| blocks(kept, will_prune))).collect()

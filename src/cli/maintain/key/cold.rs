@@ -28,7 +28,7 @@ const RETRY_ADVICE: &str = "keep the file, and give the same command again later
 /// Make a cold key. With it alone, `hypernode join --cold-key` gives your place to a new board.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "cold")]
-pub struct Cold {
+pub(crate) struct Cold {
     /// configuration of the node
     #[argh(option)]
     pub config: Option<PathBuf>,
@@ -53,8 +53,9 @@ struct Report<'a> {
 }
 
 impl Cold {
-    /// Makes the file before it writes the order, so that the same command goes on after an interruption.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    /// Makes the file before it writes the order, so that the same command goes on after an
+    /// interruption.
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         // The node comes first: without a configuration, the network would be a built-in one.
         let api = Api::choose(None, self.config.as_deref())?;
         let members: MembersDocument = api.value("/v1/members")?;

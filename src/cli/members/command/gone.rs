@@ -1,7 +1,8 @@
 //! `members gone`: goes on without voters that will never come back (`docs/operate/recovery.md`).
 //!
-//! No seal can come then, so nothing can be decided by votes. Each owner who stays tells the own node instead. The node computes a
-//! checkpoint that brings new voters, the same one on every node, and this command lists it in the network file.
+//! No seal can come then, so nothing can be decided by votes. Each owner who stays tells the own
+//! node instead. The node computes a checkpoint that brings new voters, the same one on every node,
+//! and this command lists it in the network file.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,11 +24,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 const ROUNDS_MAX: u64 = 8;
 const RELOAD_SECONDS: u32 = 120;
 
-/// Go on without members that will never come back, when no round can be sealed without them. Everybody who stays gives this command with
-/// the same names. Be sure that they are gone: if they do the same, there are two networks.
+/// Go on without members that will never come back, when no round can be sealed without them.
+/// Everybody who stays gives this command with the same names. Be sure that they are gone: if they
+/// do the same, there are two networks.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "gone")]
-pub struct Gone {
+pub(crate) struct Gone {
     /// names or addresses of all who are gone
     #[argh(positional)]
     pub members: Vec<String>,
@@ -35,7 +37,13 @@ pub struct Gone {
 
 impl Gone {
     /// Adds the recovery checkpoint to the network file, and has the node reload it.
-    pub fn run(self, api: &Api, config: Option<&Path>, json: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn run(
+        self,
+        api: &Api,
+        config: Option<&Path>,
+        json: bool,
+        out: &mut Output,
+    ) -> Outcome {
         api.require_local()?;
         let gone = self.members.iter().flat_map(|word| word.split(',')).filter(|it| !it.is_empty());
         let order = RecoveryOrder { gone: gone.map(str::to_owned).collect() };

@@ -17,12 +17,17 @@ use crate::shell::http::document::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, WithReach,
 };
 
-/// Members choose their names and addresses. Without this ending, one called `localhost` or `printer` could redirect the owner's programs.
-/// `.internal` is reserved for private use.
+/// Members choose their names and addresses. Without this ending, one called `localhost` or
+/// `printer` could redirect the owner's programs. `.internal` is reserved for private use.
 const DOMAIN: &str = "hypernode.internal";
 
 /// The members and what they are deciding.
-pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Result<String, Failure> {
+pub(crate) fn text(
+    api: &Api,
+    config: Option<&Path>,
+    json: bool,
+    out: &Output,
+) -> Result<String, Failure> {
     let text = api.text("/v1/members")?;
     if json {
         return Ok(text);
@@ -141,7 +146,7 @@ fn time_since(seconds: u64) -> String {
 }
 
 /// A table of the open decisions and who has voted for each.
-pub fn decisions(list: &[DecisionDocument], out: &Output) -> String {
+pub(crate) fn decisions(list: &[DecisionDocument], out: &Output) -> String {
     let mut table = Table::new(&[
         "decision", "about", "name", ">weight", ">value", "replaces", ">percent", ">needed",
         "for it",
@@ -164,7 +169,7 @@ pub fn decisions(list: &[DecisionDocument], out: &Output) -> String {
 }
 
 /// A line for each address, and a comment for each member of which none is known.
-pub fn hosts_file(document: &MembersDocument) -> String {
+pub(crate) fn hosts_file(document: &MembersDocument) -> String {
     document.members.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
 }
 

@@ -19,7 +19,7 @@ use crate::shell::http::document::{
 };
 
 /// The node that votes, and how its answer is printed.
-pub struct Ballot<'a> {
+pub(crate) struct Ballot<'a> {
     pub api: &'a Api,
     pub json: bool,
 }
@@ -32,7 +32,13 @@ struct Admissions {
 }
 
 impl Ballot<'_> {
-    pub fn admit(&self, who: &[String], weight: u8, is_for: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn admit(
+        &self,
+        who: &[String],
+        weight: u8,
+        is_for: bool,
+        out: &mut Output,
+    ) -> Outcome {
         if !(1..=3).contains(&weight) {
             return Err(Failure::usage("--weight: expected 1, 2 or 3"));
         }
@@ -41,7 +47,7 @@ impl Ballot<'_> {
     }
 
     /// Votes for dropping this node.
-    pub fn leave(&self, is_for: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn leave(&self, is_for: bool, out: &mut Output) -> Outcome {
         let status = self.api.status()?;
         if status.ledger.is_some() {
             return Err(Failure::new(
@@ -75,7 +81,7 @@ impl Ballot<'_> {
     }
 
     /// Ends a request to join, as far as this node can.
-    pub fn decline(&self, who: &str, out: &mut Output) -> Outcome {
+    pub(crate) fn decline(&self, who: &str, out: &mut Output) -> Outcome {
         let mut requests = self.members()?.requests;
         requests.retain(|it| {
             is_called(Some(it.name), &it.public_key.to_string(), &who.to_ascii_lowercase())
@@ -101,7 +107,12 @@ impl Ballot<'_> {
     }
 
     /// Votes for decisions, or takes the votes back.
-    pub fn cast(&self, decisions: Vec<WantedDecision>, is_for: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn cast(
+        &self,
+        decisions: Vec<WantedDecision>,
+        is_for: bool,
+        out: &mut Output,
+    ) -> Outcome {
         let (before, mut text, mut keys) = (self.members()?, String::new(), Vec::new());
         for decision in decisions {
             if let Some(warning) = warning(&decision, &before).filter(|_| is_for && !self.json) {
@@ -185,7 +196,7 @@ fn warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String>
         | WantedDecision::Unvoid { .. } => return None,
     };
     let member = known.members.iter().find(|it| is_called(it.name, &it.address, who))?;
-    known.warning(&member.address, is_dropped)
+    known.removal_warning(&member.address, is_dropped)
 }
 
 /// Names with their keys: those that were given, or those of the requests to join.

@@ -1,4 +1,5 @@
-//! How well members do their work: four columns in the list of members, and the last 30 days of one of them.
+//! How well members do their work: four columns in the list of members, and the last 30 days of one
+//! of them.
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
@@ -38,7 +39,7 @@ struct Day {
 }
 
 /// What the node knows about the members' last 30 days.
-pub struct Month {
+pub(crate) struct Month {
     /// The sealed figures. `None` before the first seal.
     figures: Option<FiguresDocument>,
     /// `None` if the node is too old to keep outages.
@@ -47,16 +48,16 @@ pub struct Month {
 
 impl Month {
     /// Fetches the figures and outages of the last 30 days from the node.
-    pub fn read(api: &Api) -> Month {
+    pub(crate) fn read(api: &Api) -> Month {
         Month {
             figures: api.status().ok().and_then(|status| fetch_figures(api, &status, DAYS, 0)),
             outages: api.value(&outages::path(None, Some(A_MONTH_AGO))).ok(),
         }
     }
 
-    /// For the list: how much of the time a member was there, how many of its slots it has used, how many tests it has passed, and its
-    /// latency.
-    pub fn columns(&self, address: &str) -> [String; 4] {
+    /// For the list: how much of the time a member was there, how many of its slots it has used,
+    /// how many tests it has passed, and its latency.
+    pub(crate) fn columns(&self, address: &str) -> [String; 4] {
         let present = self.present(address).map_or_else(|| "-".to_owned(), outages::percent);
         let mut members = self.figures.iter().flat_map(|it| &it.members);
         let Some(member) = members.find(|member| member.address == address) else {
@@ -124,7 +125,7 @@ fn percent(part: u64, of: u64) -> String {
 }
 
 /// Prints what a member did in the last 30 days, with a mark for each of them.
-pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
+pub(crate) fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
     let status = api.status()?;
     let Some(month) = fetch_figures(api, &status, DAYS, 0) else {
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
@@ -176,7 +177,8 @@ fn describe_presence(api: &Api, address: &str) -> Option<String> {
     Some(format!("It was present {present} of the known time, with {outages}.\n"))
 }
 
-/// Takes the marks from the record of outages, for the days that it covers. The sealed figures know only whole rounds.
+/// Takes the marks from the record of outages, for the days that it covers. The sealed figures know
+/// only whole rounds.
 fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
     // Returns the member's present time and all known time in the last `days`, in milliseconds.
     let sums = |days: u64| {

@@ -21,15 +21,17 @@ use crate::shell::disk::ledger::{Colors as Lists, LedgerFile};
 /// The time between two polls of the ledger.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Print the coloured lists that the controller has published on a PoW ledger, as Bismuth's colored.json.
+/// Print the coloured lists that the controller has published on a PoW ledger, as Bismuth's
+/// colored.json.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "colors")]
-pub struct Colors {
+pub(crate) struct Colors {
     /// the PoW ledger; without it that of the node's configuration
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
+    /// configuration
     #[argh(option)]
     pub network: Option<String>,
 
@@ -54,7 +56,7 @@ struct Report<'a> {
 impl Colors {
     /// Outputs the lists once, or on every change with `--follow`.
     #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let controller = network.ledger.controller;
         let mut file = LedgerFile::new(&path);
@@ -117,7 +119,8 @@ fn ascii(json: &str) -> String {
     json.encode_utf16().map(unit).collect()
 }
 
-/// Replaces the file in one step, since the PoW node may read it at any time. It must hold such lists, or nothing.
+/// Replaces the file in one step, since the PoW node may read it at any time. It must hold such
+/// lists, or nothing.
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let failed = |error: io::Error| {
         Failure::new(Exit::Failed, "cannot_write", format!("{}: {error}", path.display()))
@@ -132,7 +135,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let (target, draft) = match is_lists(path) {
         Ok(true) => {
             let target = fs::canonicalize(path).map_err(failed)?;
-            let draft = Draft::like(&target, &target);
+            let draft = Draft::with_permissions_of(&target, &target);
             (target, draft)
         }
         Ok(false) => {

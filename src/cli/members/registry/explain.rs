@@ -20,15 +20,17 @@ use crate::base::text::table::Table;
 /// Characters of a data field in the table.
 const DATA_SHOWN: usize = 72;
 
-/// Explain the registry: each row of the ledger that registers or unregisters, and what became of it.
+/// Explain the registry: each row of the ledger that registers or unregisters, and what became of
+/// it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "explain")]
-pub struct Explain {
+pub(crate) struct Explain {
     /// the PoW ledger; without it that of the node's configuration
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
+    /// configuration
     #[argh(option)]
     pub network: Option<String>,
 
@@ -76,7 +78,7 @@ struct Dropped {
 }
 
 impl Explain {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let extent = Extent::from_args(self.height, self.round)?.unwrap_or(Extent::Everything);
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let replay = replay(&path, &network, extent)?;

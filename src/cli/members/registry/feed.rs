@@ -27,12 +27,13 @@ const READ_TIME: Duration = Duration::from_millis(100);
 /// Follow a PoW ledger and print registrations as they come, until Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "feed")]
-pub struct Feed {
+pub(crate) struct Feed {
     /// the PoW ledger; without it that of the node's configuration
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
+    /// configuration
     #[argh(option)]
     pub network: Option<String>,
 
@@ -70,7 +71,7 @@ struct Printer {
 }
 
 impl Feed {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let mut file = LedgerFile::new(&path);
         let mut follower = LedgerFollower::new(Rc::new(network));

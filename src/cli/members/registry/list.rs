@@ -19,12 +19,13 @@ use crate::shell::host::clock::SystemClock;
 /// List the members that a PoW ledger has for a round, the present one by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
-pub struct List {
+pub(crate) struct List {
     /// the PoW ledger; without it that of the node's configuration
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the
+    /// configuration
     #[argh(option)]
     pub network: Option<String>,
 
@@ -58,7 +59,7 @@ struct Report {
 }
 
 impl List {
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> Outcome {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let (extent, round) = match Extent::from_args(self.height, self.round)? {
             Some(extent) => (extent, self.round),
@@ -95,7 +96,7 @@ impl List {
     }
 }
 
-pub fn table(registry: &[RegisteredRow]) -> Table {
+pub(crate) fn table(registry: &[RegisteredRow]) -> Table {
     let mut table = Table::new(&["address", "listens on", ">weight", "owner", "reward"]);
     for hn in registry {
         let reward = match hn.reward == hn.owner {

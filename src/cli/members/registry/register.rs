@@ -17,10 +17,11 @@ use crate::base::input::network_file;
 use crate::base::text::number::whole;
 use crate::base::text::output::Output;
 
-/// Print what to send to the PoW ledger to register a member, and check it. With a ledger also whether it would be accepted.
+/// Print what to send to the PoW ledger to register a member, and check it. With a ledger also
+/// whether it would be accepted.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "register")]
-pub struct Register {
+pub(crate) struct Register {
     /// owner of the member: the PoW address that holds the collateral and sends the registration
     #[argh(option)]
     pub owner: String,
@@ -86,7 +87,7 @@ struct Report {
 
 impl Register {
     /// Prints the transaction. Exits with 1 if the registration would be refused.
-    pub fn run(mut self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(mut self, out: &mut Output) -> Outcome {
         // Copied texts often have spaces around them.
         let texts = [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port];
         texts.into_iter().chain(&mut self.reward).for_each(|text| *text = text.trim().to_owned());
@@ -162,7 +163,8 @@ impl Register {
     }
 }
 
-/// Bismuth's fee for a transaction with this data, in units (`fee_calculate` in its `essentials.py`).
+/// Bismuth's fee for a transaction with this data, in units (`fee_calculate` in its
+/// `essentials.py`).
 fn fee(data: &str) -> i128 {
     COIN / 100 + data.chars().count() as i128 * COIN / 100_000
 }
@@ -174,7 +176,8 @@ fn short_by(balance: i128, fee: i128) -> Option<i128> {
     Some(needed + fee - balance).filter(|missing| needed > 0 && *missing > 0)
 }
 
-/// Whether it is a `Bis1` address with a wrong checksum. That is SHA-256 for Ed25519 keys, and twice that for ECDSA keys.
+/// Whether it is a `Bis1` address with a wrong checksum. That is SHA-256 for Ed25519 keys, and
+/// twice that for ECDSA keys.
 fn is_mistyped(address: &str) -> bool {
     let bytes = bs58::decode(address).into_vec().unwrap_or_default();
     let is_right = bytes.split_last_chunk::<4>().is_some_and(|(content, checksum)| {

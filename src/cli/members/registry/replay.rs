@@ -31,7 +31,7 @@ const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
 /// How much of the ledger to replay.
 #[derive(Debug, Clone, Copy)]
-pub enum Extent {
+pub(crate) enum Extent {
     Everything,
     Height(u64),
     /// Up to the last block that counts for this round's registry.
@@ -39,7 +39,7 @@ pub enum Extent {
 }
 
 /// The result of replaying a ledger.
-pub struct Replay {
+pub(crate) struct Replay {
     pub registry: Registry,
     /// Rows with a verdict, in ledger order.
     pub rows: Vec<(Order, Verdict)>,
@@ -53,7 +53,10 @@ pub struct Replay {
 
 impl Extent {
     /// What `--height` and `--round` mean together.
-    pub fn from_args(height: Option<u64>, round: Option<u64>) -> Result<Option<Extent>, Failure> {
+    pub(crate) fn from_args(
+        height: Option<u64>,
+        round: Option<u64>,
+    ) -> Result<Option<Extent>, Failure> {
         match (height, round) {
             (Some(_), Some(_)) => {
                 let message = "--height and --round exclude each other";
@@ -67,7 +70,7 @@ impl Extent {
 }
 
 /// Replays a ledger up to `extent`. It stops at a damaged block, with a warning.
-pub fn replay(path: &Path, network: &Network, extent: Extent) -> Result<Replay, Failure> {
+pub(crate) fn replay(path: &Path, network: &Network, extent: Extent) -> Result<Replay, Failure> {
     for _ in 0..ATTEMPTS {
         let mut file = LedgerFile::new(path);
         // The first pass may find that rows are out of order. `file` remembers that, so a second
@@ -149,7 +152,7 @@ fn attempt(
 
 /// Calls `ask` again while the PoW node has the ledger locked.
 #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
-pub fn retry_while_locked<T>(
+pub(crate) fn retry_while_locked<T>(
     mut ask: impl FnMut() -> Result<T, LedgerFault>,
 ) -> Result<T, LedgerFault> {
     for _ in 0..LOCK_TRIES {

@@ -14,14 +14,14 @@ use crate::base::input::api::{self, Api, TOKEN};
 const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A client for one key space of the store.
-pub struct Client {
+pub(crate) struct Client {
     api: Api,
     space: Option<String>,
 }
 
 impl Client {
     /// Makes a client from the options `--api`, `--config` and `--space`.
-    pub fn new(
+    pub(crate) fn new(
         api: Option<&Path>,
         config: Option<&Path>,
         space: Option<String>,
@@ -30,12 +30,16 @@ impl Client {
     }
 
     /// Sends a GET whose query has those options that have a value.
-    pub fn get(&self, route: &str, options: &[(&str, Option<String>)]) -> Result<Value, Failure> {
+    pub(crate) fn get(
+        &self,
+        route: &str,
+        options: &[(&str, Option<String>)],
+    ) -> Result<Value, Failure> {
         self.api.value(&self.path(route, options)).map_err(add_token_advice)
     }
 
     /// Sends a POST, and returns the answer without its key `schema`.
-    pub fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
+    pub(crate) fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
         let mut answer: Value =
             api::parse(&self.api.post(&self.path(route, &[]), body).map_err(add_token_advice)?)?;
         answer.as_object_mut().and_then(|fields| fields.remove("schema"));
@@ -63,7 +67,7 @@ fn add_token_advice(failure: Failure) -> Failure {
 }
 
 /// The bytes in the field `name` of an answer, or else decoded from `name_base64`.
-pub fn bytes_of(object: &Value, name: &str) -> Vec<u8> {
+pub(crate) fn field_bytes(object: &Value, name: &str) -> Vec<u8> {
     let coded = || Base64::decode_to_vec(object[format!("{name}_base64")].as_str()?, None).ok();
     object[name].as_str().map(Vec::from).or_else(coded).unwrap_or_default()
 }

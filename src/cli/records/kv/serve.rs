@@ -23,10 +23,11 @@ use crate::shell::disk::tokens::Tokens;
 use crate::shell::http::api::DEFAULT_SPACE;
 use crate::shell::net::tcp;
 
-/// Run another key space beside a running node, until SIGTERM or Ctrl-C. The node runs the default one itself.
+/// Run another key space beside a running node, until SIGTERM or Ctrl-C. The node runs the default
+/// one itself.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "serve")]
-pub struct Serve {
+pub(crate) struct Serve {
     /// configuration of the node
     #[argh(option)]
     config: Option<PathBuf>,
@@ -43,7 +44,7 @@ pub struct Serve {
 impl Serve {
     /// Runs the key space until it stops or the process is killed. Neither loses anything: the
     /// calls are in the chain.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let at =
             value::etcd(&self.listen).map_err(|why| Failure::usage(format!("--listen: {why}")))?;
         let layers = Layers::read(self.config.as_deref())?;
@@ -78,12 +79,12 @@ impl Serve {
         )?;
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
-        let tokens = Tokens::of(&config.data_dir);
+        let tokens = Tokens::in_dir(&config.data_dir);
         let service = Service {
             space: Box::new(LocalStore::new(space, config.memory.answer_bytes())),
             guard: Box::new(move |client, token| access(&tokens, client, token)),
-            cluster_id: id(&format!("{} {}", config.network.id(), self.space)),
-            member_id: id(&status.address),
+            cluster_id: etcd_id(&format!("{} {}", config.network.id(), self.space)),
+            member_id: etcd_id(&status.address),
             name: status.name.map_or(status.address, |name| name.to_string()),
             space_name: self.space,
         };
@@ -102,7 +103,8 @@ impl Serve {
     }
 }
 
-/// Ends at SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was closed and has not crashed.
+/// Ends at SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was closed
+/// and has not crashed.
 async fn asked_to_stop() -> Outcome {
     match Signals::new([Signal::Term, Signal::Int]) {
         Ok(mut signals) => _ = signals.next().await,
@@ -112,12 +114,12 @@ async fn asked_to_stop() -> Outcome {
 }
 
 /// Validates the name of a key space.
-pub fn space_name(text: &str) -> Result<String, String> {
+pub(crate) fn space_name(text: &str) -> Result<String, String> {
     hypernode_runner::topic(Store::NAME, text).map(|_| text.to_owned())
 }
 
 /// Opens the port for etcd's clients.
-pub fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
+pub(crate) fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
     tcp::bind(at).and_then(TryInto::try_into).map_err(|error| {
         Failure::new(Exit::Failed, "listen", format!("cannot listen on {at}"))
             .because(&error)
@@ -135,7 +137,7 @@ fn access(tokens: &Tokens, client: IpAddr, token: Option<&str>) -> Access {
 }
 
 /// Hashes a name into a numeric id, as etcd has for clusters and members.
-pub fn id(text: &str) -> u64 {
+pub(crate) fn etcd_id(text: &str) -> u64 {
     u64::from_be_bytes(
         *hash("etcd", &[text.as_bytes()]).0.first_chunk().expect("a hash has 32 bytes"),
     )

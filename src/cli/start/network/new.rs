@@ -26,10 +26,11 @@ use crate::cli::start::new_node::{NewNode, all_addresses};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::net::discovery::route::local_ip;
 
-/// Make a network whose first member is this machine, and start it. Others join with `hypernode invite` and `join`.
+/// Make a network whose first member is this machine, and start it. Others join with
+/// `hypernode invite` and `join`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "new")]
-pub struct New {
+pub(crate) struct New {
     /// name of the network, such as village
     #[argh(option)]
     pub name: String,
@@ -38,8 +39,8 @@ pub struct New {
     #[argh(option, long = "as", from_str_fn(parse_name))]
     pub member: Option<Name>,
 
-    /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a terminal you are asked; a script
-    /// without it gets rules 1
+    /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a
+    /// terminal you are asked; a script without it gets rules 1
     #[argh(option, long = "for", from_str_fn(profile))]
     pub profile: Option<Profile>,
     /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs
@@ -49,7 +50,8 @@ pub struct New {
     #[argh(option, from_str_fn(positive), default = "5")]
     pub slots: u64,
 
-    /// when the first round begins, 10s from now for friends, 3s for programs, and 2m otherwise or with further founders
+    /// when the first round begins, 10s from now for friends, 3s for programs, and 2m otherwise or
+    /// with further founders
     #[argh(option, from_str_fn(duration::parse))]
     pub start: Option<Duration>,
     /// synchronised (default), or local: also sign on a clock that no time server sets
@@ -60,7 +62,8 @@ pub struct New {
     #[argh(option, long = "member")]
     pub members: Vec<OtherMember>,
 
-    /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
+    /// where you are told when this node fails: a mail address, or a page such as
+    /// https://ntfy.sh/a-long-name
     #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
@@ -83,7 +86,7 @@ pub struct New {
 
 /// A founder on another machine.
 #[derive(Debug, Clone, Copy)]
-pub struct OtherMember {
+pub(crate) struct OtherMember {
     name: Name,
     public_key: PublicKey,
 }
@@ -101,7 +104,7 @@ struct Report<'a> {
 }
 
 impl New {
-    pub fn run(mut self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(mut self, out: &mut Output) -> Outcome {
         let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
         if self.profile.is_none() && !self.json {
             self.profile = ask_profile(out)?;

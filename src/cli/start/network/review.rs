@@ -10,14 +10,15 @@ use toml::de::{DeTable, DeValue};
 use crate::base::input::network_file;
 use crate::base::text::date;
 
-/// No network began before this, which is in 2001. An earlier origin is a date that was written as a number.
+/// No network began before this, which is in 2001. An earlier origin is a date that was written as
+/// a number.
 const ORIGIN_MS_LOW: u64 = 1_000_000_000_000;
 /// Slots shorter than this leave a board little time to forge, send and check.
 const SLOT_MS_LOW: u64 = 2_000;
 
 /// An error or a warning about a network file.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// The line number, counted from 1, or null if there is none.
     pub line: Option<usize>,
     /// The key concerned, or null for a syntax error.
@@ -35,7 +36,7 @@ impl fmt::Display for Finding {
 }
 
 /// Errors and warnings of the text of a network file. A text with an error has no warnings.
-pub fn review(text: &str) -> (Vec<Finding>, Vec<Finding>) {
+pub(crate) fn review(text: &str) -> (Vec<Finding>, Vec<Finding>) {
     match network_file::parse(text) {
         Ok(network) => (Vec::new(), warnings(&network, text)),
         Err(NetworkError::Syntax { line, why }) => {

@@ -1,4 +1,5 @@
-//! bash: one function that looks which command stands on the line, then at the option before the cursor.
+//! bash: one function that looks which command stands on the line, then at the option before the
+//! cursor.
 
 use std::fmt::Write;
 
@@ -37,7 +38,7 @@ complete -F _hypernode hypernode
 "#;
 
 /// Generates the completion script for bash.
-pub fn script(entries: &[Entry]) -> String {
+pub(crate) fn script(entries: &[Entry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(Entry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());
     for entry in entries {

@@ -27,7 +27,7 @@ complete -c hypernode -f
 ";
 
 /// Generates the completion script for fish.
-pub fn script(entries: &[Entry]) -> String {
+pub(crate) fn script(entries: &[Entry]) -> String {
     let mut text = HEAD.to_owned();
     let mut line = |line: String| writeln!(text, "{line}").expect("a string takes all text");
     for entry in entries {

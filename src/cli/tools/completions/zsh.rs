@@ -34,7 +34,7 @@ fi
 "#;
 
 /// Generates the completion script for zsh.
-pub fn script(entries: &[Entry]) -> String {
+pub(crate) fn script(entries: &[Entry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(Entry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());
     for entry in entries {

@@ -10,7 +10,7 @@ use crate::base::text::date;
 const LINE_MAX: usize = 78;
 
 /// A man page under construction.
-pub struct Page {
+pub(crate) struct Page {
     text: String,
     /// Whether the last line was a heading, after which a paragraph needs no `.P`.
     is_after_heading: bool,
@@ -18,7 +18,7 @@ pub struct Page {
 
 impl Page {
     /// Starts a page of section 1 with its NAME section.
-    pub fn new(name: &str, title: &str) -> Page {
+    pub(crate) fn new(name: &str, title: &str) -> Page {
         let date = match env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number") {
             0 => String::new(),
             seconds => date::to_day(Timestamp::from_secs(seconds)),
@@ -34,36 +34,36 @@ impl Page {
         page
     }
 
-    pub fn section(&mut self, name: &str) {
+    pub(crate) fn section(&mut self, name: &str) {
         self.line(&format!(".SH {}", escape(name)));
         self.is_after_heading = true;
     }
 
-    pub fn subsection(&mut self, name: &str) {
+    pub(crate) fn subsection(&mut self, name: &str) {
         self.line(&format!(".SS \"{}\"", escape(name)));
         self.is_after_heading = true;
     }
 
-    pub fn paragraph(&mut self, text: &str) {
+    pub(crate) fn paragraph(&mut self, text: &str) {
         self.begin();
         self.sentence(text);
     }
 
     /// Adds a command line in bold.
-    pub fn command(&mut self, text: &str) {
+    pub(crate) fn command(&mut self, text: &str) {
         self.begin();
         self.line(&format!("\\fB{}\\fR", escape(text)));
     }
 
     /// Adds a term with its indented description.
-    pub fn term(&mut self, name: &str, what: &str) {
+    pub(crate) fn term(&mut self, name: &str, what: &str) {
         self.line(".TP");
         self.line(&format!("\\fB{}\\fR", escape(name)));
         self.sentence(what);
     }
 
     /// Adds preformatted text.
-    pub fn verbatim(&mut self, text: &str) {
+    pub(crate) fn verbatim(&mut self, text: &str) {
         self.begin();
         self.line(".EX");
         for line in text.lines() {
@@ -72,7 +72,7 @@ impl Page {
         self.line(".EE");
     }
 
-    pub fn text(self) -> String {
+    pub(crate) fn text(self) -> String {
         self.text
     }
 

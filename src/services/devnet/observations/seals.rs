@@ -13,7 +13,7 @@ const KEPT_MAX: usize = 100_000;
 
 /// A seal, and when the first node had its certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SeenSeal {
+pub(crate) struct SeenSeal {
     pub index: u64,
     pub round: Round,
     pub height: Height,
@@ -23,29 +23,31 @@ pub struct SeenSeal {
 
 /// All seals seen, by index.
 #[derive(Debug)]
-pub struct SealLog {
+pub(crate) struct SealLog {
     clock: Clock,
     seen: BTreeMap<u64, SeenSeal>,
 }
 
 /// Statistics on the seals of a range of rounds.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct SealSummary {
+pub(crate) struct SealSummary {
     /// Rounds whose last block is at or below a sealed height.
     pub rounds: u64,
-    /// Median over the seals of these rounds, of the time from the last forging slot to the certificate.
+    /// Median over the seals of these rounds, of the time from the last forging slot to the
+    /// certificate.
     pub delay_ms: Option<u64>,
-    /// The longest that one of the sealed rounds waited for the certificate that covers it, be it that of a later one.
+    /// The longest that one of the sealed rounds waited for the certificate that covers it, be it
+    /// that of a later one.
     pub delay_max_ms: Option<u64>,
 }
 
 impl SealLog {
-    pub fn new(clock: Clock) -> SealLog {
+    pub(crate) fn new(clock: Clock) -> SealLog {
         SealLog { clock, seen: BTreeMap::new() }
     }
 
     /// Records the seal that a node reported at `time`. Returns it if it is new.
-    pub fn observe(&mut self, time: Timestamp, seal: &SealStatus) -> Option<SeenSeal> {
+    pub(crate) fn observe(&mut self, time: Timestamp, seal: &SealStatus) -> Option<SeenSeal> {
         if seal.index == 0 {
             return None;
         }
@@ -64,18 +66,18 @@ impl SealLog {
         Some(new)
     }
 
-    pub fn newest(&self) -> Option<&SeenSeal> {
+    pub(crate) fn newest(&self) -> Option<&SeenSeal> {
         self.seen.last_key_value().map(|(_, seal)| seal)
     }
 
     /// Whether this round or a later one has been sealed.
-    pub fn is_sealed(&self, round: Round) -> bool {
+    pub(crate) fn is_sealed(&self, round: Round) -> bool {
         self.newest().is_some_and(|seal| seal.round >= round)
     }
 
     /// Summarises the seals of `rounds`. `chain` holds the final chain's headers from the first of
     /// those rounds on.
-    pub fn summarise(&self, rounds: Range<Round>, chain: &[HeaderDocument]) -> SealSummary {
+    pub(crate) fn summarise(&self, rounds: Range<Round>, chain: &[HeaderDocument]) -> SealSummary {
         let mut tops: BTreeMap<Round, Height> = BTreeMap::new();
         for link in chain {
             if let Some(round) = link.round {

@@ -11,20 +11,20 @@ use serde::{Deserialize, Serialize};
 
 /// A row of the table of headers.
 #[derive(Serialize, Deserialize)]
-pub struct StoredHeader {
+pub(crate) struct StoredHeader {
     pub header: SignedHeader,
     pub weight: u64,
     pub anchor: SealRef,
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct SignedHeader {
+pub(crate) struct SignedHeader {
     pub header: Header,
     pub signature: Signature,
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Header {
+pub(crate) struct Header {
     version: u32,
     height: u64,
     round: u64,
@@ -38,14 +38,14 @@ pub struct Header {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct SealRef {
+pub(crate) struct SealRef {
     index: u64,
     checkpoint: Hash,
 }
 
 /// A row of the table of bodies is a list of these.
 #[derive(Serialize, Deserialize)]
-pub struct Tx {
+pub(crate) struct Tx {
     round: u64,
     sender: PublicKey,
     body: Body,
@@ -102,7 +102,7 @@ enum Step {
 
 /// A row of the table of seals.
 #[derive(Serialize, Deserialize)]
-pub struct StoredSeal {
+pub(crate) struct StoredSeal {
     certificate: Quorum,
     registry: Option<Vec<Registered>>,
     voters: Option<Vec<Voter>>,

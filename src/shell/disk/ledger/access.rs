@@ -1,7 +1,8 @@
 //! Opens a ledger that belongs to another program, and leaves no file behind.
 //!
-//! In SQLite's WAL mode even a reader creates the files `-wal` and `-shm`. They would belong to us, and lock the ledger's owner
-//! out. So we use these files only while the owner has them, and else read the main file as one that nobody changes.
+//! In SQLite's WAL mode even a reader creates the files `-wal` and `-shm`. They would belong to us,
+//! and lock the ledger's owner out. So we use these files only while the owner has them, and else
+//! read the main file as one that nobody changes.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
@@ -15,7 +16,7 @@ use rusqlite::limits::Limit;
 use rusqlite::{Connection, OpenFlags};
 use rustix::fs::{FlockOperation, fcntl_lock};
 
-use super::{fault, plain};
+use super::{plain, to_fault};
 
 /// SQLite's limit on the length of a row: enough for the two free texts and the other cells.
 const ROW_BYTES: i32 = 96 * 1024;
@@ -24,27 +25,27 @@ const JOURNAL_MODE_OFFSET: usize = 19;
 const WAL: u8 = 2;
 
 /// Opens the ledger's file anew for each read.
-pub struct Access {
+pub(crate) struct LedgerOpener {
     path: PathBuf,
     /// The device and inode of the file that was last read, to notice when it is replaced.
     inode: Option<(u64, u64)>,
 }
 
 /// The inode, size and modification time of the ledger and of its write-ahead log.
-pub type Stamp = [Option<(u64, u64, i64, i64)>; 2];
+pub(crate) type ChangeStamp = [Option<(u64, u64, i64, i64)>; 2];
 
-impl Access {
-    pub fn new(path: &Path) -> Access {
-        Access { path: path.to_owned(), inode: None }
+impl LedgerOpener {
+    pub(crate) fn new(path: &Path) -> LedgerOpener {
+        LedgerOpener { path: path.to_owned(), inode: None }
     }
 
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Runs `query` in one read transaction. Its flag says whether the file is new since the last
     /// read.
-    pub fn read<T>(
+    pub(crate) fn read<T>(
         &mut self,
         query: impl FnOnce(&Connection, bool) -> Result<T, LedgerFault>,
     ) -> Result<T, LedgerFault> {
@@ -70,7 +71,7 @@ impl Access {
         let inode = Some((found.dev(), found.ino()));
         let result = open(&path, is_at_rest).and_then(|connection| {
             // In one transaction, nobody can change the table between the check and the read.
-            let state = connection.unchecked_transaction().map_err(|error| fault(&error))?;
+            let state = connection.unchecked_transaction().map_err(|error| to_fault(&error))?;
             plain::check_table(&state)?;
             query(&state, inode != self.inode)
         });
@@ -84,7 +85,7 @@ impl Access {
     }
 
     /// A value that changes when the ledger is written.
-    pub fn stamp(&self) -> Stamp {
+    pub(crate) fn stamp(&self) -> ChangeStamp {
         fs::canonicalize(&self.path).map(|path| stamp(&path)).unwrap_or_default()
     }
 }
@@ -106,7 +107,7 @@ fn is_wal(file: &mut File) -> io::Result<bool> {
     Ok(header.starts_with(b"SQLite format 3\0") && header.get(JOURNAL_MODE_OFFSET) == Some(&WAL))
 }
 
-fn stamp(ledger: &Path) -> Stamp {
+fn stamp(ledger: &Path) -> ChangeStamp {
     let of = |it: Metadata| (it.ino(), it.len(), it.mtime(), it.mtime_nsec());
     [ledger.to_owned(), suffixed(ledger, "-wal")].map(|path| fs::metadata(path).ok().map(of))
 }
@@ -131,8 +132,10 @@ fn open(path: &Path, is_at_rest: bool) -> Result<Connection, LedgerFault> {
         | OpenFlags::SQLITE_OPEN_URI;
     let connection =
         Connection::open_with_flags(format!("file:{name}?{how}=1"), flags).map_err(missing)?;
-    connection.busy_timeout(Duration::ZERO).map_err(|error| fault(&error))?;
-    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES).map_err(|error| fault(&error))?;
+    connection.busy_timeout(Duration::ZERO).map_err(|error| to_fault(&error))?;
+    connection
+        .set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES)
+        .map_err(|error| to_fault(&error))?;
     plain::refuse_views(&connection)?;
     Ok(connection)
 }

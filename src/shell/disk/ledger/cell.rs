@@ -12,7 +12,7 @@ const EXACT_MAX: f64 = 1e15;
 const UNITS_IN_MS: i128 = COIN / 1_000;
 
 /// Parses an amount of coins into units of 10^-8. The error describes what the cell holds.
-pub fn units(cell: ValueRef<'_>) -> Result<i128, String> {
+pub(crate) fn parse_units(cell: ValueRef<'_>) -> Result<i128, String> {
     let units = match cell {
         ValueRef::Integer(coins) => units_of_whole(coins),
         ValueRef::Real(coins) => units_of_real(coins),
@@ -37,8 +37,8 @@ fn units_of_real(coins: f64) -> Option<i128> {
 }
 
 /// Parses a cell that holds Unix seconds.
-pub fn time(cell: ValueRef<'_>) -> Option<Timestamp> {
-    let ms = units(cell).ok()? / UNITS_IN_MS;
+pub(crate) fn parse_time(cell: ValueRef<'_>) -> Option<Timestamp> {
+    let ms = parse_units(cell).ok()? / UNITS_IN_MS;
     u64::try_from(ms).ok().map(Timestamp)
 }
 
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn cell_without_valid_amount_is_quoted_in_the_error() {
-        let shown = |cell| units(cell).expect_err("no amount");
+        let shown = |cell| parse_units(cell).expect_err("no amount");
         assert_eq!(shown(ValueRef::Null), "nothing");
         assert_eq!(shown(ValueRef::Text(b"NaN")), "\"NaN\"");
         assert_eq!(shown(ValueRef::Blob(&[0; 7])), "7 bytes");
@@ -90,8 +90,11 @@ mod tests {
         assert_eq!(shown(ValueRef::Integer(i64::MIN)), i64::MIN.to_string());
         assert!(shown(ValueRef::Text(&[b'x'; 10_000])).len() < 50);
         assert!(shown(ValueRef::Text(&[0xff; 100])).chars().count() < 50);
-        assert_eq!(units(ValueRef::Text(b"12.5")), Ok(1_250_000_000));
-        assert_eq!(time(ValueRef::Real(1_534_716_000.25)), Some(Timestamp(1_534_716_000_250)));
-        assert_eq!(time(ValueRef::Integer(-1)), None);
+        assert_eq!(parse_units(ValueRef::Text(b"12.5")), Ok(1_250_000_000));
+        assert_eq!(
+            parse_time(ValueRef::Real(1_534_716_000.25)),
+            Some(Timestamp(1_534_716_000_250))
+        );
+        assert_eq!(parse_time(ValueRef::Integer(-1)), None);
     }
 }

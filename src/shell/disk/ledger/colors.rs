@@ -1,4 +1,5 @@
-//! The coloured lists of a ledger: lists of hosts that the controller publishes for the PoW node's plugins.
+//! The coloured lists of a ledger: lists of hosts that the controller publishes for the PoW node's
+//! plugins.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +7,8 @@ use hypernode_core::contract::ledger_news::LedgerFault;
 use rusqlite::Connection;
 use rusqlite::limits::Limit;
 
-use super::access::Stamp;
-use super::{LedgerFile, fault, refuse_compressed};
+use super::access::ChangeStamp;
+use super::{LedgerFile, refuse_compressed, to_fault};
 
 /// The items of each coloured list, by the name of its colour.
 pub(crate) type Colors = BTreeMap<String, Vec<String>>;
@@ -30,16 +31,17 @@ const KNOWN_COLORS: [&str; 11] = [
 ];
 
 impl LedgerFile {
-    /// For each colour the newest row `color:NAME` that the controller has sent. Anybody can send one *to* it.
+    /// For each colour the newest row `color:NAME` that the controller has sent. Anybody can send
+    /// one *to* it.
     pub(crate) fn colors(&mut self, controller: &str) -> Result<Colors, LedgerFault> {
         self.access.read(|connection, _| {
             refuse_compressed(connection)?;
-            read_newest_lists(connection, controller).map_err(|error| fault(&error))
+            read_newest_lists(connection, controller).map_err(|error| to_fault(&error))
         })
     }
 
     /// A value that changes when the ledger is written.
-    pub(crate) fn stamp(&self) -> Stamp {
+    pub(crate) fn stamp(&self) -> ChangeStamp {
         self.access.stamp()
     }
 }

@@ -12,16 +12,16 @@ use rusqlite::types::ValueRef;
 use super::cell;
 
 /// The most rows in one block. Bismuth's blocks have a few hundred.
-pub const BLOCK_ROWS_MAX: usize = 100_000;
+pub(crate) const BLOCK_ROWS_MAX: usize = 100_000;
 /// When Bismuth compresses a ledger, it replaces the old rows with sums from these senders.
-pub const SUM_SENDERS: [&str; 2] = ["Hyperblock", "Hypoblock"];
+pub(crate) const SUM_SENDERS: [&str; 2] = ["Hyperblock", "Hypoblock"];
 /// About how many bytes a row adds to the input of its block's hash.
 const ROW_ID_BYTES: usize = 128;
 /// Texts are cut to this length: one byte over the limit, so that a long one stays invalid.
 const TEXT_MAX: usize = DATA_MAX + 1;
 
 /// A row that belongs to a block.
-pub struct Raw {
+pub(crate) struct ParsedRow {
     /// SQLite's row id.
     pub row: i64,
     /// The block's height, negated in mirror rows.
@@ -41,13 +41,13 @@ struct MiningInfo {
 
 /// Collects the rows of one block. Invariant: all have the same absolute height.
 #[derive(Default)]
-pub struct Gather {
-    rows: Vec<Raw>,
+pub(crate) struct BlockBuilder {
+    rows: Vec<ParsedRow>,
 }
 
-impl Raw {
+impl ParsedRow {
     /// Parses a row. Returns `None` if it has no height, and so belongs to no block.
-    pub fn read(row: &Row<'_>) -> rusqlite::Result<Option<Raw>> {
+    pub(crate) fn read(row: &Row<'_>) -> rusqlite::Result<Option<ParsedRow>> {
         let ValueRef::Integer(height) = row.get_ref(1)? else { return Ok(None) };
         if height == i64::MIN {
             return Ok(None);
@@ -55,7 +55,7 @@ impl Raw {
         let number: i64 = row.get(0)?;
         let mut damage = None;
         let mut units = |column: usize, name: &str| -> rusqlite::Result<i128> {
-            Ok(cell::units(row.get_ref(column)?).unwrap_or_else(|shown| {
+            Ok(cell::parse_units(row.get_ref(column)?).unwrap_or_else(|shown| {
                 damage.get_or_insert(format!("row {number}: {name} is {shown}"));
                 0
             }))
@@ -75,7 +75,7 @@ impl Raw {
         };
         let mined = match reward > 0 && height > 0 {
             true => Some(MiningInfo {
-                at: cell::time(row.get_ref(2)?),
+                at: cell::parse_time(row.get_ref(2)?),
                 hash: lossy_text(row.get_ref(8)?),
             }),
             false => None,
@@ -91,7 +91,7 @@ impl Raw {
             order,
         };
         let is_sum = text(row.get_ref(3)?).is_some_and(|sender| SUM_SENDERS.contains(&sender));
-        Ok(Some(Raw { row: number, height, content, damage, mined, is_sum }))
+        Ok(Some(ParsedRow { row: number, height, content, damage, mined, is_sum }))
     }
 }
 
@@ -113,14 +113,14 @@ fn lossy_text(cell: ValueRef<'_>) -> String {
     }
 }
 
-impl Gather {
+impl BlockBuilder {
     /// The height of the block that is gathered.
-    pub fn height(&self) -> Option<u64> {
+    pub(crate) fn height(&self) -> Option<u64> {
         self.rows.first().map(|raw| raw.height.unsigned_abs())
     }
 
     /// Adds the next row of the block, or the first one of another after `finish`.
-    pub fn push(&mut self, raw: Raw) -> Result<(), LedgerFault> {
+    pub(crate) fn push(&mut self, raw: ParsedRow) -> Result<(), LedgerFault> {
         if raw.is_sum {
             return Err(LedgerFault::compressed());
         }
@@ -135,7 +135,7 @@ impl Gather {
     }
 
     /// Builds a block from the collected rows, if there are any, and empties the builder.
-    pub fn finish(&mut self) -> Option<PowBlock> {
+    pub(crate) fn finish(&mut self) -> Option<PowBlock> {
         let height = self.height()?;
         let next = Vec::with_capacity(self.rows.len());
         let mut rows = std::mem::replace(&mut self.rows, next);
@@ -155,7 +155,7 @@ impl Gather {
 }
 
 /// Appends the fields of a row that its block's id covers, including the ledger's own hash.
-fn append_id_bytes(raw: &Raw, bytes: &mut Vec<u8>) {
+fn append_id_bytes(raw: &ParsedRow, bytes: &mut Vec<u8>) {
     let PowRow { sender, recipient, sent, received, order } = &raw.content;
     // Leave out `Bis1` addresses, so that ids match those of nodes that do not know them. The
     // ledger's own hash covers them.

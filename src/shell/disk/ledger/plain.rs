@@ -1,9 +1,10 @@
 //! Refuses ledgers that could keep the node busy for ever.
 //!
-//! The ledger is an SQLite file that other software writes, and SQLite computes whatever the schema in the file says. A view can
-//! have endless rows, a generated column can take hours for one row, and a pipe in the place of the journal makes opening it
-//! wait. The node reads the ledger in its only thread, so each of these would stop it. An honest PoW node writes plain tables
-//! only, so nothing is lost by refusing the rest.
+//! The ledger is an SQLite file that other software writes, and SQLite computes whatever the schema
+//! in the file says. A view can have endless rows, a generated column can take hours for one row,
+//! and a pipe in the place of the journal makes opening it wait. The node reads the ledger in its
+//! only thread, so each of these would stop it. An honest PoW node writes plain tables only, so
+//! nothing is lost by refusing the rest.
 
 use std::fs;
 use std::path::Path;
@@ -12,26 +13,27 @@ use hypernode_core::contract::ledger_news::LedgerFault;
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
-use super::{COLUMNS, fault};
+use super::{COLUMNS, to_fault};
 
-/// Instructions of SQLite's virtual machine that show that something is computed, not stored: a virtual table, or a function in
-/// a generated column.
+/// Instructions of SQLite's virtual machine that show that something is computed, not stored: a
+/// virtual table, or a function in a generated column.
 const COMPUTING_OPCODES: [&str; 3] = ["VOpen", "Function", "PureFunc"];
 
 /// Has SQLite refuse views on this connection, also when the schema changes later.
-pub fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
+pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
     let set = connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, false);
-    set.map(|_| ()).map_err(|error| fault(&error))
+    set.map(|_| ()).map_err(|error| to_fault(&error))
 }
 
-/// Checks that all columns that we read are stored data. It also fails if the table or a column is missing, so that another file
-/// is not taken for an empty ledger. The schema can change at any time, so call this in the transaction that reads the rows.
-pub fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
+/// Checks that all columns that we read are stored data. It also fails if the table or a column is
+/// missing, so that another file is not taken for an empty ledger. The schema can change at any
+/// time, so call this in the transaction that reads the rows.
+pub(crate) fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
     let steps = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
-    let mut statement = connection.prepare(&steps).map_err(|error| fault(&error))?;
-    let mut rows = statement.query([]).map_err(|error| fault(&error))?;
-    while let Some(row) = rows.next().map_err(|error| fault(&error))? {
-        let step: String = row.get("opcode").map_err(|error| fault(&error))?;
+    let mut statement = connection.prepare(&steps).map_err(|error| to_fault(&error))?;
+    let mut rows = statement.query([]).map_err(|error| to_fault(&error))?;
+    while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
+        let step: String = row.get("opcode").map_err(|error| to_fault(&error))?;
         if COMPUTING_OPCODES.contains(&step.as_str()) {
             return Err(LedgerFault::Foreign("its `transactions` is not a plain table".to_owned()));
         }
@@ -39,9 +41,9 @@ pub fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
     Ok(())
 }
 
-/// SQLite opens the journal beside the ledger whenever there is one. Opening a pipe would wait for a writer. (In the place of the
-/// files `-wal` and `-shm` a pipe is an error at once.)
-pub fn check_journal(journal: &Path) -> Result<(), LedgerFault> {
+/// SQLite opens the journal beside the ledger whenever there is one. Opening a pipe would wait for
+/// a writer. (In the place of the files `-wal` and `-shm` a pipe is an error at once.)
+pub(crate) fn check_journal(journal: &Path) -> Result<(), LedgerFault> {
     match fs::metadata(journal) {
         Ok(found) if !found.is_file() => {
             Err(LedgerFault::Damaged("the journal beside it is not a regular file".to_owned()))

@@ -1,16 +1,17 @@
 //! Tells the sign-state file from a copy of it.
 //!
-//! The two hold the same bytes, so the difference must come from the file system. We write into the file something that only
-//! this file has, and compare it when we open the file:
+//! The two hold the same bytes, so the difference must come from the file system. We write into the
+//! file something that only this file has, and compare it when we open the file:
 //!
 //! 1. The moment at which the file system made the file, to the nanosecond.
-//! 2. Some file systems do not record this moment (ext4 with inodes of 128 bytes). There we take the number of the inode and
-//!    its generation. The number alone is not enough, because a directory that is copied to another disk may get the same
-//!    numbers. The generation is drawn anew each time the file system gives a number to a new file.
+//! 2. Some file systems do not record this moment (ext4 with inodes of 128 bytes). There we take
+//!    the number of the inode and its generation. The number alone is not enough, because a
+//!    directory that is copied to another disk may get the same numbers. The generation is drawn
+//!    anew each time the file system gives a number to a new file.
 //! 3. Where there is neither, we cannot tell a file from its copy.
 //!
-//! All this stays the same when the file is renamed, and when its whole disk is moved. It also stays the same when the whole
-//! disk is copied byte for byte: such a copy is not noticed here.
+//! All this stays the same when the file is renamed, and when its whole disk is moved. It also
+//! stays the same when the whole disk is copied byte for byte: such a copy is not noticed here.
 
 #![allow(unsafe_code, reason = "no library reads the generation of an inode")]
 
@@ -61,7 +62,8 @@ impl Identity {
         })
     }
 
-    /// Compares this file with the identity that is `written` in it. Files of the first format have none, and count as originals.
+    /// Compares this file with the identity that is `written` in it. Files of the first format have
+    /// none, and count as originals.
     pub fn origin(self, written: Option<Identity>) -> Origin {
         match (self, written) {
             (Identity::Untold, _) | (_, Some(Identity::Untold)) => Origin::Untold,
@@ -79,8 +81,8 @@ struct LongBuffer([u32; 2]);
 /// The generation of a file's inode; nothing where the file system has none.
 fn generation(file: &File) -> Option<u64> {
     let mut buffer = LongBuffer([0; 2]);
-    // SAFETY: this operation writes a `long`, or, on most file systems, only an `int`, to where the pointer says. There is room
-    // for either, it is aligned, and it is initialised.
+    // SAFETY: this operation writes a `long`, or, on most file systems, only an `int`, to where the
+    // pointer says. There is room for either, it is aligned, and it is initialised.
     let asked = unsafe { ioctl(file, Updater::<GENERATION, LongBuffer>::new(&mut buffer)) };
     asked.ok()?;
     let LongBuffer([first, second]) = buffer;

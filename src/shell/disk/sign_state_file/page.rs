@@ -1,7 +1,8 @@
-//! The bytes of the sign-state file. It consists of pages of 4 KiB, and each page has everything that is needed to read it.
-//! There is no I/O here.
+//! The bytes of the sign-state file. It consists of pages of 4 KiB, and each page has everything
+//! that is needed to read it. There is no I/O here.
 //!
-//! A page is: magic (8) ‖ format (u32) ‖ length (u32) ‖ canonical [`Content`] ‖ zeros ‖ H("sign-state", all before).
+//! A page is: magic (8) ‖ format (u32) ‖ length (u32) ‖ canonical [`Content`] ‖ zeros ‖
+//! H("sign-state", all before).
 //!
 //! Format 3, which did not know heartbeats, is read, and written again as format 4.
 

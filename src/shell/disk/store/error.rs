@@ -10,7 +10,8 @@ use hypernode_core::types::hash::Hash;
 use crate::shell::disk::directory::LockError;
 use crate::shell::disk::file_permissions;
 
-/// Free bytes below which a failed write counts as a full disk: LMDB reports a short write as a plain I/O error.
+/// Free bytes below which a failed write counts as a full disk: LMDB reports a short write as a
+/// plain I/O error.
 const FULL_BELOW_BYTES: u64 = 1024 * 1024;
 
 /// Why the database cannot be opened, read or written. Each names the directory.

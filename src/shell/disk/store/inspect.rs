@@ -12,8 +12,8 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
 
 use super::pages::{self, PageError};
-use super::review::Review;
-use super::walk::{Flaws, Walk};
+use super::review::RecordChecker;
+use super::walk::{Flaws, PageWalk};
 use super::{
     CLEAN_NAME, FORMAT, FORMAT_NAME, NETWORK_NAME, SIGNED_NAME, StoreError, layout, value,
 };
@@ -74,7 +74,7 @@ pub fn inspect(
     let failed = |error| StoreError::io(&dir, "read", error);
     let _lock =
         Lock::acquire_to_read(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
-    let file = File::open(dir.join(super::DATA)).map_err(failed)?;
+    let file = File::open(dir.join(super::DATA_FILE)).map_err(failed)?;
     inspect_file(&file, network, depth, progress).map_err(failed)
 }
 
@@ -97,11 +97,11 @@ fn inspect_file(
     (found.page_bytes, found.map_bytes) = (bytes(1), meta.map_bytes as u64);
     found.used_bytes = bytes(meta.last_page + 1);
     let mut flaws = Flaws::default();
-    let mut walk = Walk::new(file, meta, progress)?;
+    let mut walk = PageWalk::new(file, meta, progress)?;
     let mut marks = BTreeMap::new();
-    let mut review = Review::default();
+    let mut review = RecordChecker::default();
     let mut newest_seal = Vec::new();
-    walk.records(&mut flaws, &mut |tree_key, stored, flaws| {
+    walk.visit_records(&mut flaws, &mut |tree_key, stored, flaws| {
         if let Some(name) = layout::parse_meta(tree_key) {
             marks.insert(name.to_vec(), stored.to_vec());
             // Metadata sorts first, so the network is known when block 1's parent is checked.
@@ -118,7 +118,8 @@ fn inspect_file(
         match (table, key.as_slice().try_into().map(u64::from_be_bytes)) {
             (Table::Main, Ok(height)) => found.height = height,
             (Table::Seals, Ok(_)) => {
-                newest_seal = value::unseal(table, &key, stored).unwrap_or_default().to_vec();
+                newest_seal =
+                    value::strip_checksum(table, &key, stored).unwrap_or_default().to_vec();
             }
             _ => {}
         }

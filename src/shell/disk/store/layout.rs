@@ -31,7 +31,7 @@ const CHAIN: u8 = 15;
 
 /// The part of the tree that a table is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum TableLayout {
     /// The table has all tree keys that begin with this byte.
     Area(u8),
     /// The table shares the chain's area, and its tree keys have this byte after the height.
@@ -40,7 +40,7 @@ pub(super) enum Part {
 
 /// The result of one step in the search for a table's next or last record.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum SearchStep {
     /// The record belongs to the table, and has this key in it.
     Found(Vec<u8>),
     /// Continue at this tree key, or below it when searching backwards.
@@ -50,15 +50,17 @@ pub(super) enum Step {
 }
 
 /// The tree key of one of the store's metadata records.
-pub(super) fn meta(name: &str) -> Vec<u8> {
+pub(super) fn metadata_key(name: &str) -> Vec<u8> {
     [&[META], name.as_bytes()].concat()
 }
 
 /// Splits a tree key into table and key. Returns `None` for metadata and for invalid keys.
 pub(super) fn parse(tree_key: &[u8]) -> Option<(Table, Vec<u8>)> {
-    Table::ALL.into_iter().find_map(|table| match Part::of(table).match_key(tree_key) {
-        KeyMatch::ThisTable(key) => Some((table, key)),
-        KeyMatch::OtherTable { .. } | KeyMatch::OutsideArea => None,
+    Table::ALL.into_iter().find_map(|table| {
+        match TableLayout::for_table(table).match_key(tree_key) {
+            KeyMatch::ThisTable(key) => Some((table, key)),
+            KeyMatch::OtherTable { .. } | KeyMatch::OutsideArea => None,
+        }
     })
 }
 
@@ -67,35 +69,35 @@ pub(super) fn parse_meta(tree_key: &[u8]) -> Option<&[u8]> {
     tree_key.strip_prefix(&[META])
 }
 
-impl Part {
-    pub(super) fn of(table: Table) -> Part {
+impl TableLayout {
+    pub(super) fn for_table(table: Table) -> TableLayout {
         match table {
-            Table::Main => Part::Kind(0),
-            Table::Headers => Part::Kind(1),
-            Table::Bodies => Part::Kind(2),
-            Table::Pool => Part::Area(POOL),
-            Table::Duties => Part::Area(DUTIES),
-            Table::Seals => Part::Area(SEALS),
-            Table::States => Part::Area(STATES),
-            Table::Prepared => Part::Area(PREPARED),
-            Table::Evidence => Part::Area(EVIDENCE),
-            Table::Halt => Part::Area(HALT),
-            Table::Ballot => Part::Area(BALLOT),
-            Table::Endpoints => Part::Area(ENDPOINTS),
-            Table::JoinRequests => Part::Area(JOIN_REQUESTS),
-            Table::Outbox => Part::Area(OUTBOX),
-            Table::OwnRecords => Part::Area(OWN_RECORDS),
-            Table::Watched => Part::Area(WATCHED),
-            Table::Figures => Part::Area(FIGURES),
-            Table::History => Part::Kind(3),
+            Table::Main => TableLayout::Kind(0),
+            Table::Headers => TableLayout::Kind(1),
+            Table::Bodies => TableLayout::Kind(2),
+            Table::Pool => TableLayout::Area(POOL),
+            Table::Duties => TableLayout::Area(DUTIES),
+            Table::Seals => TableLayout::Area(SEALS),
+            Table::States => TableLayout::Area(STATES),
+            Table::Prepared => TableLayout::Area(PREPARED),
+            Table::Evidence => TableLayout::Area(EVIDENCE),
+            Table::Halt => TableLayout::Area(HALT),
+            Table::Ballot => TableLayout::Area(BALLOT),
+            Table::Endpoints => TableLayout::Area(ENDPOINTS),
+            Table::JoinRequests => TableLayout::Area(JOIN_REQUESTS),
+            Table::Outbox => TableLayout::Area(OUTBOX),
+            Table::OwnRecords => TableLayout::Area(OWN_RECORDS),
+            Table::Watched => TableLayout::Area(WATCHED),
+            Table::Figures => TableLayout::Area(FIGURES),
+            Table::History => TableLayout::Kind(3),
         }
     }
 
     /// The tree key for `key`. Returns `None` if a key of the chain is shorter than a height.
     pub(super) fn tree_key(self, key: &[u8]) -> Option<Vec<u8>> {
         match self {
-            Part::Area(area) => Some([&[area], key].concat()),
-            Part::Kind(kind) => {
+            TableLayout::Area(area) => Some([&[area], key].concat()),
+            TableLayout::Kind(kind) => {
                 let (height, rest) = key.split_at_checked(HEIGHT_BYTES)?;
                 Some([&[CHAIN], height, &[kind], rest].concat())
             }
@@ -105,7 +107,7 @@ impl Part {
     /// An inclusive lower bound for the tree keys of the table's records from `from` on.
     pub(super) fn start(self, from: &[u8]) -> Vec<u8> {
         let mut padded = from.to_vec();
-        if let Part::Kind(_) = self {
+        if let TableLayout::Kind(_) = self {
             padded.resize(from.len().max(HEIGHT_BYTES), 0);
         }
         self.tree_key(&padded).expect("it is as long as a height")
@@ -114,52 +116,56 @@ impl Part {
     /// An exclusive upper bound for the tree keys of the table's records.
     pub(super) fn end(self) -> Vec<u8> {
         match self {
-            Part::Area(area) => vec![area + 1],
-            Part::Kind(_) => vec![CHAIN + 1],
+            TableLayout::Area(area) => vec![area + 1],
+            TableLayout::Kind(_) => vec![CHAIN + 1],
         }
     }
 
     /// Decides how a forward search continues when it meets the tree key `found`.
-    pub(super) fn step_forward(self, found: &[u8]) -> Step {
+    pub(super) fn step_forward(self, found: &[u8]) -> SearchStep {
         let kind = match self.match_key(found) {
-            KeyMatch::ThisTable(key) => return Step::Found(key),
-            KeyMatch::OutsideArea => return Step::End,
+            KeyMatch::ThisTable(key) => return SearchStep::Found(key),
+            KeyMatch::OutsideArea => return SearchStep::End,
             KeyMatch::OtherTable { kind } => kind,
         };
-        let Part::Kind(ours) = self else { return Step::End };
+        let TableLayout::Kind(ours) = self else { return SearchStep::End };
         let mut height = [0; HEIGHT_BYTES];
         height.copy_from_slice(&found[1..=HEIGHT_BYTES]);
         let next = if kind < ours { Some(height) } else { next_height(height) };
-        next.map_or(Step::End, |height| Step::Seek([&[CHAIN], height.as_slice(), &[ours]].concat()))
+        next.map_or(SearchStep::End, |height| {
+            SearchStep::Seek([&[CHAIN], height.as_slice(), &[ours]].concat())
+        })
     }
 
     /// Decides how a backward search continues when it meets the tree key `found`.
-    pub(super) fn step_backward(self, found: &[u8]) -> Step {
+    pub(super) fn step_backward(self, found: &[u8]) -> SearchStep {
         let kind = match self.match_key(found) {
-            KeyMatch::ThisTable(key) => return Step::Found(key),
-            KeyMatch::OutsideArea => return Step::End,
+            KeyMatch::ThisTable(key) => return SearchStep::Found(key),
+            KeyMatch::OutsideArea => return SearchStep::End,
             KeyMatch::OtherTable { kind } => kind,
         };
-        let Part::Kind(ours) = self else { return Step::End };
+        let TableLayout::Kind(ours) = self else { return SearchStep::End };
         let mut bound = found[..=HEIGHT_BYTES].to_vec();
         if kind > ours {
             bound.push(ours + 1);
         }
-        Step::Seek(bound)
+        SearchStep::Seek(bound)
     }
 
     fn match_key(self, found: &[u8]) -> KeyMatch {
         match (self, found) {
-            (Part::Area(area), [first, key @ ..]) if *first == area => {
+            (TableLayout::Area(area), [first, key @ ..]) if *first == area => {
                 KeyMatch::ThisTable(key.to_vec())
             }
-            (Part::Kind(ours), [CHAIN, key @ ..]) => match key.split_at_checked(HEIGHT_BYTES) {
-                Some((height, [kind, rest @ ..])) if *kind == ours => {
-                    KeyMatch::ThisTable([height, rest].concat())
+            (TableLayout::Kind(ours), [CHAIN, key @ ..]) => {
+                match key.split_at_checked(HEIGHT_BYTES) {
+                    Some((height, [kind, rest @ ..])) if *kind == ours => {
+                        KeyMatch::ThisTable([height, rest].concat())
+                    }
+                    Some((_, [kind, ..])) => KeyMatch::OtherTable { kind: *kind },
+                    _ => KeyMatch::OutsideArea,
                 }
-                Some((_, [kind, ..])) => KeyMatch::OtherTable { kind: *kind },
-                _ => KeyMatch::OutsideArea,
-            },
+            }
             _ => KeyMatch::OutsideArea,
         }
     }
@@ -182,9 +188,9 @@ mod tests {
     #[test]
     fn records_are_ordered_by_height_then_table() {
         let key = |height: u64, rest: &[u8]| [&height.to_be_bytes(), rest].concat();
-        let tree_key = |table, key: &[u8]| Part::of(table).tree_key(key).unwrap();
+        let tree_key = |table, key: &[u8]| TableLayout::for_table(table).tree_key(key).unwrap();
         let tree_keys = [
-            meta("format"),
+            metadata_key("format"),
             tree_key(Table::Pool, b"zz"),
             tree_key(Table::Duties, b"aa"),
             tree_key(Table::Main, &key(7, b"")),
@@ -194,7 +200,7 @@ mod tests {
             tree_key(Table::Main, &key(8, b"")),
         ];
         assert!(tree_keys.is_sorted(), "{tree_keys:?}");
-        assert_eq!(Part::of(Table::Main).tree_key(&[0; 7]), None);
+        assert_eq!(TableLayout::for_table(Table::Main).tree_key(&[0; 7]), None);
         assert_eq!(parse(&tree_keys[4]), Some((Table::Headers, key(7, b"a"))));
         assert_eq!(
             (parse(&tree_keys[0]), parse_meta(&tree_keys[0])),

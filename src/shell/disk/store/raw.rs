@@ -7,30 +7,30 @@ use std::path::Path;
 use hypernode_core::types::hash::Hash;
 
 use super::pages::{self, Page, PageError, Value};
-use super::walk::{Flaws, Walk};
-use super::{DATA, FORMAT_NAME, NETWORK_NAME, layout};
+use super::walk::{Flaws, PageWalk};
+use super::{DATA_FILE, FORMAT_NAME, NETWORK_NAME, layout};
 
 /// The format and the network that a database records, each `None` if it cannot be read.
 #[derive(Debug, Default)]
-pub struct Marks {
+pub(crate) struct StoreMetadata {
     pub format: Option<u32>,
     pub network: Option<Hash>,
 }
 
 /// A callback that gets the key and the value of a row.
-pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
+pub(crate) type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
 
 /// Reads the format and the network of the database in `dir` from its first leaf page.
-pub fn marks(dir: &Path) -> io::Result<Marks> {
-    match read_first_leaf(&File::open(dir.join(DATA))?) {
+pub(crate) fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
+    match read_first_leaf(&File::open(dir.join(DATA_FILE))?) {
         Ok(marks) => Ok(marks),
-        Err(PageError::Corrupt(_)) => Ok(Marks::default()),
+        Err(PageError::Corrupt(_)) => Ok(StoreMetadata::default()),
         Err(PageError::Io(error)) => Err(error),
     }
 }
 
-fn read_first_leaf(file: &File) -> Result<Marks, PageError> {
-    let (meta, mut marks) = (pages::meta(file)?, Marks::default());
+fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
+    let (meta, mut marks) = (pages::meta(file)?, StoreMetadata::default());
     if meta.main.is_empty() || meta.main.is_too_deep() {
         return Ok(marks);
     }
@@ -44,9 +44,9 @@ fn read_first_leaf(file: &File) -> Result<Marks, PageError> {
     for at in 0..leaf.node_count() {
         let node = leaf.node(at, true)?;
         let Value::Inline(value) = node.value else { continue };
-        if node.key == layout::meta(FORMAT_NAME) {
+        if node.key == layout::metadata_key(FORMAT_NAME) {
             marks.format = value.try_into().ok().map(u32::from_be_bytes);
-        } else if node.key == layout::meta(NETWORK_NAME) {
+        } else if node.key == layout::metadata_key(NETWORK_NAME) {
             marks.network = value.try_into().ok().map(Hash);
         }
     }
@@ -55,12 +55,12 @@ fn read_first_leaf(file: &File) -> Result<Marks, PageError> {
 
 /// Calls `visit` on every row in order until it fails, and returns the flaws of the pages. The
 /// caller holds the lock of the directory. `progress` gets each new percentage.
-pub fn rows(
+pub(crate) fn visit_rows(
     dir: &Path,
     progress: &mut dyn FnMut(usize),
     visit: &mut Visit<'_>,
 ) -> io::Result<Flaws> {
-    let file = File::open(dir.join(DATA))?;
+    let file = File::open(dir.join(DATA_FILE))?;
     let meta = pages::meta(&file).map_err(|error| match error {
         PageError::Io(error) => error,
         PageError::Corrupt(why) => io::Error::other(why),
@@ -73,7 +73,7 @@ pub fn rows(
         }
     };
     let (mut flaws, mut visited) = (Flaws::default(), Ok(()));
-    Walk::new(&file, meta, &mut count)?.records(&mut flaws, &mut |key, value, _| {
+    PageWalk::new(&file, meta, &mut count)?.visit_records(&mut flaws, &mut |key, value, _| {
         if visited.is_ok() {
             visited = visit(key, value);
         }

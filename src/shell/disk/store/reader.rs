@@ -10,7 +10,7 @@ use heed::{RoTxn, WithoutTls};
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::types::message::space::SnapshotPart;
 
-use super::layout::{Part, Step};
+use super::layout::{SearchStep, TableLayout};
 use super::{OpenStore, StoreError, Tree, value};
 use crate::shell::disk::snapshot_file;
 
@@ -72,7 +72,7 @@ impl<'a> StoreReader<'a> {
 
 impl Reader for StoreReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
-        let tree_key = Part::of(table).tree_key(key)?;
+        let tree_key = TableLayout::for_table(table).tree_key(key)?;
         self.read(|read| match read.tree.get(read.txn, &tree_key)? {
             Some(stored) => read.entry(table, key.to_vec(), stored).map(|entry| Some(entry.1)),
             None => Ok(None),
@@ -88,7 +88,7 @@ impl Reader for StoreReader<'_> {
     }
 
     fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
-        snapshot_file::part(self.dir.parent()?, part)
+        snapshot_file::read_part(self.dir.parent()?, part)
     }
 }
 
@@ -111,7 +111,7 @@ struct TreeView<'t> {
 
 impl TreeView<'_> {
     fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
-        let part = Part::of(table);
+        let part = TableLayout::for_table(table);
         let mut tree_key = part.start(from);
         while let Some((found, stored)) =
             self.tree.get_greater_than_or_equal_to(self.txn, &tree_key)?
@@ -121,32 +121,33 @@ impl TreeView<'_> {
                 return Err(ReadError::OutOfOrder(table));
             }
             match part.step_forward(found) {
-                Step::Found(key) => return self.entry(table, key, stored).map(Some),
-                Step::Seek(next) => tree_key = next,
-                Step::End => break,
+                SearchStep::Found(key) => return self.entry(table, key, stored).map(Some),
+                SearchStep::Seek(next) => tree_key = next,
+                SearchStep::End => break,
             }
         }
         Ok(None)
     }
 
     fn last(&self, table: Table) -> Result<Option<Entry>, ReadError> {
-        let part = Part::of(table);
+        let part = TableLayout::for_table(table);
         let mut bound = part.end();
         while let Some((found, stored)) = self.tree.get_lower_than(self.txn, &bound)? {
             if found >= bound.as_slice() {
                 return Err(ReadError::OutOfOrder(table));
             }
             match part.step_backward(found) {
-                Step::Found(key) => return self.entry(table, key, stored).map(Some),
-                Step::Seek(next) => bound = next,
-                Step::End => break,
+                SearchStep::Found(key) => return self.entry(table, key, stored).map(Some),
+                SearchStep::Seek(next) => bound = next,
+                SearchStep::End => break,
             }
         }
         Ok(None)
     }
 
     fn entry(&self, table: Table, key: Vec<u8>, stored: &[u8]) -> Result<Entry, ReadError> {
-        let value = value::unseal(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
+        let value =
+            value::strip_checksum(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
         let value = value.to_vec();
         Ok((key, value))
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::types::hash::Hash;
 
-use super::{DATA, Store, StoreError, make};
+use super::{DATA_FILE, Store, StoreError, make};
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
 
@@ -16,7 +16,7 @@ const STAGING_DIR: &str = "incoming";
 const REPLACED: &str = "replaced.mdb";
 
 /// A database that will replace the node's, whose lock it holds. Dropping it deletes it.
-pub struct Replacement {
+pub(crate) struct Replacement {
     pub store: Store,
     staging: StagingGuard,
 }
@@ -28,7 +28,11 @@ struct StagingGuard {
 
 impl Replacement {
     /// Creates an empty replacement for the database in `<dir>/chain`.
-    pub fn begin(dir: &Path, network_id: Hash, map_bytes: u64) -> Result<Replacement, StoreError> {
+    pub(crate) fn begin(
+        dir: &Path,
+        network_id: Hash,
+        map_bytes: u64,
+    ) -> Result<Replacement, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
@@ -41,16 +45,16 @@ impl Replacement {
     }
 
     /// Replaces the node's database. With `keep_old`, keeps the old file and returns its path.
-    pub fn finish(self, keep_old: bool) -> Result<Option<PathBuf>, StoreError> {
+    pub(crate) fn finish(self, keep_old: bool) -> Result<Option<PathBuf>, StoreError> {
         let Replacement { store, staging } = self;
-        let (new, dir) = (store.dir.join(DATA), &staging.dir);
+        let (new, dir) = (store.dir.join(DATA_FILE), &staging.dir);
         store.close()?;
         let replace = || {
             let kept = keep_old.then(|| set_aside(dir)).transpose()?;
             // A reader of the old file may still use the table of readers, so do not reuse it.
-            ignore_not_found(fs::remove_file(dir.join(make::READERS)))?;
+            ignore_not_found(fs::remove_file(dir.join(make::READERS_FILE)))?;
             crash::point();
-            fs::rename(new, dir.join(DATA))?;
+            fs::rename(new, dir.join(DATA_FILE))?;
             crash::point();
             directory::sync(dir).map(|()| kept)
         };
@@ -75,7 +79,7 @@ pub(super) fn delete_unfinished(dir: &Path) -> io::Result<()> {
 fn set_aside(dir: &Path) -> io::Result<PathBuf> {
     let names = [REPLACED.to_owned()].into_iter().chain((2..).map(|it| format!("{REPLACED}.{it}")));
     let free = names.map(|name| dir.join(name)).find(|it| it.symlink_metadata().is_err());
-    let (data, name) = (dir.join(DATA), free.expect("there are more names than files"));
+    let (data, name) = (dir.join(DATA_FILE), free.expect("there are more names than files"));
     fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)
 }
 

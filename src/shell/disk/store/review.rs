@@ -36,7 +36,7 @@ const UNREADABLE: &str = "it cannot be read";
 
 /// Checks records in key order, and remembers what later records must match.
 #[derive(Debug, Default)]
-pub(super) struct Review {
+pub(super) struct RecordChecker {
     network: Option<Hash>,
     /// The last block of the best chain below `height`.
     tip: Option<Point>,
@@ -74,14 +74,14 @@ struct SealSummary {
 
 type CheckResult = Result<(), String>;
 
-impl Review {
+impl RecordChecker {
     pub(super) fn set_network(&mut self, network: Option<Hash>) {
         self.network = network;
     }
 
     /// Checks one record, and adds what is wrong with it to `flaws`.
     pub(super) fn check(&mut self, table: Table, key: &[u8], stored: &[u8], flaws: &mut Flaws) {
-        let result = match value::unseal(table, key, stored) {
+        let result = match value::strip_checksum(table, key, stored) {
             None => Err("it is not what was written: its checksum differs".to_owned()),
             Some(value) => self.check_value(table, key, value, flaws),
         };

@@ -1,6 +1,7 @@
 //! The database as a second process reads it, also while the node writes.
 //!
-//! It holds a shared lock on the file. By that the node knows to leave LMDB's table of readers alone.
+//! It holds a shared lock on the file. By that the node knows to leave LMDB's table of readers
+//! alone.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use hypernode_core::types::hash::Hash;
 use rustix::fs::{FlockOperation, flock};
 
 use super::{
-    DATA, HEADROOM_BYTES, MAP_MAX_BYTES, MAP_UNIT_BYTES, OpenStore, SIGNED_NAME, StoreError,
+    DATA_FILE, HEADROOM_BYTES, MAP_MAX_BYTES, MAP_UNIT_BYTES, OpenStore, SIGNED_NAME, StoreError,
     StoreReader, Tree, make,
 };
 use crate::shell::disk::directory::Lock;
@@ -19,7 +20,7 @@ use crate::shell::disk::directory::Lock;
 const GROWTH_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 28 } else { 1 << 32 };
 
 /// A database that is open for reading.
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     dir: PathBuf,
     open: OpenStore,
     _lock: Option<Lock>,
@@ -27,16 +28,17 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Opens the database in `<dir>/chain`, which must be of this network.
-    pub fn open(dir: &Path, network_id: Hash) -> Result<Snapshot, StoreError> {
+    pub(crate) fn open(dir: &Path, network_id: Hash) -> Result<Snapshot, StoreError> {
         let dir = dir.join("chain");
         let (io, heed) = (
             |error| StoreError::io(&dir, "read", error),
             |error| StoreError::heed(&dir, "read", error),
         );
-        let file = File::open(dir.join(DATA)).map_err(io)?;
+        let file = File::open(dir.join(DATA_FILE)).map_err(io)?;
         flock(&file, FlockOperation::LockShared).map_err(|error| io(error.into()))?;
-        // On a read-only medium LMDB reads without its table of readers. Then no node may write meanwhile.
-        let lock = match make::make_readers(&dir) {
+        // On a read-only medium LMDB reads without its table of readers. Then no node may write
+        // meanwhile.
+        let lock = match make::open_reader_table(&dir) {
             Ok(_) => None,
             Err(error) => Lock::acquire_to_read(&dir.join("lock")).map_err(|_| io(error))?,
         };
@@ -46,8 +48,9 @@ impl Snapshot {
         if let Ok(bytes) = usize::try_from(map_bytes.next_multiple_of(MAP_UNIT_BYTES)) {
             options.map_size(bytes);
         }
-        // SAFETY: the flag only forbids writing. A node that writes meanwhile does so through LMDB, which leaves alone the pages
-        // of the readers in its table; and our lock keeps the node from clearing that table.
+        // SAFETY: the flag only forbids writing. A node that writes meanwhile does so through LMDB,
+        // which leaves alone the pages of the readers in its table; and our lock keeps the node
+        // from clearing that table.
         let env = unsafe { options.flags(EnvFlags::READ_ONLY).open(&dir) }.map_err(heed)?;
         let txn = env.read_txn().map_err(heed)?;
         let tree: Option<Tree> = env.open_database(&txn, None).map_err(heed)?;
@@ -59,18 +62,20 @@ impl Snapshot {
             return Err(StoreError::damaged(&dir, "its file is cut off"));
         }
         let txn = open.env.read_txn().map_err(heed)?;
-        open.check_marks(&dir, &txn, network_id)?;
+        open.check_metadata(&dir, &txn, network_id)?;
         drop(txn);
         Ok(Snapshot { dir, open, _lock: lock })
     }
 
     /// A view of what is on disk now. While it lives, the node's file grows with each write.
-    pub fn reader(&self) -> StoreReader<'_> {
+    pub(crate) fn reader(&self) -> StoreReader<'_> {
         StoreReader::new(&self.dir, Ok(&self.open))
     }
 
     /// What the sign state held when the database was written last.
-    pub fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        self.open.mark(SIGNED_NAME).map_err(|error| StoreError::heed(&self.dir, "read", error))
+    pub(crate) fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
+        self.open
+            .read_metadata(SIGNED_NAME)
+            .map_err(|error| StoreError::heed(&self.dir, "read", error))
     }
 }

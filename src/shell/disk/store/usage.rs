@@ -19,7 +19,7 @@ const RESERVE_BYTES_MAX: u64 = 512 << 20;
 
 /// The sizes of the database and of its disk at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Usage {
+pub(crate) struct Usage {
     /// The size of the pages that hold rows.
     pub used_bytes: u64,
     pub file_bytes: u64,
@@ -52,7 +52,7 @@ impl Store {
 
 impl Usage {
     /// How much more the database can take, and what sets that bound.
-    pub fn room_bytes(&self) -> (u64, DiskLimit) {
+    pub(crate) fn room_bytes(&self) -> (u64, DiskLimit) {
         match self.map_room() < self.disk_room() {
             true => (self.map_room(), DiskLimit::Map),
             false => (self.disk_room(), DiskLimit::Disk),
@@ -60,7 +60,7 @@ impl Usage {
     }
 
     /// How scarce space is, which decides how much is pruned.
-    pub fn room(&self) -> Room {
+    pub(crate) fn room(&self) -> Room {
         let (map, disk) = (self.map_room(), self.disk_room());
         if map.min(disk) < EXHAUSTED_BYTES.min(self.map_max_bytes / 8).min(self.used_bytes) {
             Room::Exhausted
@@ -73,8 +73,9 @@ impl Usage {
         }
     }
 
-    /// How much of the reserve is used. To get back from the state `before` takes an eighth more room, so that it does not flap.
-    pub fn reserve(&self, before: DiskReserve) -> DiskReserve {
+    /// How much of the reserve is used. To get back from the state `before` takes an eighth more
+    /// room, so that it does not flap.
+    pub(crate) fn reserve(&self, before: DiskReserve) -> DiskReserve {
         let is_below = |level: DiskReserve, eighths: u64| {
             let eighths = eighths + u64::from(before >= level);
             let limit = |size: u64| (size / 8).min(RESERVE_BYTES_MAX) / 8 * eighths;
@@ -86,18 +87,19 @@ impl Usage {
     }
 
     /// How much more the map can take.
-    pub fn map_room(&self) -> u64 {
+    pub(crate) fn map_room(&self) -> u64 {
         self.map_max_bytes.saturating_sub(self.used_bytes)
     }
 
     /// The free bytes of the disk and inside the file. Unlimited if the disk reports no size.
-    pub fn disk_room(&self) -> u64 {
+    pub(crate) fn disk_room(&self) -> u64 {
         let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
         free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
     }
 }
 
-/// What the files in the directories of all key spaces take. Files that cannot be read are left out.
+/// What the files in the directories of all key spaces take. Files that cannot be read are left
+/// out.
 fn program_bytes(programs: &Path) -> u64 {
     let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let files = entries(programs).flat_map(|space| entries(&space.path()));

@@ -10,7 +10,7 @@ use hypernode_core::types::hash::hash;
 const CHECKSUM_BYTES: usize = 8;
 
 /// Returns `value` followed by a checksum of the table, the key and the value.
-pub(super) fn seal(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
+pub(super) fn add_checksum(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut stored = Vec::with_capacity(value.len() + CHECKSUM_BYTES);
     stored.extend_from_slice(value);
     stored.extend_from_slice(&checksum(table, key, value));
@@ -18,7 +18,7 @@ pub(super) fn seal(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the value without its checksum, or `None` if the checksum does not match.
-pub(super) fn unseal<'a>(table: Table, key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
+pub(super) fn strip_checksum<'a>(table: Table, key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
     let (value, sum) = stored.split_at_checked(stored.len().checked_sub(CHECKSUM_BYTES)?)?;
     (sum == checksum(table, key, value)).then_some(value)
 }
@@ -33,15 +33,15 @@ mod tests {
 
     #[test]
     fn value_under_another_key_or_with_changed_byte_is_refused() {
-        let stored = seal(Table::Main, b"key", b"value");
-        assert_eq!(unseal(Table::Main, b"key", &stored), Some(b"value".as_slice()));
-        assert_eq!(unseal(Table::Main, b"kez", &stored), None);
-        assert_eq!(unseal(Table::Pool, b"key", &stored), None);
+        let stored = add_checksum(Table::Main, b"key", b"value");
+        assert_eq!(strip_checksum(Table::Main, b"key", &stored), Some(b"value".as_slice()));
+        assert_eq!(strip_checksum(Table::Main, b"kez", &stored), None);
+        assert_eq!(strip_checksum(Table::Pool, b"key", &stored), None);
         for at in 0..stored.len() {
             let mut flipped = stored.clone();
             flipped[at] ^= 1;
-            assert_eq!(unseal(Table::Main, b"key", &flipped), None, "byte {at}");
-            assert_eq!(unseal(Table::Main, b"key", &stored[..at]), None, "{at} bytes");
+            assert_eq!(strip_checksum(Table::Main, b"key", &flipped), None, "byte {at}");
+            assert_eq!(strip_checksum(Table::Main, b"key", &stored[..at]), None, "{at} bytes");
         }
     }
 }

@@ -29,7 +29,7 @@ pub struct Flaws {
 }
 
 /// A traversal of all pages of a database file.
-pub(super) struct Walk<'a> {
+pub(super) struct PageWalk<'a> {
     file: &'a File,
     meta: Meta,
     /// For each page of the file, whether it was visited.
@@ -70,20 +70,24 @@ impl Flaws {
     }
 }
 
-impl<'a> Walk<'a> {
+impl<'a> PageWalk<'a> {
     /// Begins a traversal. `progress` gets the number of pages visited and the total.
     pub(super) fn new(
         file: &'a File,
         meta: Meta,
         progress: &'a mut dyn FnMut(usize, usize),
-    ) -> io::Result<Walk<'a>> {
+    ) -> io::Result<PageWalk<'a>> {
         let pages = file.metadata()?.len() / meta.page_bytes as u64;
         let pages = usize::try_from(pages).unwrap_or(usize::MAX).min(meta.last_page + 1);
-        Ok(Walk { file, meta, visited: vec![false; pages], pages: 2, free: 0, progress })
+        Ok(PageWalk { file, meta, visited: vec![false; pages], pages: 2, free: 0, progress })
     }
 
     /// Calls `visit` on every record, in key order.
-    pub(super) fn records(&mut self, flaws: &mut Flaws, visit: &mut Visit<'_>) -> io::Result<()> {
+    pub(super) fn visit_records(
+        &mut self,
+        flaws: &mut Flaws,
+        visit: &mut Visit<'_>,
+    ) -> io::Result<()> {
         self.walk_tree("tree", self.meta.main, |a, b| a.cmp(b), flaws, visit)
     }
 

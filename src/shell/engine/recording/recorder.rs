@@ -22,7 +22,7 @@ use super::{EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest
 const FULL: &str = "it has reached --record-limit";
 
 /// Writes this process's recording file, and keeps its directory within the size limit.
-pub struct Recorder {
+pub(crate) struct Recorder {
     /// The open file, or the reason why recording has stopped.
     file: Result<BufWriter<File>, String>,
     /// The files of earlier runs with their sizes, oldest first. They are deleted to free space.
@@ -35,11 +35,11 @@ pub struct Recorder {
 
 /// A database reader that captures the snapshot parts it returns, since the recorded rows do not
 /// include them.
-pub struct Noting<'a>(pub &'a dyn Reader, pub RefCell<Vec<Option<Vec<u8>>>>);
+pub(crate) struct RecordingReader<'a>(pub &'a dyn Reader, pub RefCell<Vec<Option<Vec<u8>>>>);
 
 impl Recorder {
     /// Creates the next recording file in `dir`, and the directory if it is missing.
-    pub fn create(dir: &Path, bytes_max: u64) -> io::Result<Recorder> {
+    pub(crate) fn create(dir: &Path, bytes_max: u64) -> io::Result<Recorder> {
         fs::create_dir_all(dir)?;
         let older = files(dir)?;
         let number = older.last().map_or(1, |it| it.0 + 1);
@@ -53,13 +53,13 @@ impl Recorder {
     }
 
     /// Why recording has stopped, or `None` while it continues.
-    pub fn ended(&self) -> Option<&str> {
+    pub(crate) fn stop_reason(&self) -> Option<&str> {
         self.file.as_ref().err().map(String::as_str)
     }
 
     /// Records the database and the setup with which the core is about to be opened. `bytes` is the
     /// approximate size of the database.
-    pub fn open(&mut self, now: Now, setup: &Setup, db: &dyn Reader, bytes: u64) {
+    pub(crate) fn record_open(&mut self, now: Now, setup: &Setup, db: &dyn Reader, bytes: u64) {
         if bytes > self.bytes_max {
             return self.end("the database alone is larger than --record-limit");
         }
@@ -88,12 +88,17 @@ impl Recorder {
     }
 
     /// Records the retention settings that the core was given.
-    pub fn retention(&mut self, (retention, is_paused): (Retention, bool)) {
+    pub(crate) fn record_retention(&mut self, (retention, is_paused): (Retention, bool)) {
         self.write(&Entry::Retention(retention, is_paused));
     }
 
     /// Records an input and its client requests, before the core handles them.
-    pub fn input(&mut self, now: Now, input: &Input, requests: &[(RequestId, Request)]) {
+    pub(crate) fn record_input(
+        &mut self,
+        now: Now,
+        input: &Input,
+        requests: &[(RequestId, Request)],
+    ) {
         let input = if let Input::Event(Event::Received { peer, message, bytes }) = input {
             RecordedInput::Received(*peer, *bytes, message.to_frame())
         } else if let Input::Received { peer, message, bytes } = input {
@@ -109,7 +114,12 @@ impl Recorder {
     }
 
     /// Records the key results, snapshot reads and effects of the last input.
-    pub fn outcome(&mut self, results: Vec<KeyResult>, db: Noting<'_>, effects: &[Output]) {
+    pub(crate) fn record_outcome(
+        &mut self,
+        results: Vec<KeyResult>,
+        db: RecordingReader<'_>,
+        effects: &[Output],
+    ) {
         let digests = effects.iter().filter_map(digest).collect();
         self.write(&Entry::Outcome(results, db.1.into_inner(), digests));
     }
@@ -152,7 +162,7 @@ impl Drop for Recorder {
     }
 }
 
-impl Reader for Noting<'_> {
+impl Reader for RecordingReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0.get(table, key)
     }

@@ -1,4 +1,5 @@
-//! Runs a recording through the core, with its database in memory. It writes nothing, and has no network.
+//! Runs a recording through the core, with its database in memory. It writes nothing, and has no
+//! network.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -28,7 +29,7 @@ const SHOWN_MAX: usize = 400;
 
 /// The progress and the result of replaying a recording.
 #[derive(Default)]
-pub struct Replay {
+pub(crate) struct Replay {
     /// The number of events replayed so far, over all files.
     pub events: u64,
     /// The number of events with no recorded outcome to compare, because the process died or a
@@ -41,7 +42,7 @@ pub struct Replay {
     /// The files that end in the middle of an entry.
     pub cut_off: Vec<PathBuf>,
     node: Option<(Node, Now)>,
-    disk: Disk,
+    disk: MemoryDatabase,
     /// One verifier for each recorded process, as in the node, since its cache affects how many
     /// signatures an event may check.
     verifier: Option<Verifier>,
@@ -49,7 +50,7 @@ pub struct Replay {
 
 /// The first event whose effects are not the recorded ones.
 #[derive(Debug, Serialize)]
-pub struct Difference {
+pub(crate) struct Difference {
     pub event: u64,
     pub at: Timestamp,
     pub input: String,
@@ -60,10 +61,10 @@ pub struct Difference {
 }
 
 /// A recording file that cannot be read, and why. Corruption has the kind `InvalidData`.
-pub struct ReplayError(pub PathBuf, pub io::Error);
+pub(crate) struct ReplayError(pub PathBuf, pub io::Error);
 
 #[derive(Default)]
-struct Disk {
+struct MemoryDatabase {
     tables: BTreeMap<Table, BTreeMap<Vec<u8>, Vec<u8>>>,
     parts: RefCell<VecDeque<Option<Vec<u8>>>>,
 }
@@ -71,7 +72,7 @@ struct Disk {
 impl Replay {
     /// Replays a file or a directory up to the first difference. `should_continue` is called before
     /// each event, with its number and time.
-    pub fn run(
+    pub(crate) fn run(
         &mut self,
         path: &Path,
         mut should_continue: impl FnMut(u64, Timestamp) -> bool,
@@ -89,7 +90,7 @@ impl Replay {
     }
 
     /// The core's status after the last replayed event, and the time of that event.
-    pub fn status(&self) -> Option<(Status, Timestamp)> {
+    pub(crate) fn status(&self) -> Option<(Status, Timestamp)> {
         self.node.as_ref().map(|(node, now)| (node.status(*now), now.wall))
     }
 
@@ -100,15 +101,17 @@ impl Replay {
         should_continue: &mut impl FnMut(u64, Timestamp) -> bool,
     ) -> io::Result<bool> {
         let mut file = BufReader::new(File::open(path)?);
-        if !FIRST_LINE.starts_with(&some(&mut file, FIRST_LINE.len() as u64)?) {
+        if !FIRST_LINE.starts_with(&read_up_to(&mut file, FIRST_LINE.len() as u64)?) {
             return Err(damaged("it is not a recording, or one of a newer format"));
         }
         self.verifier = None;
         let mut is_cut_off = false;
-        let mut next = read(&mut file, &mut is_cut_off)?;
-        while let Some(entry) = std::mem::replace(&mut next, read(&mut file, &mut is_cut_off)?) {
+        let mut next = read_entry(&mut file, &mut is_cut_off)?;
+        while let Some(entry) =
+            std::mem::replace(&mut next, read_entry(&mut file, &mut is_cut_off)?)
+        {
             match entry {
-                Entry::Begin => self.disk = Disk::default(),
+                Entry::Begin => self.disk = MemoryDatabase::default(),
                 Entry::Row(name, key, value) => {
                     let table = Table::ALL.into_iter().find(|it| it.name() == name);
                     let table =
@@ -232,8 +235,8 @@ fn decode_frame(peer: PeerId, bytes: u32, frame: &[u8]) -> Option<Input> {
 
 /// Reads the next entry. Returns `None` at the end of the file, and also at a partial entry or
 /// zeros left by a crash, which set `is_cut_off`.
-fn read(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>> {
-    let head = if *is_cut_off { Vec::new() } else { some(file, 12)? };
+fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>> {
+    let head = if *is_cut_off { Vec::new() } else { read_up_to(file, 12)? };
     *is_cut_off |= !head.is_empty();
     let Some((length, sums)) = head.split_first_chunk::<4>().filter(|it| it.1.len() == 8) else {
         return Ok(None);
@@ -242,7 +245,7 @@ fn read(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>
         return if head == [0; 12] { Ok(None) } else { Err(damaged("a checksum is wrong")) };
     }
     let length = u64::from(u32::from_be_bytes(*length));
-    match some(file, length)? {
+    match read_up_to(file, length)? {
         body if (body.len() as u64) < length => Ok(None),
         body if sums[4..] != checksum(&body) => Err(damaged("a checksum is wrong")),
         body => {
@@ -253,7 +256,7 @@ fn read(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>
 }
 
 /// Reads `count` bytes, or fewer at the end of the file.
-fn some(file: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
+fn read_up_to(file: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(count).read_to_end(&mut bytes).map(|_| bytes)
 }
@@ -262,7 +265,7 @@ fn damaged(why: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_string())
 }
 
-impl Disk {
+impl MemoryDatabase {
     fn perform(&mut self, output: Output) {
         let Output::Effect(Effect::Persist(batch)) = output else { return };
         for ((table, key), value) in batch.0 {
@@ -275,7 +278,7 @@ impl Disk {
     }
 }
 
-impl Reader for Disk {
+impl Reader for MemoryDatabase {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(&table)?.get(key).cloned()
     }

@@ -1,4 +1,5 @@
-//! Who may ask what. On the Unix socket the file's permissions have decided; on the port, tokens do.
+//! Who may ask what. On the Unix socket the file's permissions have decided; on the port, tokens
+//! do.
 
 use std::rc::Rc;
 
@@ -18,7 +19,7 @@ use crate::shell::disk::tokens::Tokens;
 use crate::shell::http::document::NewRecord;
 
 /// The listener on which a client has connected.
-pub enum Listener {
+pub(crate) enum Listener {
     Socket,
     Port {
         port: Rc<HttpPort>,
@@ -30,7 +31,7 @@ pub enum Listener {
 /// What a client may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Access {
+pub(crate) enum Access {
     /// The client has no valid token, and may see only health, names and rounds.
     None,
     Read,
@@ -47,7 +48,7 @@ pub enum Access {
 
 /// A client whose request has passed the access checks.
 #[derive(Debug, Clone, Copy)]
-pub struct Client {
+pub(crate) struct Client {
     pub access: Access,
     /// The digest of the token that the client has sent.
     pub token: Option<Hash>,
@@ -56,7 +57,7 @@ pub struct Client {
 impl Listener {
     /// Checks the address, `Host`, `Origin` and token of a request that requires the access
     /// `needed`.
-    pub fn admit(
+    pub(crate) fn admit(
         &self,
         service: &Service,
         request: &Parts,
@@ -88,7 +89,8 @@ impl Listener {
         // it is logged out.
         let is_open = needed == Access::None && (token.is_none() || path != "/overview");
         let access = if is_open { access.unwrap_or(Access::None) } else { access? };
-        // A proxy in the home network would let the whole world in. Its name in `http_names` says that the owner wants that.
+        // A proxy in the home network would let the whole world in. Its name in `http_names` says
+        // that the owner wants that.
         let is_from_outside = source.forwarded_for().is_some_and(|ip| !port.serves(ip, port.at.ip));
         if is_from_outside && access == Access::None && port.names.is_empty() {
             return Err(foreign_client());
@@ -113,7 +115,7 @@ impl Listener {
 impl Access {
     /// Refuses a record that other members would act on as this member's own statement, unless the
     /// client may make such statements.
-    pub fn check_record(
+    pub(crate) fn check_record(
         self,
         NewRecord { topic, content, .. }: &NewRecord,
     ) -> Result<(), ApiError> {
@@ -129,7 +131,7 @@ impl Access {
 }
 
 /// What a token allows at present.
-pub fn token_access(service: &Service, token: Hash) -> Result<Access, ApiError> {
+pub(crate) fn token_access(service: &Service, token: Hash) -> Result<Access, ApiError> {
     let found = service.tokens()?.find(token).map_err(|_| {
         ApiError::storage("the node cannot read its tokens", "`hypernode token list` says why")
     })?;

@@ -21,7 +21,7 @@ use crate::shell::engine::trace::TraceStep;
 use crate::shell::http::document::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
     JudgedRound, ListingDocument, MempoolDocument, ProofDocument, RecentDocument, SealDocument,
-    TxIdDocument, called,
+    TxIdDocument, find_member,
 };
 
 /// The most headers in one answer. They take about 300 KiB.
@@ -36,7 +36,7 @@ const MESSAGES_DEFAULT: u64 = 1_000;
 const RECENT_MAX: u64 = 256;
 
 /// Passes a signed message to the core; its answer comes when the message is on disk.
-pub async fn submit(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
     let text = std::str::from_utf8(&request.body).unwrap_or("?").trim();
     let bytes = hex::decode(text).map_err(|error| ApiError::bad("bad_hex", error.to_string()))?;
     let tx = Tx::from_bytes(&bytes).map_err(|error| ApiError::bad("bad_tx", error.to_string()))?;
@@ -48,7 +48,7 @@ pub async fn submit(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Proves that a message is in the sealed block at the query's `height`.
-pub fn proof(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn proof(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let height = height
         .ok_or_else(|| ApiError::bad_query("say in which block the message is: ?height=H"))?;
@@ -67,7 +67,7 @@ pub fn proof(request: &ApiRequest<'_>) -> ApiResult {
     }
 }
 
-pub fn mempool(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn mempool(request: &ApiRequest<'_>) -> ApiResult {
     let limit = request.query.count("limit", MESSAGES_DEFAULT, MESSAGES_MAX)?;
     let engine = request.engine();
     let node = engine.node()?;
@@ -75,7 +75,7 @@ pub fn mempool(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.mempool/1", MempoolDocument { messages: node.mempool(limit) })
 }
 
-pub fn block(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn block(request: &ApiRequest<'_>) -> ApiResult {
     let bad = || ApiError::bad("bad_height", "a height is a whole number");
     let height = Height(parse_number(request.path_parameter).ok_or_else(bad)?);
     let engine = request.engine();
@@ -87,7 +87,7 @@ pub fn block(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Lists blocks with their messages, by default the newest.
-pub fn blocks(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn blocks(request: &ApiRequest<'_>) -> ApiResult {
     let heights = requested_heights(request, BLOCKS_MAX)?;
     let engine = request.engine();
     let read = engine.read(|db| {
@@ -98,7 +98,7 @@ pub fn blocks(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Describes the slots of a round, by default the current one.
-pub fn round(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn round(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let (node, network, now) = (engine.node()?, engine.network(), request.now());
     let present = network.clock.at(now.wall).map(|(round, _)| round);
@@ -115,12 +115,12 @@ pub fn round(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.round/1", found?)
 }
 
-pub fn account(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn account(request: &ApiRequest<'_>) -> ApiResult {
     let from = request.query.number("from").map(Height);
     let engine = request.engine();
     let (node, network) = (engine.node()?, engine.network());
     let address = request.path_parameter;
-    let member = called(node.sealed_state().members(), address).map(|hn| Ok(hn.address));
+    let member = find_member(node.sealed_state().members(), address).map(|hn| Ok(hn.address));
     let address =
         member.unwrap_or_else(|| Address::parse(address, network.prefix())).map_err(|error| {
             let message = format!(
@@ -139,7 +139,7 @@ pub fn account(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.account/1", account)
 }
 
-pub fn message(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn message(request: &ApiRequest<'_>) -> ApiResult {
     #[derive(Serialize)]
     struct Traced {
         #[serde(flatten)]
@@ -156,7 +156,7 @@ pub fn message(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.message/1", Traced { found, trace })
 }
 
-pub fn seal(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn seal(request: &ApiRequest<'_>) -> ApiResult {
     let bad = || ApiError::bad("bad_index", "a seal has a whole number, or is the latest");
     let name = request.path_parameter;
     let wanted = match name {
@@ -187,7 +187,7 @@ pub fn seal(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Builds a checkpoint that a network file can list as the next seal. It covers the last block up
 /// to `round`, and its voters are those seen since `seen_since`.
-pub fn checkpoint(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn checkpoint(request: &ApiRequest<'_>) -> ApiResult {
     let setting = |parameter: Parameter| {
         let value = request.query.number(parameter.name())?;
         Some((parameter, u32::try_from(value).unwrap_or(u32::MAX)))
@@ -213,7 +213,7 @@ pub fn checkpoint(request: &ApiRequest<'_>) -> ApiResult {
     }
 }
 
-pub fn recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
     let count = request.query.count("count", RECENT_MAX, RECENT_MAX)?;
     let engine = request.engine();
     let count = usize::try_from(count).expect("at most 256");
@@ -223,7 +223,7 @@ pub fn recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.recent/1", RecentDocument { blocks })
 }
 
-pub fn headers(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn headers(request: &ApiRequest<'_>) -> ApiResult {
     let heights = requested_heights(request, HEADERS_MAX)?;
     let engine = request.engine();
     let read = engine.read(|db| {

@@ -26,11 +26,11 @@ use super::{store, writing};
 use crate::shell::http::page;
 
 /// The longest head of a request.
-pub const HEAD_BYTES_MAX: usize = 16 * 1024;
+pub(crate) const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// The longest body of most routes. A message has at most 4,096 bytes, and twice that in hex.
-pub const BODY_BYTES_MAX: usize = 16 * 1024;
+pub(crate) const BODY_BYTES_MAX: usize = 16 * 1024;
 /// The longest body with records. One text can take 360 KiB in JSON if every byte is escaped.
-pub const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
+pub(crate) const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
 /// How long a connection may stay open, unless it waits for seals or for the store.
 const TIMEOUT_MS: u64 = 10_000;
 /// The headers of every answer. Browsers must not cache or frame it, guess its type, or let another
@@ -63,7 +63,7 @@ enum Reply {
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
 /// an answer of the given length.
-pub async fn run(
+pub(crate) async fn run(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     service: &Service,
     listener: &Listener,
@@ -256,7 +256,7 @@ fn busy() -> ApiError {
     ApiError::unavailable("busy", message, "ask again in a moment, with fewer requests at once")
 }
 
-pub fn error_response(error: &ApiError) -> FullResponse {
+pub(crate) fn error_response(error: &ApiError) -> FullResponse {
     let mut response = response(error.status, JSON, error.to_json().into());
     let headers = response.headers_mut();
     if let Some(seconds) = error.retry_after {

@@ -14,7 +14,7 @@ use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 
 /// Answers with the members' figures for a range of rounds, by default all sealed rounds.
-pub fn read(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let (network, state) = (engine.network(), node.sealed_state());
@@ -78,7 +78,7 @@ pub fn read(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Replaces the digest of a `Bis1` address with its text, if our ledger has that.
-pub fn expand_pow_address(ledger: &Registry, shown: &mut String) {
+pub(crate) fn expand_pow_address(ledger: &Registry, shown: &mut String) {
     if let Some(address) = PowAddress::from_shown(shown) {
         *shown = ledger.text_of(&address);
     }

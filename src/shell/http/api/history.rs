@@ -17,11 +17,12 @@ const SAMPLE_INTERVAL_MS: u64 = 10_000;
 /// The number of samples kept in memory, which cover an hour.
 const RECENT_MAX: usize = 360;
 /// The upper bounds of the buckets in which the delays of seals are counted.
-pub const DELAY_BOUNDS_MS: [u64; 9] = [50, 100, 250, 500, 1_000, 2_500, 10_000, 60_000, 600_000];
+pub(crate) const DELAY_BOUNDS_MS: [u64; 9] =
+    [50, 100, 250, 500, 1_000, 2_500, 10_000, 60_000, 600_000];
 
 /// The node's measurements over time, `hypernode.history/1`. The oldest row comes first.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct HistoryDocument {
+pub(crate) struct HistoryDocument {
     /// A row for each hour in which the node ran, including the current hour.
     pub hours: Vec<Row>,
     /// A row for each ten seconds of the last hour, since the node started.
@@ -29,7 +30,7 @@ pub struct HistoryDocument {
 }
 
 /// Samples the node's resource use and duties, and sums the samples up by hour.
-pub struct History {
+pub(crate) struct History {
     data_dir: Option<PathBuf>,
     /// The counters at the last sample.
     last: Counters,
@@ -41,7 +42,7 @@ pub struct History {
 
 /// The delays of all seals since the start.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct SealDelays {
+pub(crate) struct SealDelays {
     pub count: u64,
     pub sum_ms: u64,
     /// How many delays were at most each bound of [`DELAY_BOUNDS_MS`]. None exceeds `count`.
@@ -63,7 +64,7 @@ struct Counters {
 
 impl History {
     /// Starts measuring. Without a data directory, finished hours are not saved.
-    pub fn new(context: &ApiContext, data_dir: Option<&Path>) -> History {
+    pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> History {
         let (delays, now) = (SealDelays::default(), context.clock.now());
         let duties =
             context.engine.borrow().status(now).ok().map(|it| (it.duties.forged, it.duties.missed));
@@ -78,7 +79,7 @@ impl History {
     }
 
     /// Counts the delay of the newest seal, if this node saw it being decided.
-    pub fn note_seal(&mut self, context: &ApiContext) {
+    pub(crate) fn note_seal(&mut self, context: &ApiContext) {
         let Ok(status) = context.engine.borrow().status(context.clock.now()) else { return };
         let delays = &mut self.delays;
         let is_new =
@@ -91,20 +92,20 @@ impl History {
     }
 
     /// Takes a sample, if one is due.
-    pub fn tick(&mut self, context: &ApiContext, now: Monotonic) {
+    pub(crate) fn tick(&mut self, context: &ApiContext, now: Monotonic) {
         if now.since(self.last.at) >= SAMPLE_INTERVAL_MS {
             self.sample(context);
         }
     }
 
     /// Saves the current hour when the node stops.
-    pub fn finish(&mut self, context: &ApiContext) {
+    pub(crate) fn finish(&mut self, context: &ApiContext) {
         self.sample(context);
         self.save_hour();
     }
 
     /// Bytes of the database, and free bytes on its disk.
-    pub fn disk(&self) -> Option<(u64, u64)> {
+    pub(crate) fn disk(&self) -> Option<(u64, u64)> {
         let dir = self.data_dir.as_ref()?;
         let (database, disk) =
             (dir.join("chain/data.mdb").metadata().ok()?, rustix::fs::statvfs(dir).ok()?);
@@ -112,7 +113,7 @@ impl History {
     }
 
     /// The rows of the last `hours` hours, and the recent samples.
-    pub fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
+    pub(crate) fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
         let stored = self.file().map(|file| file.read(now, hours)).transpose();
         let stored = stored.map_err(|error| {
             ApiError::storage(format!("status.history: {error}"), "delete that file")
@@ -162,7 +163,7 @@ impl History {
     }
 
     fn file(&self) -> Option<HistoryFile> {
-        self.data_dir.as_deref().map(HistoryFile::of)
+        self.data_dir.as_deref().map(HistoryFile::in_dir)
     }
 }
 

@@ -16,14 +16,14 @@ use crate::shell::http::document::{
 };
 
 /// An invitation for the owner of a one-time key. The node does not remember it.
-pub fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
     let bad = |_| ApiError::bad("bad_key", "a public key is 32 bytes in hex");
     let key = request.path_parameter.parse().map_err(bad)?;
     ok("hypernode.invitation/1", sign(request.context, &key)?)
 }
 
 /// Makes or revokes invitations, or declines a request to join.
-pub async fn change(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let change = request.json("bad_invitation")?;
     if let InvitationChange::Make { key } = change {
         return ok("hypernode.invitation/1", sign_and_remember(request.context, key).await?);

@@ -20,7 +20,7 @@ use super::answer::{ApiResult, ask, no_storage, ok};
 use super::request::ApiRequest;
 use crate::shell::http::document::{
     ListingDocument, MembersDocument, OutagesDocument, RecoveryOrder, VoteError, VoteOrder,
-    WantedDecision, WatchDocument, WatchOrder, WithReach, called,
+    WantedDecision, WatchDocument, WatchOrder, WithReach, find_member,
 };
 
 #[derive(Serialize)]
@@ -31,7 +31,7 @@ struct Members {
 }
 
 /// The members, and what they are deciding.
-pub fn list(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let now = request.now();
@@ -48,14 +48,14 @@ pub fn list(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The outages of all members, or of the one that is asked for.
-pub fn outages(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
     let since = request.query.number("since");
     let since = Timestamp::from_secs(since.unwrap_or(0));
     let (engine, now) = (request.engine(), request.now());
     let node = engine.node()?;
     let state = node.sealed_state();
     let find = |who: String| {
-        called(state.members(), &who).ok_or_else(|| {
+        find_member(state.members(), &who).ok_or_else(|| {
             ApiError::not_found("no member has this name or address")
                 .with_action("see who there is with `hypernode members`")
         })
@@ -67,7 +67,7 @@ pub fn outages(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Answers with the members that are away, for `hypernode watch`.
-pub fn absences(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn absences(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     ok("hypernode.watch/1", WatchDocument::new(node, request.now().wall, &[]))
@@ -75,7 +75,7 @@ pub fn absences(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Takes a watcher's report, and answers with the members that are away and the notices that it
 /// must send.
-pub async fn poll_notices(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn poll_notices(request: &ApiRequest<'_>) -> ApiResult {
     let mut order: WatchOrder = request.json("bad_watch")?;
     if let Some(report) = order.sending.take() {
         ask(request.context, Request::Sending(Box::new(report))).await?;
@@ -91,7 +91,7 @@ pub async fn poll_notices(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Votes for a decision, or takes the vote back.
-pub async fn vote(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     let order: VoteOrder = request.json("bad_vote")?;
     let vote = {
         let (engine, is_for) = (request.engine(), order.is_for);
@@ -135,8 +135,9 @@ fn check_upgrade(
     }
 }
 
-/// The checkpoint with which the network goes on without some members. It does not count until the network file lists it.
-pub async fn recover(request: &ApiRequest<'_>) -> ApiResult {
+/// The checkpoint with which the network goes on without some members. It does not count until the
+/// network file lists it.
+pub(crate) async fn recover(request: &ApiRequest<'_>) -> ApiResult {
     let RecoveryOrder { gone } = request.json("bad_recovery")?;
     let is_alone = {
         let (engine, now) = (request.engine(), request.now());
@@ -168,7 +169,7 @@ pub async fn recover(request: &ApiRequest<'_>) -> ApiResult {
 /// connected.
 fn find_gone(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
     let find = |who: &String| {
-        let member = called(node.sealed_state().members(), who);
+        let member = find_member(node.sealed_state().members(), who);
         let address =
             member.ok_or_else(|| ApiError::bad_vote(&VoteError::NoMember(who.clone())))?.address;
         if is_connected(node, &address, now) {

@@ -1,4 +1,5 @@
-//! `/metrics`, in the text format of Prometheus (`docs/operate/monitoring.md`). It needs no token, so its labels are names and codes only.
+//! `/metrics`, in the text format of Prometheus (`docs/operate/monitoring.md`). It needs no token,
+//! so its labels are names and codes only.
 
 use std::fmt::{Display, Write};
 
@@ -13,10 +14,10 @@ use super::history::DELAY_BOUNDS_MS;
 use super::request::ApiRequest;
 use super::service::Service;
 use crate::shell::host::process;
-use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument, health_of};
+use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument, judge_health};
 use crate::shell::net::byte_count;
 
-pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The most members that get a time series of their own.
 const MEMBERS_MAX: usize = 64;
 const HEALTHS: [Health; 6] = [
@@ -36,7 +37,7 @@ struct Metrics(String);
 struct Seconds(i128);
 
 /// Renders all metrics. Values that are not known are left out.
-pub fn render(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
     let (status, mut metrics) = (engine.status(now), Metrics::default());
@@ -45,7 +46,7 @@ pub fn render(request: &ApiRequest<'_>) -> ApiResult {
     let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
     let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
     metrics.family("info", "The version of the program, its network and its name.", [(labels, 1)]);
-    metrics.health(&health_of(&engine, &status));
+    metrics.health(&judge_health(&engine, &status));
     if let (Ok(status), Ok(node)) = (&status, engine.node()) {
         metrics.chain(status);
         metrics.node(status);

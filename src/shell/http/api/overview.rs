@@ -16,7 +16,7 @@ use crate::shell::disk::status_history::HOURS;
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::{
     AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, SpacesDocument,
-    StatusDocument, WatchDocument, WithReach, health_of, without_places,
+    StatusDocument, WatchDocument, WithReach, judge_health, redact_for_public,
 };
 
 const HISTORY_HOURS_DEFAULT: u64 = 24;
@@ -35,14 +35,14 @@ struct Overview {
     last_id: u64,
 }
 
-pub fn health(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn health(request: &ApiRequest<'_>) -> ApiResult {
     let verdict = visible_health(request.service, request.client.access);
     let status = status_code(verdict.health);
     ok("hypernode.health/1", verdict).map(|(_, json)| (status, json))
 }
 
 /// Answers with everything that the page refreshes each second.
-pub fn overview(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn overview(request: &ApiRequest<'_>) -> ApiResult {
     let access = request.client.access;
     let after = request.query.number("after");
     let (engine, now, traffic) =
@@ -52,10 +52,10 @@ pub fn overview(request: &ApiRequest<'_>) -> ApiResult {
         engine.read(|db| OverviewDocument::new(db, (node, network), now, &traffic.after(after)))
     };
     let known = engine.node().ok().map(read).transpose().map_err(hide_cause)?;
-    let known = known.unwrap_or_else(|| OverviewDocument::bare(network, now));
+    let known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(request.service, access));
     let mut tasks = request.service.tasks.reports();
-    tasks.retain(|it| it.sentence().is_some());
+    tasks.retain(|it| it.describe().is_some());
     for cause in
         tasks.iter_mut().filter_map(|it| it.down.as_mut()).filter(|_| access == Access::None)
     {
@@ -67,14 +67,14 @@ pub fn overview(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The members' last 30 days.
-pub fn days(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn days(request: &ApiRequest<'_>) -> ApiResult {
     let (engine, now) = (request.engine(), request.now());
     let node = engine.node().map_err(hide_cause)?;
     let days = engine.read(|db| DaysDocument::read(db, (node, engine.network()), now));
     ok("hypernode.days/1", days.map_err(hide_cause)?)
 }
 
-pub fn status(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn status(request: &ApiRequest<'_>) -> ApiResult {
     #[derive(Serialize)]
     struct Status {
         #[serde(flatten)]
@@ -89,7 +89,7 @@ pub fn status(request: &ApiRequest<'_>) -> ApiResult {
     let (spaces, tasks) = (spaces::list(request.service), request.service.tasks.reports());
     let (engine, now) = (request.engine(), request.now());
     let status = engine.status(now);
-    let verdict = health_of(&engine, &status);
+    let verdict = judge_health(&engine, &status);
     let admission = engine.node().ok().and_then(|node| node.own_admission());
     let away = engine.node().map_or(Vec::new(), |it| WatchDocument::new(it, now.wall, &[]).away);
     let node = StatusDocument::new(status, &request.context.refused.counts(), now.mono.0);
@@ -98,13 +98,13 @@ pub fn status(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.status/1", Status { node, admission, switch, spaces, tasks, away })
 }
 
-pub fn halt(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn halt(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     ok("hypernode.halt/1", HaltDocument::new(node.halted()))
 }
 
-pub fn peers(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn peers(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let now = request.now();
@@ -116,7 +116,7 @@ pub fn peers(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.peers/1", WithReach { document, reach: node.reach() })
 }
 
-pub fn history(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn history(request: &ApiRequest<'_>) -> ApiResult {
     let hours = request.query.count("hours", HISTORY_HOURS_DEFAULT, HOURS)?;
     let document = request.service.history.borrow().document(request.now().wall, hours)?;
     ok("hypernode.history/1", document)
@@ -124,8 +124,8 @@ pub fn history(request: &ApiRequest<'_>) -> ApiResult {
 
 fn visible_health(service: &Service, access: Access) -> Verdict {
     let engine = service.context.engine.borrow();
-    let verdict = health_of(&engine, &engine.status(service.context.clock.now()));
-    if access == Access::None { without_places(verdict) } else { verdict }
+    let verdict = judge_health(&engine, &engine.status(service.context.clock.now()));
+    if access == Access::None { redact_for_public(verdict) } else { verdict }
 }
 
 /// Replaces the message of a storage error, which may name a path.

@@ -15,7 +15,7 @@ use crate::shell::engine::Engine;
 const HOLDERS_MAX: usize = 3;
 
 /// Fails if one of these blocks is pruned.
-pub fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(), ApiError> {
+pub(crate) fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(), ApiError> {
     let missing = |db: &dyn Reader| {
         let below = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
         below.map(Height).find(|height| tables::main_hash(db, *height).is_none())
@@ -27,7 +27,7 @@ pub fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(), ApiErr
 }
 
 /// Fails if blocks of this round may be pruned.
-pub fn require_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
+pub(crate) fn require_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
     match engine.read(|db| pruned::is_round_below(db, round))? {
         true => Err(pruned_error(engine, &format!("round {round}"), Height(1))),
         false => Ok(()),
@@ -35,7 +35,7 @@ pub fn require_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
 }
 
 /// Fails if records from this height on are still being fetched.
-pub fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
+pub(crate) fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
     let missing = engine.read(pruned::missing_records)?;
     let Some((until, Fetching { have, all })) = missing.filter(|(until, _)| from <= *until) else {
         return Ok(());
@@ -55,7 +55,7 @@ pub fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
 
 /// The error which says that `what` is pruned. It names members that have all blocks from `height`
 /// on.
-pub fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiError {
+pub(crate) fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiError {
     let (node, floor) = match (engine.node(), engine.read(Floor::of)) {
         (Ok(node), Ok(floor)) => (node, floor),
         (Err(failure), _) => return failure.into(),

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use hypernode_core::types::endpoint::Endpoint;
 
 /// The default port, used if the configuration gives only an address.
-pub const PORT: u16 = 8080;
+pub(crate) const PORT: u16 = 8080;
 
 /// The configuration of the API's TCP port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpPort {
+pub(crate) struct HttpPort {
     pub at: Endpoint,
     /// Whether only clients in the home network are answered.
     pub is_home_only: bool,
@@ -19,7 +19,7 @@ pub struct HttpPort {
 
 impl HttpPort {
     /// Whether the port answers this client, which has connected to our address `own`.
-    pub fn serves(&self, client: IpAddr, own: IpAddr) -> bool {
+    pub(crate) fn serves(&self, client: IpAddr, own: IpAddr) -> bool {
         let is_home = match (client.to_canonical(), own) {
             (IpAddr::V4(ip), _) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
             // Devices in a home network have public IPv6 addresses in the same /64.

@@ -10,13 +10,13 @@ use hypernode_core::types::record::is_topic_of_rules_2;
 use super::answer::{ApiResult, ok};
 use super::request::{ApiRequest, Query, parse_number};
 use super::{ApiContext, ApiError, past};
-use crate::shell::http::document::{Part, RecordDocument, RecordSearch, called};
+use crate::shell::http::document::{PageRequest, RecordDocument, RecordSearch, find_member};
 
 /// The most records that a query can ask for.
 const COUNT_MAX: u64 = 1_000;
 
 /// Lists the records of all members: from a height on, before a height, or the newest.
-pub fn list(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     if request.query.has_number("last") && request.query.has_number("limit") {
         return Err(ApiError::bad_query("last and limit exclude each other"));
     }
@@ -27,7 +27,8 @@ pub fn list(request: &ApiRequest<'_>) -> ApiResult {
     let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let counted = ["last", "limit"].into_iter().find(|name| request.query.has_number(name));
     let count = counted.map(|name| request.query.count(name, 1, COUNT_MAX)).transpose()?;
-    let part = Part { count: count.map(size), skip: request.query.number("skip").map_or(0, size) };
+    let part =
+        PageRequest { count: count.map(size), skip: request.query.number("skip").map_or(0, size) };
     let engine = request.engine();
     let node = engine.node()?;
     let filter = filter(node, engine.network(), &request.query)?;
@@ -37,8 +38,9 @@ pub fn list(request: &ApiRequest<'_>) -> ApiResult {
             search = search.without_programs();
         }
         match before.is_some() || counted == Some("last") {
-            true => search
-                .downwards((from.unwrap_or_default(), before.unwrap_or(Height(u64::MAX))), part),
+            true => {
+                search.downwards(from.unwrap_or_default(), before.unwrap_or(Height(u64::MAX)), part)
+            }
             false => search.upwards(from, part),
         }
     })?;
@@ -47,13 +49,17 @@ pub fn list(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Builds a filter from the options `topic`, `prefix` and `sender`.
-pub fn filter(node: &Node, network: &Network, query: &Query<'_>) -> Result<Filter, ApiError> {
+pub(crate) fn filter(
+    node: &Node,
+    network: &Network,
+    query: &Query<'_>,
+) -> Result<Filter, ApiError> {
     let (topic, prefix) = (query.text("topic")?, query.text("prefix")?);
     if !topic.iter().chain(&prefix).all(|it| is_topic_of_rules_2(it)) {
         return Err(ApiError::bad_query("a topic has up to 32 letters, digits and . - _ / : only"));
     }
     let address_of = |who: String| {
-        let member = called(node.sealed_state().members(), &who).map(|hn| hn.address);
+        let member = find_member(node.sealed_state().members(), &who).map(|hn| hn.address);
         let of_key = || who.parse().ok().map(|key| network.address_of(&key));
         let address =
             member.or_else(of_key).or_else(|| Address::parse(&who, network.prefix()).ok());
@@ -67,13 +73,13 @@ pub fn filter(node: &Node, network: &Network, query: &Query<'_>) -> Result<Filte
 }
 
 /// Answers with the record of this node whose number is in the path.
-pub fn read_own(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn read_own(request: &ApiRequest<'_>) -> ApiResult {
     let bad = || ApiError::bad("bad_number", "the number of a record is a whole number");
     let number = parse_number(request.path_parameter).ok_or_else(bad)?;
     ok("hypernode.record/1", own_record(request.context, number)?)
 }
 
-pub fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocument, ApiError> {
+pub(crate) fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocument, ApiError> {
     let engine = context.engine.borrow();
     let node = engine.node()?;
     let found = engine.read(|db| RecordDocument::own(db, node, number))?;

@@ -18,7 +18,7 @@ use crate::shell::engine::Engine;
 const NAME_CHARS_MAX: usize = 40;
 
 /// A request that has passed the access checks, with what its handler needs to answer it.
-pub struct ApiRequest<'a> {
+pub(crate) struct ApiRequest<'a> {
     pub service: &'a Service,
     pub context: &'a ApiContext,
     pub connection: &'a Connection,
@@ -31,23 +31,23 @@ pub struct ApiRequest<'a> {
 }
 
 /// The options in the query of a URL, decoded as forms encode them.
-pub struct Query<'a> {
+pub(crate) struct Query<'a> {
     raw: &'a str,
     numbers: BTreeMap<&'static str, u64>,
 }
 
 impl ApiRequest<'_> {
-    pub fn engine(&self) -> Ref<'_, Engine> {
+    pub(crate) fn engine(&self) -> Ref<'_, Engine> {
         self.context.engine.borrow()
     }
 
-    pub fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         self.context.clock.now()
     }
 
     /// Parses the body as JSON, which may be UTF-16 or have a byte order mark. `code` is the error
     /// code for an invalid body.
-    pub fn json<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
+    pub(crate) fn json<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
         let bad = |why: &dyn std::fmt::Display| ApiError::bad(code, why.to_string());
         let text = text_encoding::decode(self.body.to_vec()).map_err(|error| bad(&error))?;
         serde_json::from_str(&text).map_err(|error| bad(&error))
@@ -56,7 +56,11 @@ impl ApiRequest<'_> {
 
 impl<'a> Query<'a> {
     /// Parses a query that may have the options `numeric`, each once, and `texts`, but no others.
-    pub fn parse(raw: &'a str, numeric: &[&'static str], texts: &[&str]) -> Result<Self, ApiError> {
+    pub(crate) fn parse(
+        raw: &'a str,
+        numeric: &[&'static str],
+        texts: &[&str],
+    ) -> Result<Self, ApiError> {
         let mut numbers = BTreeMap::new();
         let pairs = form_urlencoded::parse(raw.as_bytes());
         for (name, value) in pairs.filter(|(name, _)| !texts.contains(&&**name)) {
@@ -77,29 +81,29 @@ impl<'a> Query<'a> {
         Ok(Query { raw, numbers })
     }
 
-    pub fn number(&self, name: &str) -> Option<u64> {
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
         self.numbers.get(name).copied()
     }
 
-    pub fn has_number(&self, name: &str) -> bool {
+    pub(crate) fn has_number(&self, name: &str) -> bool {
         self.numbers.contains_key(name)
     }
 
     /// The value of a numeric option that must be from 1 to `max`.
-    pub fn count(&self, name: &str, default: u64, max: u64) -> Result<u64, ApiError> {
+    pub(crate) fn count(&self, name: &str, default: u64, max: u64) -> Result<u64, ApiError> {
         match self.number(name).unwrap_or(default) {
             count if (1..=max).contains(&count) => Ok(count),
             _ => Err(ApiError::bad_query(format!("{name} is 1 to {max}"))),
         }
     }
 
-    pub fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
         text_option(self.raw, name)
     }
 }
 
 /// The value of an option in a raw query. Fails if the option is given twice.
-pub fn text_option(query: &str, name: &str) -> Result<Option<String>, ApiError> {
+pub(crate) fn text_option(query: &str, name: &str) -> Result<Option<String>, ApiError> {
     let mut values = form_urlencoded::parse(query.as_bytes()).filter(|(it, _)| it == name);
     match (values.next(), values.next()) {
         (first, None) => Ok(first.map(|(_, value)| value.into_owned())),
@@ -108,7 +112,7 @@ pub fn text_option(query: &str, name: &str) -> Result<Option<String>, ApiError> 
 }
 
 /// Parses a number that consists of digits only. `str::parse` alone would accept a sign.
-pub fn parse_number(text: &str) -> Option<u64> {
+pub(crate) fn parse_number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 

@@ -20,7 +20,7 @@ use super::{
 use crate::shell::http::page;
 use Handler::{Async, PageFile, Store, Stream, Sync, WriteRecords};
 
-pub const JSON: &str = "application/json";
+pub(crate) const JSON: &str = "application/json";
 
 static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     vec![
@@ -150,7 +150,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
 });
 
 /// One operation of the API.
-pub struct Route {
+pub(crate) struct Route {
     /// GET or POST. A route for GET also answers HEAD.
     method: Method,
     /// The path, whose last segment may be a parameter in braces.
@@ -169,7 +169,7 @@ pub struct Route {
 
 /// How a route is answered. Most are `Sync` or `Async`; `exchange.rs` implements the others.
 #[derive(Clone, Copy)]
-pub enum Handler {
+pub(crate) enum Handler {
     Sync(fn(&ApiRequest<'_>) -> ApiResult),
     Async(for<'a> fn(&'a ApiRequest<'a>) -> Pin<Box<dyn Future<Output = ApiResult> + 'a>>),
     WriteRecords,
@@ -208,7 +208,7 @@ impl Route {
 
 /// Returns the access that a request needs, and its route or else the error 404 or 405. A literal
 /// path wins over one with a parameter.
-pub fn find(method: &Method, path: &str) -> (Access, Result<&'static Route, ApiError>) {
+pub(crate) fn find(method: &Method, path: &str) -> (Access, Result<&'static Route, ApiError>) {
     let method = if method == Method::HEAD { &Method::GET } else { method };
     let route_for = |method: &Method| {
         let matching = ROUTES.iter().filter(|it| it.method == method && it.matches(path));

@@ -22,21 +22,21 @@ use block_cache::BlockCache;
 use space_watch::{Reports, SpaceWatch};
 use traffic::Traffic;
 
-pub mod block_cache;
-pub mod space_watch;
+pub(crate) mod block_cache;
+pub(crate) mod space_watch;
 mod traffic;
 
 /// The most long-lived connections, such as streams and writers that wait for a seal.
-pub const LONG_LIVED_MAX: usize = 256;
+pub(crate) const LONG_LIVED_MAX: usize = 256;
 /// The most long bodies with records that are read at the same time. Further writers wait.
-pub const LONG_BODIES_MAX: usize = 4;
+pub(crate) const LONG_BODIES_MAX: usize = 4;
 /// The most long requests to the key-value store at the same time. Further ones wait.
-pub const STORE_BODIES_MAX: usize = 16;
+pub(crate) const STORE_BODIES_MAX: usize = 16;
 /// Once clients have caused this much work, their work pauses for as long as it took.
 const WORK_SLICE_MS: u64 = 4;
 
 /// The state that all connections of the API share.
-pub struct Service {
+pub(crate) struct Service {
     pub context: ApiContext,
     pub port: RefCell<Option<Rc<HttpPort>>>,
     pub history: RefCell<History>,
@@ -67,7 +67,7 @@ pub struct Service {
 }
 
 impl Service {
-    pub fn new(context: ApiContext, data_dir: Option<&Path>) -> Service {
+    pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> Service {
         Service {
             port: RefCell::default(),
             history: RefCell::new(History::new(&context, data_dir)),
@@ -81,7 +81,7 @@ impl Service {
             store_bodies: Semaphore::new(STORE_BODIES_MAX),
             store_reading: Mutex::new(()),
             tasks: Tasks::default(),
-            tokens: data_dir.map(Tokens::of),
+            tokens: data_dir.map(Tokens::in_dir),
             long_lived: Rc::new(()),
             sealed: Cell::default(),
             round_seal: Cell::default(),
@@ -93,7 +93,7 @@ impl Service {
 
     /// Signals a new seal to waiting clients, and updates the history. Called after each input of
     /// the node.
-    pub fn tick(&self, now: Monotonic) {
+    pub(crate) fn tick(&self, now: Monotonic) {
         let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
         let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
         if sealed.is_some_and(|sealed| self.sealed.replace(sealed) != sealed) {
@@ -106,13 +106,14 @@ impl Service {
     }
 
     /// A future that completes at the first seal after this call.
-    pub fn next_seal(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn next_seal(&self) -> impl Future<Output = ()> + use<> {
         let signal = self.seal_signal.borrow().1.clone();
         async move { signal.recv().await.unwrap_or_default() }
     }
 
-    /// Does a piece of work for a client. Clients take turns and get half of the time at most, so that no number of them delays a vote.
-    pub async fn throttle<T>(&self, work: impl FnOnce() -> T) -> T {
+    /// Does a piece of work for a client. Clients take turns and get half of the time at most, so
+    /// that no number of them delays a vote.
+    pub(crate) async fn throttle<T>(&self, work: impl FnOnce() -> T) -> T {
         let mut worked_ms = self.worked_ms.lock().await;
         if *worked_ms >= WORK_SLICE_MS {
             Timer::after(Duration::from_millis(*worked_ms)).await;
@@ -126,7 +127,7 @@ impl Service {
     }
 
     /// Counts a connection as long-lived until it closes. Fails if there are too many of those.
-    pub fn mark_long_lived(&self, connection: &Connection) -> Result<(), ApiError> {
+    pub(crate) fn mark_long_lived(&self, connection: &Connection) -> Result<(), ApiError> {
         debug_assert!(self.long_lived_count() <= LONG_LIVED_MAX);
         if self.long_lived_count() < LONG_LIVED_MAX {
             connection.long_lived.get_or_init(|| Rc::clone(&self.long_lived));
@@ -137,16 +138,16 @@ impl Service {
         Err(ApiError { retry_after: Some(5), ..error })
     }
 
-    pub fn long_lived_count(&self) -> usize {
+    pub(crate) fn long_lived_count(&self) -> usize {
         Rc::strong_count(&self.long_lived) - 1
     }
 
     /// Lets the key-value store start, unless it has started already.
-    pub fn start_store(&self) {
+    pub(crate) fn start_store(&self) {
         self.store_start.0.close();
     }
 
-    pub fn tokens(&self) -> Result<&Tokens, ApiError> {
+    pub(crate) fn tokens(&self) -> Result<&Tokens, ApiError> {
         self.tokens.as_ref().ok_or_else(|| ApiError::not_found("this API has no tokens"))
     }
 }

@@ -38,7 +38,7 @@ const SNAPSHOTS_MAX: usize = 3;
 const AWAY_RETRY_SECONDS: u64 = 30;
 
 /// Asks the voters for a height above which nothing was final anywhere.
-pub async fn fresh(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn fresh(request: &ApiRequest<'_>) -> ApiResult {
     request.connection.is_queued.set(true);
     // A program that could read but not write would look healthy.
     require_rules_2(request.context)?;
@@ -49,7 +49,8 @@ pub async fn fresh(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.fresh/1", json!({ "height": height }))
 }
 
-/// An error without `retry_after` tells a program that only a write can help. The answers of 0.2.0 never have it.
+/// An error without `retry_after` tells a program that only a write can help. The answers of 0.2.0
+/// never have it.
 fn no_quorum(failure: FreshReadFailure) -> ApiError {
     let (message, action, retry_after) = match failure {
         FreshReadFailure::NotConnected => (
@@ -84,7 +85,7 @@ pub(super) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
 
 /// Stores a program's report on its key space, and answers with the voters and the agreed
 /// snapshots.
-pub fn report(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn report(request: &ApiRequest<'_>) -> ApiResult {
     let answer = store_report(request);
     troubles::check_spaces(request.service);
     answer
@@ -128,7 +129,7 @@ fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
 
 /// Lists the key spaces. Clients on the socket also get the data directory. With `height`, a
 /// program gets the hash of that block, to check that its state belongs to our chain.
-pub fn read(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let is_owner = request.client.access == Access::Owner;
     let data_dir = request.service.data_dir.as_ref().filter(|_| is_owner);
@@ -154,7 +155,7 @@ pub fn read(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The key spaces that have reported since the node has started.
-pub fn list(service: &Service) -> SpacesDocument {
+pub(crate) fn list(service: &Service) -> SpacesDocument {
     let engine = service.context.engine.borrow();
     let now = service.context.clock.now().mono;
     let document = |(report, at): &(Report, Monotonic)| {
@@ -207,7 +208,7 @@ fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
 
 /// Writes the record that says that this member holds a snapshot. Others will rely on that, so the
 /// file must exist.
-pub async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
     let held: Snapshot = request.json("bad_snapshot")?;
     let data_dir = request.service.data_dir.as_ref();
     let length = data_dir.and_then(|dir| snapshot_file::length(dir, &held.topic, held.height));
@@ -223,7 +224,7 @@ pub async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Fetches a part of a snapshot from another member.
-pub async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
     request.service.mark_long_lived(request.connection)?;
     let number = |name: &str| request.query.number(name).unwrap_or(0);
     let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));

@@ -1,4 +1,5 @@
-//! The key-value store, which is a process of its own: starts it when it is needed, and passes `/v1/kv` on to it.
+//! The key-value store, which is a process of its own: starts it when it is needed, and passes
+//! `/v1/kv` on to it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -22,12 +23,12 @@ use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
 
 /// The key space that the node runs itself.
-pub const DEFAULT_SPACE: &str = "default";
+pub(crate) const DEFAULT_SPACE: &str = "default";
 /// The longest body of a request to the store.
-pub const BODY_BYTES_MAX: usize = 128 * 1024;
-pub const MEMORY_BYTES: usize = STORE_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
+pub(crate) const BODY_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const MEMORY_BYTES: usize = STORE_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
 /// How long a connection may wait for the store, which itself gives up after 30 seconds.
-pub const TIMEOUT_MS: u64 = 40_000;
+pub(crate) const TIMEOUT_MS: u64 = 40_000;
 /// How often we try to connect to a store that is starting.
 const CONNECT_TRIES: u32 = 60;
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
@@ -36,7 +37,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts the store once any member has used it. Only if all members run it can they compare their
 /// states and prune old calls.
-pub fn start_if_used(service: &Service) {
+pub(crate) fn start_if_used(service: &Service) {
     let is_used = |topic: String| {
         service.context.engine.borrow().read(|db| RecordIndex::has_topic(db, &topic))
     };
@@ -48,7 +49,7 @@ pub fn start_if_used(service: &Service) {
 }
 
 /// Runs the store from when it is needed, until the future is dropped.
-pub async fn run(service: &Service, mut command: Command) {
+pub(crate) async fn run(service: &Service, mut command: Command) {
     service.store_start.1.recv().await.unwrap_or_default();
     let Ok(dir) = directory(service.data_dir.as_deref(), DEFAULT_SPACE) else { return };
     while Server::Space(dir.clone()).answers().await {
@@ -58,7 +59,7 @@ pub async fn run(service: &Service, mut command: Command) {
 }
 
 /// Forwards a request to the store. Returns the status, the media type and the body of its answer.
-pub async fn forward(
+pub(crate) async fn forward(
     service: &Service,
     head: &Parts,
     body: Bytes,

@@ -3,8 +3,8 @@
 //! A stream holds no records, only its position in the chain, and reads on when its client has
 //! received the last piece. The id of an event is that position, and is the same at every node.
 //!
-//! With `chain=1` comments also name the block of each record, and the height of the switch before any record above it. The runner of
-//! programs needs both.
+//! With `chain=1` comments also name the block of each record, and the height of the switch before
+//! any record above it. The runner of programs needs both.
 
 use std::fmt;
 use std::rc::Rc;
@@ -28,12 +28,13 @@ use super::service::{LONG_LIVED_MAX, Service};
 use super::{past, records};
 use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
 
-pub const MEDIA_TYPE: &str = "text/event-stream";
+pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 /// A client that reads nothing for this long is disconnected. It can resume from its last id.
-pub const STALL_MS: u64 = 60_000;
+pub(crate) const STALL_MS: u64 = 60_000;
 /// The memory of all streams. Each long-lived connection holds one piece or one request, and the
 /// cache may hold an extra block of 4 MiB.
-pub const MEMORY_BYTES: usize = LONG_LIVED_MAX * 32 * 1024 + block_cache::BYTES_MAX + (4 << 20);
+pub(crate) const MEMORY_BYTES: usize =
+    LONG_LIVED_MAX * 32 * 1024 + block_cache::BYTES_MAX + (4 << 20);
 /// A stream is sent in pieces. A piece ends with the event that brings it to this length.
 const PIECE_BYTES: usize = 4 * 1024;
 const PIECE_BLOCKS: usize = 16;
@@ -44,7 +45,7 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const SWITCHED_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
 
 /// One client's stream of sealed records.
-pub struct RecordStream {
+pub(crate) struct RecordStream {
     client: Client,
     filter: Filter,
     at: Position,
@@ -73,7 +74,7 @@ struct Position {
 
 impl RecordStream {
     /// Begins after the event `last_id`, or where the query says, or with the next seal.
-    pub fn open(request: &ApiRequest<'_>, last_id: Option<&[u8]>) -> Result<Self, ApiError> {
+    pub(crate) fn open(request: &ApiRequest<'_>, last_id: Option<&[u8]>) -> Result<Self, ApiError> {
         let &ApiRequest { service, client, ref query, .. } = request;
         let engine = service.context.engine.borrow();
         let node = engine.node()?;
@@ -102,7 +103,8 @@ impl RecordStream {
         Ok(stream)
     }
 
-    /// Fails for the runner of release 0.2.0 once the switch is made. It would run the calls by the old rules.
+    /// Fails for the runner of release 0.2.0 once the switch is made. It would run the calls by the
+    /// old rules.
     fn require_new_runner(&self, node: &Node) -> Result<(), ApiError> {
         let topic = self.filter.topic.as_deref().unwrap_or_default();
         let is_old_runner = self.progress.is_some()
@@ -118,7 +120,7 @@ impl RecordStream {
 
     /// Waits for the next bytes to send. Returns `None` if the token is revoked, the storage fails,
     /// or needed calls are pruned.
-    pub async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
+    pub(crate) async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
         if let Some(opening) = self.opening.take() {
             return Some(opening.into_bytes());
         }
@@ -239,7 +241,7 @@ fn block_events(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent
         RecordEvent { sender: record.sender, topic: record.topic, text }
     };
     RecordSearch::new(db, node, &Filter::default())
-        .all_of(height)
+        .records_at(height)
         .into_iter()
         .zip(1..)
         .map(event)

@@ -31,7 +31,8 @@ fn engine(dir: &Path, batch: &Batch) -> Engine {
     Engine::open(parts, SystemClock::start().now()).expect("an empty database is a good one")
 }
 
-/// Serves the API, answering each submission with the next of `answers`, while a client in a thread of its own asks.
+/// Serves the API, answering each submission with the next of `answers`, while a client in a thread
+/// of its own asks.
 fn serve<T: Send + 'static>(
     answers: Vec<Option<Answer>>,
     client: impl FnOnce(&Path) -> T + Send + 'static,

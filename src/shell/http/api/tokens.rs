@@ -11,7 +11,7 @@ use crate::shell::disk::tokens::{Token, TokenError};
 /// The body of `POST /v1/tokens`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
-pub enum TokenOrder {
+pub(crate) enum TokenOrder {
     New {
         name: String,
         #[serde(default)]
@@ -27,7 +27,7 @@ pub enum TokenOrder {
 
 /// The list of a node's tokens, `hypernode.tokens/1`.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct TokensDocument {
+pub(crate) struct TokensDocument {
     pub tokens: Vec<Token>,
     /// The HTTP port on which the tokens can be used; null if the node has none.
     pub http: Option<Endpoint>,
@@ -35,7 +35,7 @@ pub struct TokensDocument {
 
 /// A token that was just created, `hypernode.token/1`.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct NewToken {
+pub(crate) struct NewToken {
     #[serde(flatten)]
     pub known: Token,
     /// The token's secret, which is shown only in this answer.
@@ -43,14 +43,14 @@ pub struct NewToken {
 }
 
 /// Lists all tokens, without their secrets.
-pub fn list(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     let tokens = request.service.tokens()?.list().map_err(to_api_error)?;
     let http = request.service.port.borrow().as_ref().map(|port| port.at);
     ok("hypernode.tokens/1", TokensDocument { tokens, http })
 }
 
 /// Creates or revokes a token.
-pub fn change(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn change(request: &ApiRequest<'_>) -> ApiResult {
     match request.json("bad_token_order")? {
         TokenOrder::New { write: true, write_data: true, .. } => {
             Err(ApiError::bad("bad_token_order", "write and write_data exclude each other"))

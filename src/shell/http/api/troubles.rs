@@ -1,5 +1,6 @@
-//! Finds what is wrong beside the core: with key spaces, and with pushes to an archive. The findings become reasons of the node's
-//! health, so that `/health`, `status`, `check`, `watch`, the page, the metrics and the log all show the same.
+//! Finds what is wrong beside the core: with key spaces, and with pushes to an archive. The
+//! findings become reasons of the node's health, so that `/health`, `status`, `check`, `watch`, the
+//! page, the metrics and the log all show the same.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ const EVM_ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/hypernode
 const EVM_START_MS: u64 = 180_000;
 
 /// Checks the key spaces and the archive, and passes the problems to the engine.
-pub fn check(service: &Service) {
+pub(crate) fn check(service: &Service) {
     let now = service.context.clock.now();
     let mut reasons = check_spaces(service);
     let has_evm = service.spaces.borrow().keys().any(|topic| topic.starts_with("evm1:"));
@@ -31,7 +32,7 @@ pub fn check(service: &Service) {
 
 /// Judges the key spaces. This also runs at each report, since a program can restart between two
 /// periodic checks.
-pub fn check_spaces(service: &Service) -> Vec<Reason> {
+pub(crate) fn check_spaces(service: &Service) -> Vec<Reason> {
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
     let reports = service.spaces.borrow();
     let may_run = !reports.is_empty()
@@ -45,7 +46,7 @@ pub fn check_spaces(service: &Service) -> Vec<Reason> {
 }
 
 /// The outcome of the last push to an archive, if this node has ever pushed.
-pub fn archive_state(service: &Service) -> Option<ArchiveState> {
+pub(crate) fn archive_state(service: &Service) -> Option<ArchiveState> {
     ArchiveState::read(service.data_dir.as_deref()?)
 }
 

@@ -14,7 +14,7 @@ use serde_json::Value;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::super::document::{NewRecord, RecordDocument, WrittenDocument, health_of};
+use super::super::document::{NewRecord, RecordDocument, WrittenDocument, judge_health};
 use super::answer::{ApiResult, ask, no_storage, ok};
 use super::request::{ApiRequest, Query};
 use super::service::Service;
@@ -28,13 +28,13 @@ const WAIT_ROUNDS: u64 = 5;
 const WAIT_MS_MIN: u64 = 30_000;
 
 /// The records of one request, which the core has accepted and saved. They may not be sealed yet.
-pub struct Accepted {
+pub(crate) struct Accepted {
     numbers: Vec<u64>,
     is_list: bool,
 }
 
 /// Whether the query of a write asks to wait for its seal.
-pub fn wants_seal(query: &Query<'_>) -> Result<bool, ApiError> {
+pub(crate) fn wants_seal(query: &Query<'_>) -> Result<bool, ApiError> {
     match query.text("wait")?.as_deref() {
         None => Ok(false),
         Some("sealed") => Ok(true),
@@ -43,13 +43,16 @@ pub fn wants_seal(query: &Query<'_>) -> Result<bool, ApiError> {
 }
 
 /// How long a writer waits for a seal.
-pub fn seal_wait_ms(context: &ApiContext) -> u64 {
+pub(crate) fn seal_wait_ms(context: &ApiContext) -> u64 {
     (WAIT_ROUNDS * context.engine.borrow().network().clock.round_ms()).max(WAIT_MS_MIN)
 }
 
 /// Checks and writes the records in a request's body, all or none. `key` is the header
 /// `Idempotency-Key`.
-pub async fn write(request: &ApiRequest<'_>, key: Option<&[u8]>) -> Result<Accepted, ApiError> {
+pub(crate) async fn write(
+    request: &ApiRequest<'_>,
+    key: Option<&[u8]>,
+) -> Result<Accepted, ApiError> {
     let ApiRequest { context, client, body, .. } = request;
     // Skipping other bytes finds the bracket in UTF-16, too, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
@@ -70,7 +73,7 @@ pub async fn write(request: &ApiRequest<'_>, key: Option<&[u8]>) -> Result<Accep
 }
 
 /// Submits records to the core, which writes all or none.
-pub async fn submit(
+pub(crate) async fn submit(
     context: &ApiContext,
     orders: Vec<WriteOrder>,
     is_list: bool,
@@ -105,7 +108,7 @@ fn check_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
         return Err(ApiError::bad("bad_record", message));
     }
     let node = engine.node()?;
-    let taken = engine.read(|db| RecordDocument::first_taken(db, node, list))?;
+    let taken = engine.read(|db| RecordDocument::first_conflicting_number(db, node, list))?;
     taken.map_or(Ok(()), |number| {
         let message = format!("record {number} of this node has another text");
         Err(ApiError::unprocessable("number_taken", message, "give numbers that are free, or none"))
@@ -151,7 +154,7 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
 
 impl Accepted {
     /// Answers at once, and says whether the records are sealed.
-    pub fn answer(self, context: &ApiContext) -> ApiResult {
+    pub(crate) fn answer(self, context: &ApiContext) -> ApiResult {
         match (self.is_list, self.is_sealed(context)?) {
             (true, sealed) => {
                 ok("hypernode.written/1", WrittenDocument { numbers: self.numbers, sealed })
@@ -162,7 +165,7 @@ impl Accepted {
 
     /// Answers when all records are sealed. After `wait_ms` it answers with 202: the records are
     /// saved, and will be sealed later.
-    pub async fn answer_when_sealed(self, service: &Service, wait_ms: u64) -> ApiResult {
+    pub(crate) async fn answer_when_sealed(self, service: &Service, wait_ms: u64) -> ApiResult {
         let mut late = Timer::after(Duration::from_millis(wait_ms));
         while !self.is_sealed(&service.context)? {
             let sealed = async {
@@ -196,7 +199,7 @@ fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
     let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));
     let wait_ms = clock.start_of(next, Slot(0)).since(now.wall);
     let mut error = ApiError::refused_record(why, wait_ms.div_ceil(1000));
-    let verdict = health_of(&engine, &engine.status(now));
+    let verdict = judge_health(&engine, &engine.status(now));
     let worst = verdict.reasons.first().filter(|reason| reason.health > Health::Healthy);
     match (why, health::why_no_seal(&verdict), worst) {
         (WriteRefusal::NotReady, _, _) if next == first => {

@@ -63,7 +63,8 @@ pub struct FigureDocument {
     pub tests_disputed: u64,
     /// The tests that this member ran, and whose result the tested member contradicts.
     pub tests_disputed_as_tester: u64,
-    /// At least half of its pings were answered within this time: 5, 10, 20, 50, 100, 200, 500 or 65535. Null without a ping.
+    /// At least half of its pings were answered within this time: 5, 10, 20, 50, 100, 200, 500
+    /// or 65535. Null without a ping.
     pub median_latency_ms: Option<u16>,
 }
 
@@ -92,9 +93,10 @@ impl FiguresDocument {
 }
 
 impl PeriodDocument {
-    /// The figures of these rounds, with the names and the reward addresses of that time: whoever registers a member's address
-    /// later gets nothing of its rewards. `ledger` knows the texts of addresses.
-    pub fn read(
+    /// The figures of these rounds, with the names and the reward addresses of that time: whoever
+    /// registers a member's address later gets nothing of its rewards. `ledger` knows the texts of
+    /// addresses.
+    pub(crate) fn read(
         db: &dyn Reader,
         (network, ledger): (&Network, &Registry),
         (from, to): (Round, Round),
@@ -124,8 +126,8 @@ impl PeriodDocument {
     }
 }
 
-/// How many rounds from the first to the last count in the figures: on a quiet network only the beats do. `sealed` is a sealed
-/// round just before them.
+/// How many rounds from the first to the last count in the figures: on a quiet network only the
+/// beats do. `sealed` is a sealed round just before them.
 fn counted_rounds(db: &dyn Reader, sealed: Round, first: Round, last: Round) -> u64 {
     let all = last.next().0.saturating_sub(first.0);
     let before = tables::figures_from(db, sealed).filter(|(round, _)| *round < first);
@@ -194,7 +196,8 @@ fn founders(network: &Network) -> BTreeSet<Address> {
     network.founders.iter().map(|it| network.address_of(&it.public_key)).collect()
 }
 
-/// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be lost.
+/// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be
+/// lost.
 fn reward_address(network: &Network, entry: &Registered) -> Option<PowAddress> {
     Some(entry.reward).filter(|it| network.source == Source::Ledger && *it != PowAddress([0; 28]))
 }

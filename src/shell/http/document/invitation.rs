@@ -22,7 +22,8 @@ pub const ENDPOINTS_MAX: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
     pub network_id: Hash,
-    /// The newest seal when the invitation was made. The friend's node refuses chains that do not contain it.
+    /// The newest seal when the invitation was made. The friend's node refuses chains that do not
+    /// contain it.
     pub seal: SealRef,
     /// The secret from which the invitation's one-time key is derived.
     pub secret: [u8; 16],

@@ -182,8 +182,8 @@ impl MembersDocument {
                     open.replaces.clone()
                 }
             };
-            open.warning =
-                lost.and_then(|it| document.warning(&it, network.source == Source::Members));
+            open.warning = lost
+                .and_then(|it| document.removal_warning(&it, network.source == Source::Members));
             document.decisions.push(open);
         }
         document
@@ -198,8 +198,9 @@ impl MembersDocument {
             .is_none_or(|names| own.is_some_and(|it| names.contains(&it)))
     }
 
-    /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the members drop it, and do not void it.
-    pub(crate) fn warning(&self, address: &str, is_dropped: bool) -> Option<String> {
+    /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the
+    /// members drop it, and do not void it.
+    pub(crate) fn removal_warning(&self, address: &str, is_dropped: bool) -> Option<String> {
         // This predicts what `core/src/rules/sealed_state_builder.rs` will do.
         let gone = self.members.iter().find(|it| it.address == address && it.votes)?;
         let gone = name::title(gone.name, &gone.address);

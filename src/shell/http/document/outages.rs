@@ -34,7 +34,8 @@ pub(crate) struct OutageDocument {
     pub outage: Outage,
 }
 
-/// A time in which a member reached nobody, and either its own line or the other member was the cause.
+/// A time in which a member reached nobody, and either its own line or the other member was the
+/// cause.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct UndecidedDocument {
     pub name: Option<Name>,

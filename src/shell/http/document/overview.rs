@@ -1,4 +1,5 @@
-//! What the page shows to everybody: health, names and rounds. It has no record, address or contact.
+//! What the page shows to everybody: health, names and rounds. It has no record, address or
+//! contact.
 
 use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::contract::tables::Reader;
@@ -45,7 +46,7 @@ pub(crate) struct OverviewDocument {
 
 /// A block or a vote that this node has sent or received.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sighting {
+pub(crate) struct TrafficEvent {
     pub id: u64,
     pub at: Timestamp,
     pub kind: TrafficKind,
@@ -119,7 +120,7 @@ struct TrafficView {
 
 impl OverviewDocument {
     /// The overview of a node whose database is not open: only the network's name and timing.
-    pub(crate) fn bare(network: &Network, now: Now) -> OverviewDocument {
+    pub(crate) fn without_database(network: &Network, now: Now) -> OverviewDocument {
         let (slot_ms, round_ms) = (network.clock.slot_ms, network.clock.round_ms());
         let network = network.name.clone();
         OverviewDocument { network, time: now.wall, slot_ms, round_ms, ..Default::default() }
@@ -130,7 +131,7 @@ impl OverviewDocument {
         db: &dyn Reader,
         (node, network): (&Node, &Network),
         now: Now,
-        traffic: &[Sighting],
+        traffic: &[TrafficEvent],
     ) -> OverviewDocument {
         let (status, peers) = (node.status(now), node.peers(now));
         let name = label(status.name, &status.address);
@@ -173,7 +174,7 @@ impl OverviewDocument {
             signers: signers.take(MEMBERS_MAX).map(|it| label(it.name, &it.address)).collect(),
             traffic: traffic.iter().filter_map(|it| TrafficView::new(it, &name, &peers)).collect(),
             name,
-            ..OverviewDocument::bare(network, now)
+            ..OverviewDocument::without_database(network, now)
         }
     }
 }
@@ -208,7 +209,7 @@ impl From<JudgedRound> for RoundView {
 
 impl TrafficView {
     /// Returns `None` unless the peer is a member that is still connected.
-    fn new(seen: &Sighting, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
+    fn new(seen: &TrafficEvent, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
         let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
         let (own, other) = (own.to_owned(), label(peer.name, peer.address.as_ref()?));
         let (from, to) = if seen.is_sent { (own, other) } else { (other, own) };
@@ -222,7 +223,7 @@ pub(super) fn label(name: Option<Name>, address: &str) -> String {
 }
 
 /// Redacts a health verdict for the public: hides words that may be hosts, addresses or paths.
-pub(crate) fn without_places(mut verdict: Verdict) -> Verdict {
+pub(crate) fn redact_for_public(mut verdict: Verdict) -> Verdict {
     let is_private = |word: &str| {
         let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
         let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
@@ -249,7 +250,7 @@ mod tests {
                     tell a@b, see /var/lib, and run `hypernode check` at 14:05.";
         let mut verdict = Verdict::storage_failed("", "");
         verdict.reasons[0].text = text.to_owned();
-        let shown = without_places(verdict).reasons.remove(0).text;
+        let shown = redact_for_public(verdict).reasons.remove(0).text;
         assert_eq!(shown, "anna at … … … and … tell … see … and run `hypernode check` at 14:05.");
     }
 }

@@ -1,6 +1,7 @@
 //! Each member's uptime and outages in the last 30 days.
 //!
-//! This comes from the record of outages. For the time before that begins, it comes from the sealed figures, which know only whole rounds.
+//! This comes from the record of outages. For the time before that begins, it comes from the sealed
+//! figures, which know only whole rounds.
 
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::monitor::outages::{self, Cause};
@@ -128,7 +129,8 @@ impl Outage {
     }
 }
 
-/// The outages since a time that the sealed figures show, the newest first. They begin and end with whole rounds.
+/// The outages since a time that the sealed figures show, the newest first. They begin and end with
+/// whole rounds.
 fn sealed_outages(
     db: &dyn Reader,
     network: &Network,

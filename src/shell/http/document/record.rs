@@ -74,7 +74,8 @@ pub struct NewRecord {
     #[serde(default)]
     pub topic: String,
     pub content: String,
-    /// The number that the record is to have. When that one is taken, nothing is written, and the answer is the record that has it.
+    /// The number that the record is to have. When that one is taken, nothing is written, and the
+    /// answer is the record that has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
 }
@@ -96,7 +97,11 @@ impl RecordDocument {
     }
 
     /// The first number in `list` that this node has already used for a different record.
-    pub(crate) fn first_taken(db: &dyn Reader, node: &Node, list: &[NewRecord]) -> Option<u64> {
+    pub(crate) fn first_conflicting_number(
+        db: &dyn Reader,
+        node: &Node,
+        list: &[NewRecord],
+    ) -> Option<u64> {
         // Numbers ascend, so each block is read once.
         let mut block: (Option<Height>, Vec<Tx>) = (None, Vec::new());
         list.iter().find_map(|new| {

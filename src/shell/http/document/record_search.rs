@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::records::filter::{Filter, indexed_topics, is_of_programs};
+use hypernode_core::records::filter::{Filter, indexed_topics, is_program_topic};
 use hypernode_core::records::index::Selection;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::key::PublicKey;
@@ -31,7 +31,7 @@ pub(crate) struct RecordSearch<'a> {
 
 /// The limit and offset of one page of results.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Part {
+pub(crate) struct PageRequest {
     /// The most records to return.
     pub count: Option<usize>,
     /// How many records of the first block to skip, because the previous page had them.
@@ -46,7 +46,8 @@ pub(crate) struct RecordsPage {
     /// What to pass as `skip`, together with `next` or `older`, to get the following page.
     #[serde(default)]
     pub skip: usize,
-    /// Only there with `programs=0`: topics of programs whose records this node has, and leaves out.
+    /// Only there with `programs=0`: topics of programs whose records this node has, and leaves
+    /// out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hidden_topics: Option<Vec<String>>,
 }
@@ -56,11 +57,12 @@ impl RecordsDocument {
     pub(crate) const NEWEST: usize = 100;
 
     /// The first of the blocks whose records are all shown by default.
-    pub(crate) fn recent(tip: Height) -> Height {
+    pub(crate) fn first_recent_height(tip: Height) -> Height {
         search::recent(tip)
     }
 
-    /// The records in the blocks from a height on, of all topics or of one. By default those of the last 1,000 blocks, and the newest.
+    /// The records in the blocks from a height on, of all topics or of one. By default those of the
+    /// last 1,000 blocks, and the newest.
     pub fn search(
         db: &dyn Reader,
         node: &Node,
@@ -68,7 +70,7 @@ impl RecordsDocument {
         from: Option<Height>,
     ) -> RecordsDocument {
         let filter = Filter { topic: topic.map(str::to_owned), ..Filter::default() };
-        RecordSearch::new(db, node, &filter).upwards(from, Part::default()).document
+        RecordSearch::new(db, node, &filter).upwards(from, PageRequest::default()).document
     }
 }
 
@@ -78,21 +80,22 @@ impl<'a> RecordSearch<'a> {
         RecordSearch { db, node, filter, selection, hidden: None }
     }
 
-    /// Leaves out the records of programs. The index skips their blocks, unless there are too many topics.
+    /// Leaves out the records of programs. The index skips their blocks, unless there are too many
+    /// topics.
     pub(crate) fn without_programs(mut self) -> RecordSearch<'a> {
         let mut hidden = BTreeSet::new();
         if let Some(mut topics) = indexed_topics(self.db) {
             hidden.extend(
-                topics.iter().filter(|it| is_of_programs(it)).take(HIDDEN_TOPICS_MAX).cloned(),
+                topics.iter().filter(|it| is_program_topic(it)).take(HIDDEN_TOPICS_MAX).cloned(),
             );
-            topics.retain(|topic| !is_of_programs(topic));
+            topics.retain(|topic| !is_program_topic(topic));
             self.selection = self.node.record_index().select_among(self.db, self.filter, &topics);
         }
         RecordSearch { hidden: Some(RefCell::new(hidden)), ..self }
     }
 
     /// The oldest records from a height on.
-    pub(crate) fn upwards(&self, from: Option<Height>, part: Part) -> RecordsPage {
+    pub(crate) fn upwards(&self, from: Option<Height>, part: PageRequest) -> RecordsPage {
         let tip = tip(self.db);
         let from = from.unwrap_or_else(|| self.default_start()).max(Height(1));
         let (mut records, mut to) = (Vec::new(), Height(from.0 - 1));
@@ -113,7 +116,12 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// The newest records from `lowest` on and below `limit`, in the order of the chain.
-    pub(crate) fn downwards(&self, (lowest, limit): (Height, Height), part: Part) -> RecordsPage {
+    pub(crate) fn downwards(
+        &self,
+        lowest: Height,
+        limit: Height,
+        part: PageRequest,
+    ) -> RecordsPage {
         let limit = limit.clamp(Height(1), tip(self.db).next());
         let (mut records, mut from, lowest) = (Vec::new(), limit, lowest.max(Height(1)));
         let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
@@ -143,7 +151,7 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// All matching records of the block at `height`.
-    pub(crate) fn all_of(&self, height: Height) -> Vec<RecordDocument> {
+    pub(crate) fn records_at(&self, height: Height) -> Vec<RecordDocument> {
         self.read_block(&mut ScanBudget::default(), height)
     }
 
@@ -161,7 +169,7 @@ impl<'a> RecordSearch<'a> {
 
     /// Whether the records of a topic are left out. If so, the topic is noted.
     fn hide(&self, topic: &str) -> bool {
-        let Some(hidden) = self.hidden.as_ref().filter(|_| is_of_programs(topic)) else {
+        let Some(hidden) = self.hidden.as_ref().filter(|_| is_program_topic(topic)) else {
             return false;
         };
         if hidden.borrow().len() < HIDDEN_TOPICS_MAX {
@@ -172,8 +180,8 @@ impl<'a> RecordSearch<'a> {
 
     /// The default start of a search, which covers both the recent blocks and the newest records.
     fn default_start(&self) -> Height {
-        let part = Part { count: Some(RecordsDocument::NEWEST), skip: 0 };
-        let newest = self.downwards((Height(1), Height(u64::MAX)), part).document.records;
+        let part = PageRequest { count: Some(RecordsDocument::NEWEST), skip: 0 };
+        let newest = self.downwards(Height(1), Height(u64::MAX), part).document.records;
         let recent = search::recent(tip(self.db));
         newest.first().and_then(|it| it.height).map_or(recent, |oldest| oldest.min(recent))
     }

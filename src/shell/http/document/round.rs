@@ -1,5 +1,6 @@
-//! A round as JSON: whose slots it has, and what became of them on the best chain. Only this file judges whether a slot without a
-//! block was idle or missed; `round`, `duties` and the page show what it finds.
+//! A round as JSON: whose slots it has, and what became of them on the best chain. Only this file
+//! judges whether a slot without a block was idle or missed; `round`, `duties` and the page show
+//! what it finds.
 
 use std::ops::Range;
 
@@ -326,7 +327,8 @@ fn chain_block(db: &dyn Reader, height: Height) -> Option<ChainBlock> {
     tables::header(db, &point).map(|stored| ChainBlock { point, stored })
 }
 
-/// The height of the first block of a round or a later one on the best chain, which may be yet to come.
+/// The height of the first block of a round or a later one on the best chain, which may be yet to
+/// come.
 fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
     let (mut low, mut high) = (1, tip(db).0 + 1);
     while low < high {
@@ -343,7 +345,7 @@ fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
 }
 
 /// The height of the best chain; 0 for genesis.
-pub fn tip(db: &dyn Reader) -> Height {
+pub(crate) fn tip(db: &dyn Reader) -> Height {
     let last = db.last(Table::Main).and_then(|(key, _)| key.try_into().ok());
     Height(last.map_or(0, u64::from_be_bytes))
 }

@@ -35,7 +35,8 @@ pub struct SealDocument {
     /// Whether it is a quick seal, which changes no state. Then `state_digest` is no digest.
     #[serde(default)]
     pub quick: bool,
-    /// The time for which the voters of a quick seal vouch, in Unix milliseconds; null if there is none.
+    /// The time for which the voters of a quick seal vouch, in Unix milliseconds; null if there is
+    /// none.
     #[serde(default)]
     pub time: Option<Timestamp>,
     /// Whether the network file lists this seal, which makes it valid without a certificate.
@@ -177,7 +178,8 @@ mod tests {
         Checkpoint { index, round, height, block, voters, ..*before }
     }
 
-    /// Four founders certify seal 1, which leaves the first of them out; seal 2 is listed, without a certificate.
+    /// Four founders certify seal 1, which leaves the first of them out; seal 2 is listed, without
+    /// a certificate.
     fn sealed(overlay: &mut Overlay, network: &mut Network) -> Electorate {
         let genesis = Anchor::genesis(network);
         let founders = Electorate::new(&genesis.state.voters);

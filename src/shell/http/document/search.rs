@@ -32,7 +32,8 @@ pub struct Searched {
     pub to: Height,
     /// The height at which to continue; null if the search has reached the tip.
     pub next: Option<Height>,
-    /// Only there if pruned blocks were left out: below this height the node has just those with records.
+    /// Only there if pruned blocks were left out: below this height the node has just those with
+    /// records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pruned_below: Option<Height>,
 }
@@ -46,7 +47,8 @@ pub struct AccountDocument {
     pub registered: Option<RegisteredDocument>,
     /// Whether the address takes part in the draw of slots, as of the newest seal.
     pub active: bool,
-    /// Whether it votes on the next seal. A voter that has left the registry votes until others can go on without it.
+    /// Whether it votes on the next seal. A voter that has left the registry votes until others can
+    /// go on without it.
     pub votes: bool,
     /// Whether the address gets no slots in the current round, as a penalty for signing twice.
     pub penalised: bool,

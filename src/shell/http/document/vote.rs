@@ -84,7 +84,7 @@ fn yes() -> bool {
 }
 
 /// Finds the member whose name or address is `who`.
-pub(crate) fn called<'a>(
+pub(crate) fn find_member<'a>(
     mut among: impl Iterator<Item = &'a Registered>,
     who: &str,
 ) -> Option<&'a Registered> {
@@ -95,7 +95,7 @@ impl VoteOrder {
     /// Resolves the names in the request, and checks that the decision can be voted for.
     pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {
         let find = |who: &String| {
-            called(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
+            find_member(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
         };
         let decision = match &self.decision {
             WantedDecision::Admit { name, public_key, weight } => {

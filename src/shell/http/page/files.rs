@@ -1,7 +1,7 @@
 //! The files of the web page, which are compiled into the program.
 
 /// The name and the content of each file that is served.
-pub const FILES: &[(&str, &str)] = &[
+pub(crate) const FILES: &[(&str, &str)] = &[
     ("index.html", include_str!("index.html")),
     ("icon.svg", include_str!("icon.svg")),
     ("base.css", include_str!("base.css")),

@@ -1,7 +1,8 @@
 //! Lets nodes in one local network find each other, by a small broadcast.
 //!
-//! Two members behind one router know only its outer address of each other, and most routers do not lead from there back inside. So each
-//! node announces its port to the local network. An announcement proves nothing: the core only dials there, and sees who answers.
+//! Two members behind one router know only its outer address of each other, and most routers do not
+//! lead from there back inside. So each node announces its port to the local network. An
+//! announcement proves nothing: the core only dials there, and sees who answers.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -26,7 +27,7 @@ const ANNOUNCE_PAUSE: Duration = Duration::from_secs(15);
 const READ_PAUSE: Duration = Duration::from_millis(50);
 
 /// Announces our port in one family, for ever.
-pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) -> String {
+pub(crate) async fn announce(listen: Endpoint, family: Family, network_id: Hash) -> String {
     let announcement = [&tag(&network_id).0[..], &listen.port.to_be_bytes()].concat();
     loop {
         if let Some(Err(error)) = local_ip(listen, family).map(|ip| broadcast(ip, &announcement)) {
@@ -38,7 +39,7 @@ pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) -> Str
 
 /// Reports the nodes of our network that announce themselves in one address family. Returns only on
 /// failure, with the cause.
-pub async fn listen(
+pub(crate) async fn listen(
     listen: Endpoint,
     family: Family,
     network_id: Hash,
@@ -59,7 +60,8 @@ pub async fn listen(
         let Some(&[high, low]) = bytes[..length].strip_prefix(&tag.0) else { continue };
         let neighbour = Endpoint { ip: from.ip(), port: u16::from_be_bytes([high, low]) };
         let Some(local) = local_ip(listen, family) else { continue };
-        // The sender may be forged, and the IPv6 socket also gets datagrams from the internet. Neither may make us dial outside the house.
+        // The sender may be forged, and the IPv6 socket also gets datagrams from the internet.
+        // Neither may make us dial outside the house.
         let is_local = match (local, neighbour.ip) {
             // Some home networks are larger than a /24.
             (IpAddr::V4(ours), IpAddr::V4(theirs)) if ours.is_private() => {
@@ -89,7 +91,8 @@ fn broadcast(from: IpAddr, bytes: &[u8]) -> io::Result<usize> {
     }
 }
 
-/// A socket that shares the port with other nodes on this machine. For IPv4 it gets only broadcasts, which no router passes on.
+/// A socket that shares the port with other nodes on this machine. For IPv4 it gets only
+/// broadcasts, which no router passes on.
 fn bind(family: Family) -> io::Result<Async<UdpSocket>> {
     let (domain, ip) = match family {
         Family::V4 => (AddressFamily::INET, Ipv4Addr::BROADCAST.into()),

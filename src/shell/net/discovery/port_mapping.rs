@@ -1,9 +1,11 @@
-//! Asks the router to let connections to our port through: with PCP (RFC 6887), then with its predecessor NAT-PMP (RFC 6886), then
-//! with UPnP (`port_mapping/upnp.rs`).
+//! Asks the router to let connections to our port through: with PCP (RFC 6887), then with its
+//! predecessor NAT-PMP (RFC 6886), then with UPnP (`port_mapping/upnp.rs`).
 //!
-//! For IPv4 the router forwards a port of its outer address. For IPv6, which only PCP knows, it opens its firewall. A mapping ends by itself
-//! unless it is requested again, so a node that was switched off leaves nothing open. The exception is a router whose UPnP takes only
-//! permanent mappings: those are released when the node stops. Whether a mapping works, other members find out.
+//! For IPv4 the router forwards a port of its outer address. For IPv6, which only PCP knows, it
+//! opens its firewall. A mapping ends by itself unless it is requested again, so a node that was
+//! switched off leaves nothing open. The exception is a router whose UPnP takes only permanent
+//! mappings: those are released when the node stops. Whether a mapping works, other members find
+//! out.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -28,10 +30,11 @@ pub const ROUTER_PORT: u16 = 5351;
 /// The lifetime that we request for a mapping, in seconds: the least that RFC 6887 recommends. A
 /// router that restarts forgets its mappings, and only a renewal restores ours.
 const LIFETIME: u32 = 120;
-const SILENCE: (Mapping, u32) = (Mapping::NoAnswer, 0);
+const NO_ANSWER: (Mapping, u32) = (Mapping::NoAnswer, 0);
 /// A request is sent up to three times. We wait so many milliseconds for each answer.
 const WAITS_MS: [u64; 3] = [250, 500, 1_000];
-/// The first byte of a packet is its version, the second its operation. An answer has the highest bit of that set.
+/// The first byte of a packet is its version, the second its operation. An answer has the highest
+/// bit of that set.
 const PCP: u8 = 2;
 const PCP_MAP: u8 = 1;
 const PMP: u8 = 0;
@@ -45,7 +48,8 @@ const TCP: u8 = 6;
 
 /// Requests and renews the router's mapping for one port in one address family.
 pub struct PortMapper {
-    /// PCP renews a mapping only for the nonce that has made it. So this must be the same after a restart.
+    /// PCP renews a mapping only for the nonce that has made it. So this must be the same after a
+    /// restart.
     nonce: [u8; 12],
     port: u16,
     /// What the router has said, with our address and the router's at that time.
@@ -65,18 +69,19 @@ impl PortMapper {
         PortMapper { upnp: Some(Upnp::new(self.nonce, self.port)), ..self }
     }
 
-    /// Makes or renews the mapping for our address `local`. Takes about five seconds at most, and ten more with UPnP.
+    /// Makes or renews the mapping for our address `local`. Takes about five seconds at most, and
+    /// ten more with UPnP.
     pub async fn request(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
         let before = self.lease_for(local, router);
         let outer_port = before.and_then(Lease::outer).map_or(self.port, |outer| outer.port);
         // The protocol that has worked is asked first. The next is asked if one grants nothing.
         let prefers_upnp = self.upnp.as_ref().is_some_and(|it| it.is_known(local, router.ip()));
-        let mut answer = SILENCE;
+        let mut answer = NO_ANSWER;
         for is_upnp in [prefers_upnp, !prefers_upnp] {
             let next = match self.upnp.as_mut().filter(|_| local.is_ipv4()) {
-                _ if !is_upnp => self.ask(local, router, outer_port).await.unwrap_or(SILENCE),
+                _ if !is_upnp => self.ask(local, router, outer_port).await.unwrap_or(NO_ANSWER),
                 Some(upnp) => upnp.ask(local, router.ip()).await,
-                None => SILENCE,
+                None => NO_ANSWER,
             };
             if next.0 != Mapping::NoAnswer {
                 answer = next;
@@ -91,7 +96,7 @@ impl PortMapper {
     }
 
     /// Returns the current mapping, after renewing it if that is due.
-    pub(super) async fn keep(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
+    pub(super) async fn renew_if_due(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
         match self.lease_for(local, router) {
             Some(lease) if now() < lease.due => lease.mapping(now()),
             Some(_) | None => self.request(local, router).await,
@@ -158,8 +163,8 @@ impl PortMapper {
         fields.concat()
     }
 
-    /// Reads the answer to a PCP request (sections 7.2 and 11.1). Nothing if it is not one to ours, and `NoAnswer` if the router speaks
-    /// another version.
+    /// Reads the answer to a PCP request (sections 7.2 and 11.1). Nothing if it is not one to ours,
+    /// and `NoAnswer` if the router speaks another version.
     pub fn pcp_answer(&self, bytes: &[u8], family: Family) -> Option<Mapping> {
         let [version, operation, _, result] = field(bytes, 0)?;
         if result == UNSUPPORTED_VERSION {
@@ -178,7 +183,8 @@ impl PortMapper {
         (is_ours && outer.family() == family).then_some(granted(outer, field(bytes, 4)?))
     }
 
-    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is not one to ours.
+    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is
+    /// not one to ours.
     pub fn pmp_answer(&self, bytes: &[u8], outer_ip: IpAddr) -> Option<Mapping> {
         if !pmp_has_succeeded(bytes, PMP_MAP_TCP)? {
             return Some(Mapping::Refused);
@@ -188,7 +194,8 @@ impl PortMapper {
     }
 }
 
-/// Reads the answer to a NAT-PMP request for the outer address (section 3.2). The inner option is empty if the router refuses.
+/// Reads the answer to a NAT-PMP request for the outer address (section 3.2). The inner option is
+/// empty if the router refuses.
 pub fn pmp_address(bytes: &[u8]) -> Option<Option<IpAddr>> {
     match pmp_has_succeeded(bytes, PMP_ADDRESS)? {
         true => field::<4>(bytes, 8).map(|octets| Some(octets.into())),
@@ -229,7 +236,8 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }
 
-/// Sends a request until an answer comes that `read` takes. One datagram is read for each try, so a flood cannot keep us here.
+/// Sends a request until an answer comes that `read` takes. One datagram is read for each try, so a
+/// flood cannot keep us here.
 async fn exchange<T>(
     socket: &Async<UdpSocket>,
     request: &[u8],
@@ -254,7 +262,8 @@ async fn exchange<T>(
 mod tests {
     use super::*;
 
-    /// The result of asking a router on loopback that answers like this. `tests/system/homes` asks a real one.
+    /// The result of asking a router on loopback that answers like this. `tests/system/homes` asks
+    /// a real one.
     fn mapping_by(answer: impl Fn(&[u8]) -> Vec<u8>) -> Mapping {
         let router = Async::<UdpSocket>::bind(([127, 0, 0, 1], 0)).unwrap();
         let at = router.get_ref().local_addr().unwrap();

@@ -1,8 +1,10 @@
 //! Looks up host names without holding up the node.
 //!
-//! Only the C library knows all the ways in which a machine finds names: `/etc/hosts`, DNS, mDNS. Its `getaddrinfo` blocks, for half a
-//! minute if the name server is silent, and cannot be cancelled. So `async-net` runs each lookup on a thread, which ends soon afterwards.
-//! A hostile member can give names whose server never answers. It gets one lookup at a time, and the operator's names never wait for it.
+//! Only the C library knows all the ways in which a machine finds names: `/etc/hosts`, DNS, mDNS.
+//! Its `getaddrinfo` blocks, for half a minute if the name server is silent, and cannot be
+//! cancelled. So `async-net` runs each lookup on a thread, which ends soon afterwards. A hostile
+//! member can give names whose server never answers. It gets one lookup at a time, and the
+//! operator's names never wait for it.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,11 +15,12 @@ use hypernode_core::types::key::PublicKey;
 use smol::channel::Sender;
 use smol::{LocalExecutor, Task};
 
-/// The most lookups under way for members. Those for the operator are limited by the length of `peers`.
+/// The most lookups under way for members. Those for the operator are limited by the length of
+/// `peers`.
 const MEMBER_LOOKUPS_MAX: usize = 16;
 
 /// Runs a limited number of host name lookups in the background.
-pub struct Resolver {
+pub(crate) struct Resolver {
     executor: Rc<LocalExecutor<'static>>,
     results: Sender<Discovery>,
     /// The running lookups, each with the member that announced the name. Invariant: a member has
@@ -27,12 +30,15 @@ pub struct Resolver {
 
 impl Resolver {
     /// A resolver that sends its answers to `results`.
-    pub fn new(executor: Rc<LocalExecutor<'static>>, results: Sender<Discovery>) -> Resolver {
+    pub(crate) fn new(
+        executor: Rc<LocalExecutor<'static>>,
+        results: Sender<Discovery>,
+    ) -> Resolver {
         Resolver { executor, results, running: BTreeMap::new() }
     }
 
     /// Begins a lookup if there is room for it. Otherwise the core will ask again.
-    pub fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
+    pub(crate) fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
         self.running.retain(|_, (_, task)| !task.is_finished());
         let members: Vec<PublicKey> =
             self.running.values().filter_map(|(member, _)| *member).collect();

@@ -1,22 +1,26 @@
-//! Asks the kernel how this machine reaches the internet: from which address, and through which router.
+//! Asks the kernel how this machine reaches the internet: from which address, and through which
+//! router.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
 use hypernode_core::types::endpoint::{Endpoint, Family};
 
-/// The address of a node that listens at `listen`. If that stands for all addresses, it is the one from which this machine sends to the
-/// internet, and nothing while there is no route. Behind a router it is an address in the home network.
+/// The address of a node that listens at `listen`. If that stands for all addresses, it is the one
+/// from which this machine sends to the internet, and nothing while there is no route. Behind a
+/// router it is an address in the home network.
 pub fn local_ip(listen: Endpoint, family: Family) -> Option<IpAddr> {
     if !listen.ip.is_unspecified() {
         return Some(listen.ip);
     }
-    // Addresses for documentation (RFC 5737 and 3849), so no home network has a route of its own to them.
+    // Addresses for documentation (RFC 5737 and 3849), so no home network has a route of its own to
+    // them.
     let elsewhere: IpAddr = match family {
         Family::V4 => Ipv4Addr::new(192, 0, 2, 1).into(),
         Family::V6 => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into(),
     };
-    // Connecting a UDP socket sends nothing. The kernel only looks up which way the packets would go.
+    // Connecting a UDP socket sends nothing. The kernel only looks up which way the packets would
+    // go.
     let socket = UdpSocket::bind((family.unspecified(), 0)).ok()?;
     socket.connect((elsewhere, 9)).ok()?;
     let own = Endpoint::from(socket.local_addr().ok()?);

@@ -1,8 +1,8 @@
 //! Passes bytes between two members that cannot reach each other (`docs/protocol.md` §18).
 //!
-//! The core decides for whom we do that, and gives both members a ticket. Each dials our port and sends the ticket in place of a
-//! preamble. When both are there, each gets one byte, and from then on what the other sends. They do their own handshake, so we
-//! see only ciphertext.
+//! The core decides for whom we do that, and gives both members a ticket. Each dials our port and
+//! sends the ticket in place of a preamble. When both are there, each gets one byte, and from then
+//! on what the other sends. They do their own handshake, so we see only ciphertext.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -32,17 +32,19 @@ const PAIRED: [u8; 1] = [1];
 const PAIRS_MAX: usize = (MESH_MAX - 1) * (MESH_MAX - 2) / 2;
 const BUFFER_BYTES: usize = 8 * 1024;
 /// The most memory that the buffers of all relayed connections use.
-pub const MEMORY_BYTES: usize = PAIRS_MAX * 2 * BUFFER_BYTES;
-/// The bytes that a pair may send through us, both directions together: about 1.3 GiB a day. Beyond that, reading waits.
+pub(crate) const MEMORY_BYTES: usize = PAIRS_MAX * 2 * BUFFER_BYTES;
+/// The bytes that a pair may send through us, both directions together: about 1.3 GiB a day. Beyond
+/// that, reading waits.
 const BUDGET: Rate = Rate { units_per_second: 16 * 1024, burst: 64 * 1024 * 1024 };
-/// Members ping each other much more often, so a connection that carries nothing for so long is dead.
+/// Members ping each other much more often, so a connection that carries nothing for so long is
+/// dead.
 const IDLE_TIME: Duration = Duration::from_secs(60);
 /// When one side has closed, the other has this long to read the rest and close, too.
 const CLOSE_TIME: Duration = Duration::from_secs(1);
 
 /// The pairs of members for which we relay.
 #[derive(Default)]
-pub struct Relays(BTreeMap<[PublicKey; 2], Relay>);
+pub(crate) struct Relays(BTreeMap<[PublicKey; 2], Relay>);
 
 struct Relay {
     ticket: Ticket,
@@ -55,7 +57,7 @@ struct Relay {
 
 impl Relays {
     /// Waits for the two holders of a ticket. The earlier connection of this pair ends.
-    pub fn open(
+    pub(crate) fn open(
         &mut self,
         executor: &LocalExecutor<'static>,
         pair: [PublicKey; 2],
@@ -78,19 +80,19 @@ impl Relays {
 
     /// Hands a connection to the relay for its ticket. Returns false, and closes the connection, if
     /// the ticket is unknown, used or too old.
-    pub fn arrive(&self, ticket: Ticket, stream: TcpStream) -> bool {
+    pub(crate) fn attach(&self, ticket: Ticket, stream: TcpStream) -> bool {
         let relay = self.0.values().find(|relay| relay.ticket == ticket);
         relay.is_some_and(|relay| relay.arrivals.try_send(stream).is_ok())
     }
 }
 
 /// The ticket in the first bytes of a connection, if they show one.
-pub fn parse_ticket(bytes: &[u8]) -> Option<Ticket> {
+pub(crate) fn parse_ticket(bytes: &[u8]) -> Option<Ticket> {
     Some(Ticket::from_bytes(bytes.strip_prefix(&MAGIC)?.try_into().ok()?))
 }
 
 /// Shows a relay our ticket, and waits until the other member is there.
-pub async fn enter(stream: &mut TcpStream, ticket: Ticket) -> io::Result<()> {
+pub(crate) async fn present_ticket(stream: &mut TcpStream, ticket: Ticket) -> io::Result<()> {
     stream.write_all(&[&MAGIC[..], &ticket.to_bytes()].concat()).await?;
     // The relay greets everybody with its preamble, before it knows what they want.
     let mut greeting = [0; PREAMBLE_BYTES + PAIRED.len()];
@@ -108,11 +110,12 @@ async fn run(arrived: Receiver<TcpStream>, budget: Rc<RefCell<TokenBucket>>) {
     while arrived.try_recv().is_ok() {}
     let Some((first, second)) = both else { return };
     // Ignore errors: both members see the connection close, and ask for a new relay.
-    let _ = pass(first.clone(), second.clone(), &budget).or(pass(second, first, &budget)).await;
+    let _ =
+        forward(first.clone(), second.clone(), &budget).or(forward(second, first, &budget)).await;
 }
 
 /// Copies bytes in one direction, within the pair's budget.
-async fn pass(
+async fn forward(
     mut from: TcpStream,
     mut to: TcpStream,
     budget: &RefCell<TokenBucket>,

@@ -1,5 +1,5 @@
-//! The way from a socket to an encrypted connection: accepting, dialling and the handshake. Each attempt is a task, which reports
-//! its result to [`Tcp`](super::Tcp).
+//! The way from a socket to an encrypted connection: accepting, dialling and the handshake. Each
+//! attempt is a task, which reports its result to [`Tcp`](super::Tcp).
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -25,7 +25,7 @@ use crate::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the tasks that make connections share.
-pub struct HandshakeContext {
+pub(crate) struct HandshakeContext {
     pub ours: Preamble,
     pub key: StaticKey,
     pub setup_events: Sender<SetupEvent>,
@@ -33,7 +33,7 @@ pub struct HandshakeContext {
 }
 
 /// What the accepting and dialling tasks report about a connection that is being set up.
-pub enum SetupEvent {
+pub(crate) enum SetupEvent {
     Accepted {
         from: Endpoint,
         stream: TcpStream,
@@ -62,14 +62,14 @@ pub enum SetupEvent {
 }
 
 /// A socket whose handshake is done.
-pub struct Link {
+pub(crate) struct Link {
     pub stream: TcpStream,
     pub channel: Box<Channel>,
 }
 
 /// Where a dial goes out from.
 #[derive(Clone, Copy)]
-pub struct Source {
+pub(crate) struct Source {
     /// Our address, unless the system is to choose it.
     pub ip: Option<IpAddr>,
     /// Where we listen, if the dial may also go out from that port.
@@ -84,7 +84,7 @@ enum HandshakeOutcome {
 }
 
 /// Accepts connections. Returns only on failure, with the cause.
-pub async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -> String {
+pub(crate) async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -> String {
     loop {
         let event = match listener.accept().await {
             Ok((stream, from)) => SetupEvent::Accepted { from: from.into(), stream },
@@ -97,7 +97,7 @@ pub async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -
 }
 
 /// Does the handshake of an accepted connection.
-pub async fn admit(
+pub(crate) async fn admit(
     context: Rc<HandshakeContext>,
     stream: TcpStream,
     endpoint: Endpoint,
@@ -106,7 +106,7 @@ pub async fn admit(
     // The handshake counts as pending until its result is queued for the driver.
     let connected = async {
         let handshake = context.handshake(Role::Acceptor);
-        let event = match shake(handshake, stream.clone(), Some(&pending)).await? {
+        let event = match run_handshake(handshake, stream.clone(), Some(&pending)).await? {
             HandshakeOutcome::Link(link, _) => SetupEvent::Connected { endpoint, link, slot: None },
             HandshakeOutcome::Ticket(ticket) => {
                 SetupEvent::Ticket { from: endpoint, ticket, stream }
@@ -125,7 +125,12 @@ pub async fn admit(
 }
 
 /// Dials a node, and does the handshake.
-pub async fn dial(context: Rc<HandshakeContext>, from: Source, endpoint: Endpoint, slot: DialSlot) {
+pub(crate) async fn dial(
+    context: Rc<HandshakeContext>,
+    from: Source,
+    endpoint: Endpoint,
+    slot: DialSlot,
+) {
     let connected = match from.listening {
         Some(listening) => socket::connect_or_punch(from.ip, listening, endpoint).await,
         None => socket::connect(from.ip, endpoint).await,
@@ -141,12 +146,13 @@ pub async fn dial(context: Rc<HandshakeContext>, from: Source, endpoint: Endpoin
     if from.listening.is_some() {
         handshake.allow_crossed_dials();
     }
-    match shake_as_guest(handshake, stream).await {
+    match run_outbound_handshake(handshake, stream).await {
         Ok((link, Role::Dialler)) => {
             context.report(SetupEvent::Connected { endpoint, link, slot: Some(slot) }).await;
         }
         Ok((link, Role::Acceptor)) => {
-            // The other side has dialled us at the same moment. For the core, it is the other's dial that has worked.
+            // The other side has dialled us at the same moment. For the core, it is the other's
+            // dial that has worked.
             context.report(SetupEvent::Failed { endpoint, why: DialFailure::Silent }).await;
             context.report(SetupEvent::Connected { endpoint, link, slot: None }).await;
         }
@@ -158,7 +164,7 @@ pub async fn dial(context: Rc<HandshakeContext>, from: Source, endpoint: Endpoin
 }
 
 /// Dials a relay, and does the handshake with the other holder of the ticket.
-pub async fn dial_relay(
+pub(crate) async fn dial_relay(
     context: Rc<HandshakeContext>,
     from: Source,
     relay: Endpoint,
@@ -171,8 +177,8 @@ pub async fn dial_relay(
         Err(why) => return context.refused.count(why.code(), &why, relay, true),
     };
     let shaken = async {
-        relay::enter(&mut stream, ticket).await.map_err(SetupError::Io)?;
-        shake_as_guest(context.handshake(role), stream).await
+        relay::present_ticket(&mut stream, ticket).await.map_err(SetupError::Io)?;
+        run_outbound_handshake(context.handshake(role), stream).await
     };
     match within(Duration::from_millis(TICKET_MS), shaken).await {
         Ok((link, _)) => context.report(SetupEvent::Relayed { ticket, link, slot }).await,
@@ -191,12 +197,13 @@ impl HandshakeContext {
     }
 }
 
-/// Does the handshake on a connection that we have opened. Returns the role that we have in the end.
-pub async fn shake_as_guest(
+/// Does the handshake on a connection that we have opened. Returns the role that we have in the
+/// end.
+pub(crate) async fn run_outbound_handshake(
     handshake: Handshake,
     stream: TcpStream,
 ) -> Result<(Link, Role), SetupError> {
-    match shake(handshake, stream, None).await? {
+    match run_handshake(handshake, stream, None).await? {
         HandshakeOutcome::Link(link, role) => Ok((link, role)),
         HandshakeOutcome::Ticket(_) => {
             unreachable!("tickets are read only from accepted connections")
@@ -204,9 +211,9 @@ pub async fn shake_as_guest(
     }
 }
 
-/// Runs a handshake within `HANDSHAKE_TIMEOUT`. An inbound connection passes `pending`, and its wait
-/// in the handshake queue counts towards that time.
-async fn shake(
+/// Runs a handshake within `HANDSHAKE_TIMEOUT`. An inbound connection passes `pending`, and its
+/// wait in the handshake queue counts towards that time.
+async fn run_handshake(
     mut handshake: Handshake,
     mut stream: TcpStream,
     mut pending: Option<&PendingHandshake>,
@@ -244,7 +251,7 @@ async fn within<T>(
 ) -> Result<T, SetupError> {
     let late = async {
         Timer::after(time).await;
-        Err(SetupError::Late)
+        Err(SetupError::Timeout)
     };
     work.or(late).await
 }

@@ -8,17 +8,17 @@ use crate::shell::net::noise::NoiseError;
 
 /// Why a handshake has failed.
 #[derive(Debug)]
-pub enum SetupError {
+pub(crate) enum SetupError {
     Noise(NoiseError),
     Io(io::Error),
-    Late,
+    Timeout,
     /// Too many handshakes were under way.
     Evicted,
 }
 
 impl SetupError {
     /// The reason that the core is given, if we had dialled.
-    pub fn dial_failure(&self) -> DialFailure {
+    pub(crate) fn dial_failure(&self) -> DialFailure {
         match self {
             SetupError::Noise(NoiseError::Network { .. } | NoiseError::Version { .. }) => {
                 DialFailure::Incompatible
@@ -28,11 +28,11 @@ impl SetupError {
     }
 
     /// The error's code in JSON and in metrics.
-    pub fn code(&self) -> &'static str {
+    pub(crate) fn code(&self) -> &'static str {
         match self {
             SetupError::Noise(error) => error.code(),
             SetupError::Io(_) => "io",
-            SetupError::Late => "timeout",
+            SetupError::Timeout => "timeout",
             SetupError::Evicted => "full",
         }
     }
@@ -43,7 +43,7 @@ impl fmt::Display for SetupError {
         match self {
             SetupError::Noise(error) => error.fmt(f),
             SetupError::Io(error) => error.fmt(f),
-            SetupError::Late => f.write_str("no handshake in time"),
+            SetupError::Timeout => f.write_str("no handshake in time"),
             SetupError::Evicted => f.write_str("too many handshakes at once"),
         }
     }

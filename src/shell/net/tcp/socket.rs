@@ -19,9 +19,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a dial waits for an answer until it also goes out from the listening port.
 const PUNCH_DELAY: Duration = Duration::from_secs(1);
 /// The length of the kernel's accept queue, large enough that a burst does not fill it.
-pub const BACKLOG: i32 = 1024;
+pub(crate) const BACKLOG: i32 = 1024;
 
-/// Listens at an endpoint. `[::]` takes IPv4 as well, whatever the system's default is, and only that on a system without IPv6.
+/// Listens at an endpoint. `[::]` takes IPv4 as well, whatever the system's default is, and only
+/// that on a system without IPv6.
 pub fn bind(at: Endpoint) -> io::Result<TcpListener> {
     let has_both = at.ip == Family::V6.unspecified();
     let socket = match socket(at.family()) {
@@ -37,22 +38,25 @@ pub fn bind(at: Endpoint) -> io::Result<TcpListener> {
     Ok(socket.into())
 }
 
-/// Lets our own dials use the port of a listener. This is set only after the port is bound, so a second node still cannot listen there.
-pub fn share_port(listener: &TcpListener) -> io::Result<()> {
+/// Lets our own dials use the port of a listener. This is set only after the port is bound, so a
+/// second node still cannot listen there.
+pub(crate) fn share_port(listener: &TcpListener) -> io::Result<()> {
     Ok(sockopt::set_socket_reuseport(listener, true)?)
 }
 
 /// Connects to a node, from this address if one is given.
-pub async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, DialFailure> {
+pub(crate) async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, DialFailure> {
     connect_from(from.map(|ip| SocketAddr::new(ip, 0)), to, CONNECT_TIMEOUT).await
 }
 
-/// Like [`connect`], but if that does not work at once, also dials from the port on which we listen.
+/// Like [`connect`], but if that does not work at once, also dials from the port on which we
+/// listen.
 ///
-/// Most routers keep the port of an outgoing connection, and let the answers of its destination in. If the other node dials our
-/// listening port from its own while we wait, its packets look like such answers.
-/// An ordinary dial comes first, since only one connection can exist between two ports, and an old one may still be in the way.
-pub async fn connect_or_punch(
+/// Most routers keep the port of an outgoing connection, and let the answers of its destination in.
+/// If the other node dials our listening port from its own while we wait, its packets look like
+/// such answers. An ordinary dial comes first, since only one connection can exist between two
+/// ports, and an old one may still be in the way.
+pub(crate) async fn connect_or_punch(
     from: Option<IpAddr>,
     listening: SocketAddr,
     to: Endpoint,
@@ -113,7 +117,8 @@ fn begin_connecting(from: Option<SocketAddr>, to: Endpoint) -> Result<OwnedFd, E
     if let Some(from) = from {
         if from.port() != 0 {
             sockopt::set_socket_reuseport(&socket, true)?;
-            // Without this, a node that restarts could not listen while the system still remembers this connection.
+            // Without this, a node that restarts could not listen while the system still remembers
+            // this connection.
             sockopt::set_socket_reuseaddr(&socket, true)?;
         }
         net::bind(&socket, &from)?;

@@ -65,7 +65,8 @@ async fn stranger(to: &mut End, name: &str) -> (TcpStream, Channel, PeerId) {
         let stream = TcpStream::connect(address).await.expect("they listen");
         let preamble = Preamble::of(network(name).id());
         let handshake = Handshake::new(Role::Dialler, preamble, StaticKey::generate());
-        let (link, _) = setup::shake_as_guest(handshake, stream).await.expect("they are honest");
+        let (link, _) =
+            setup::run_outbound_handshake(handshake, stream).await.expect("they are honest");
         (link.stream, *link.channel)
     };
     let ((stream, channel), event) = smol::future::zip(theirs, to.tcp.next()).await;
@@ -259,7 +260,8 @@ fn failed_dial_is_listed_with_its_reason() {
     });
 }
 
-/// Has two ends show a ticket at a relay that expects the ticket `[1; 32]`. Returns what they are told next.
+/// Has two ends show a ticket at a relay that expects the ticket `[1; 32]`. Returns what they are
+/// told next.
 async fn meet(ends: [&mut End; 3], ticket: Ticket) -> (Input, Input) {
     let [relay, one, other] = ends;
     one.tcp.dial_relay(relay.at, ticket, true);

@@ -22,7 +22,8 @@ impl LineWriter {
         LineWriter { writer, line: Vec::new(), lost: 0, head }
     }
 
-    /// Writes a line, with its end, if there is room. An error means that there is no reader any more, or that the disk is full.
+    /// Writes a line, with its end, if there is room. An error means that there is no reader any
+    /// more, or that the disk is full.
     pub fn put(&mut self, line: &[u8]) -> io::Result<bool> {
         let written = match self.report_dropped() {
             Ok(true) => self.writer.offer(line),

@@ -1,4 +1,5 @@
-//! Random ledgers: few people, IPs, ports and addresses, so that they get in each other's way; and the file they lie in.
+//! Random ledgers: few people, IPs, ports and addresses, so that they get in each other's way; and
+//! the file they lie in.
 
 use hypernode_core::types::address::Address;
 use hypernode_core::types::rng::Rng;
@@ -283,7 +284,8 @@ pub struct Written {
 }
 
 impl Written {
-    /// As the companion declares its columns, or with columns that keep what they are given, so that text stays text.
+    /// As the companion declares its columns, or with columns that keep what they are given, so
+    /// that text stays text.
     pub fn new(keeps_text: bool, has_index: bool) -> Written {
         let dir = tempfile::tempdir().expect("a directory");
         let connection = Connection::open(dir.path().join("ledger.db")).expect("a database");

@@ -1,5 +1,5 @@
-//! Registration as `docs/protocol.md` §5 has it, slowly: everything is text, and for each block all rows are summed from
-//! the first one on. Nothing of `hypernode_core::rules` is used here.
+//! Registration as `docs/protocol.md` §5 has it, slowly: everything is text, and for each block all
+//! rows are summed from the first one on. Nothing of `hypernode_core::rules` is used here.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -166,7 +166,8 @@ impl World {
                 self.roll_back(*number);
                 self.follow(blocks, reader);
             }
-            // A file that is read by height does not see whether old blocks grew while it was damaged.
+            // A file that is read by height does not see whether old blocks grew while it was
+            // damaged.
             Step::More(_) | Step::Late(..) if expected.damage.is_some() => {}
             Step::More(acts) => {
                 let rows = self.maker.rows(acts, self.maker.height);

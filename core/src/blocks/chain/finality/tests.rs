@@ -10,7 +10,7 @@ use super::Breach;
 use crate::blocks::chain::HeaderVerdict;
 use crate::contract::note::Ruling;
 use crate::contract::tables::{Reader, Table, index_key, main_record, point_key};
-use crate::finality::certificates::SealVerdict;
+use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, Disk, key};
 use crate::rules::refusal::Refusal;
@@ -54,7 +54,7 @@ fn two_nodes() -> (SingleNode, SingleNode) {
             assert_eq!(other.take(&block), HeaderVerdict::Added);
         }
         let seal = one.seal();
-        assert_eq!(other.certify(&seal), SealVerdict::Added);
+        assert_eq!(other.certify(&seal), AddSealResult::Added);
     }
     assert_eq!(one.chain.sealed(), other.chain.sealed());
     (one, other)
@@ -116,7 +116,7 @@ fn node_follows_the_sealed_chain_although_another_one_is_heavier() {
     let (mut third, _) = two_nodes();
     light.iter().for_each(|block| assert_eq!(third.take(block), HeaderVerdict::Added));
     let seal = third.seal();
-    assert_eq!(other.certify(&seal), SealVerdict::Added);
+    assert_eq!(other.certify(&seal), AddSealResult::Added);
     assert_eq!(other.chain.tip().point, light[0].header.point());
     assert_eq!(other.chain.sealed(), third.chain.sealed());
     assert_eq!(other.change.undone.len(), 2);
@@ -143,7 +143,7 @@ fn conflicting_blocks_are_rolled_back_before_the_sealed_body_is_here() {
     for block in &sealed {
         assert_eq!(other.header(block), HeaderVerdict::Added);
     }
-    assert_eq!(other.certify(&seal), SealVerdict::Added);
+    assert_eq!(other.certify(&seal), AddSealResult::Added);
     assert_eq!(
         other.chain.tip().point,
         fork,
@@ -164,8 +164,9 @@ fn only_blocks_from_the_height_of_an_unknown_sealed_block_on_are_rolled_back() {
     let sealed = one.round(4, &[0, 2], &ALL);
     let seal = one.seal();
     let ours = other.round(4, &[0, 1], &[]);
-    assert_eq!(other.certify(&seal), SealVerdict::Added);
-    // The second block of ours stands at the height of the sealed one and must go. The first may be its parent, and stays.
+    assert_eq!(other.certify(&seal), AddSealResult::Added);
+    // The second block of ours stands at the height of the sealed one and must go. The first may be
+    // its parent, and stays.
     assert_eq!(other.chain.tip().point, ours[0].header.point());
     assert_eq!(other.take(&ours[1]), HeaderVerdict::Known);
     assert_eq!(other.chain.tip().point, ours[0].header.point(), "it does not come back");
@@ -186,17 +187,18 @@ fn block_after_the_sealed_one_in_the_same_round_is_removed_and_refused() {
         assert_eq!(other.take(block), HeaderVerdict::Added);
     }
     let seal = one.seal();
-    assert_eq!(other.certify(&seal), SealVerdict::Added);
+    assert_eq!(other.certify(&seal), AddSealResult::Added);
     assert_eq!(other.chain.tip().point, sealed[1].header.point(), "one block back");
     assert!(!holds(&other.disk, &late));
     for single_node in [&mut one, &mut other] {
         assert_eq!(single_node.take(&late), HeaderVerdict::Refused(Refusal::RoundSealed));
     }
-    // The round is closed as soon as the seal is certified, also for a node that lacks the body of the sealed block.
+    // The round is closed as soon as the seal is certified, also for a node that lacks the body of
+    // the sealed block.
     let (_, mut third) = two_nodes();
     assert_eq!(third.take(&sealed[0]), HeaderVerdict::Added);
     assert_eq!(third.header(&sealed[1]), HeaderVerdict::Added);
-    assert_eq!(third.certify(&seal), SealVerdict::Added);
+    assert_eq!(third.certify(&seal), AddSealResult::Added);
     assert_eq!(third.header(&late), HeaderVerdict::Refused(Refusal::RoundSealed));
 }
 
@@ -220,7 +222,7 @@ fn long_rollback_is_done_in_steps_and_continues_after_a_restart() {
     third.restart();
     while third.chain.state_at(&third.chain.tip().point, &third.disk).is_none() {}
     let seal = third.seal();
-    assert_eq!(other.certify_within(1, &seal), SealVerdict::Added);
+    assert_eq!(other.certify_within(1, &seal), AddSealResult::Added);
     assert!(other.chain.is_rolling_back() && other.chain.has_work());
     assert_eq!(other.chain.tip().point.height, Height(9 + 200 - 128));
     other.restart();
@@ -249,13 +251,14 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
         theirs,
         (&[], &[]),
     );
-    assert_eq!(one.certify(&seal), SealVerdict::Added);
+    assert_eq!(one.certify(&seal), AddSealResult::Added);
     assert_eq!(one.chain.breach(), Some(&Breach::State { index: 4, ours: ours.state }));
     assert_eq!((one.chain.sealed().seal.index, one.chain.has_work()), (3, false));
     one.restart();
-    assert_eq!(one.certify(&seal), SealVerdict::Known);
+    assert_eq!(one.certify(&seal), AddSealResult::Known);
     assert!(one.chain.breach().is_some(), "it is found again");
-    // The second block repeats a message of the first. So it would be valid without the first one, and is refused after it.
+    // The second block repeats a message of the first. So it would be valid without the first one,
+    // and is refused after it.
     let (mut maker, _) = two_nodes();
     let again = maker.heartbeat(&key(1), Round(4));
     let first = maker.forge((Round(4), Slot(1)), vec![again.clone()], 1);
@@ -285,14 +288,14 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
     };
     let electorate = other.certificates.electorate().clone();
     let seal = other.builder.seal(other.certificates.last(), &electorate, checkpoint, (&[], &[]));
-    assert_eq!(other.certify(&seal), SealVerdict::Added);
+    assert_eq!(other.certify(&seal), AddSealResult::Added);
     let why = Refusal::DuplicateKey;
     assert_eq!(other.chain.breach(), Some(&Breach::Refused { index, why }));
     // The breach is also found when the invalid body comes after the seal.
     let (_, mut late) = two_nodes();
     assert_eq!(late.take(&first), HeaderVerdict::Added);
     assert_eq!(late.header(&second), HeaderVerdict::Added);
-    assert_eq!(late.certify(&seal), SealVerdict::Added);
+    assert_eq!(late.certify(&seal), AddSealResult::Added);
     late.body(&second).expect("the root fits");
     assert_eq!(late.chain.breach(), Some(&Breach::Refused { index, why }));
 }
@@ -331,7 +334,7 @@ fn random_history(rng: &mut Rng, rounds: u64) -> (SingleNode, Vec<Block>, Vec<Se
                 entry.header.header.round == Round(round)
             });
             let seal = single_node.seal_of(&in_round.unwrap_or(last));
-            assert_eq!(single_node.certify(&seal), SealVerdict::Added);
+            assert_eq!(single_node.certify(&seal), AddSealResult::Added);
             seals.push(seal);
         }
     }
@@ -355,7 +358,7 @@ fn blocks_and_seals_in_any_order_lead_to_the_same_chain() {
                 assert!(left > 0, "seed {seed} ends");
                 if rng.one_in(12) {
                     if let Some(seal) = to_come.next() {
-                        assert_eq!(other.certify(seal), SealVerdict::Added);
+                        assert_eq!(other.certify(seal), AddSealResult::Added);
                     }
                 } else if !waiting.is_empty() {
                     // Blocks arrive roughly in order.
@@ -431,7 +434,9 @@ fn block_that_conflicts_with_a_listed_checkpoint_is_refused() {
     assert_eq!(new.take(&conflicting[0]), HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
     // A certificate for another block of this index does not count here.
     let seal = other.seal();
-    assert!(matches!(new.certify(&seal), SealVerdict::Conflict(it) if it.ruling == Ruling::Listed));
+    assert!(
+        matches!(new.certify(&seal), AddSealResult::Conflict(it) if it.ruling == Ruling::Listed)
+    );
     assert_eq!(new.chain.tip().point, checkpoint.point());
 }
 
@@ -440,7 +445,8 @@ fn chain_goes_on_with_the_voters_of_a_listed_checkpoint() {
     let (mut one, _) = two_nodes();
     let old = one.round(4, &[0, 1, 2], &ALL);
     let cut = old[1].header.point();
-    // All members but two are gone for good. The operators of these two agree on a block and list it.
+    // All members but two are gone for good. The operators of these two agree on a block and list
+    // it.
     let network = network();
     let mut brought: Vec<Voter> =
         [1, 2].map(|it| Voter { public_key: key(it).public(), weight: 1 }).to_vec();

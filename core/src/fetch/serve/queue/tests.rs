@@ -22,7 +22,8 @@ fn request(number: u64) -> Message {
     Message::WantSeals { request: 0, after: number }
 }
 
-/// What the answers to each peer have cost after some seconds in which each always had a request waiting.
+/// What the answers to each peer have cost after some seconds in which each always had a request
+/// waiting.
 fn run(queue: &mut RequestQueue, peers: &[(Peer, u64)], seconds: u64) -> BTreeMap<u64, u64> {
     let mut costs = BTreeMap::new();
     for ms in 0..seconds * 1_000 {
@@ -30,7 +31,7 @@ fn run(queue: &mut RequestQueue, peers: &[(Peer, u64)], seconds: u64) -> BTreeMa
         peers.iter().for_each(|(peer, _)| queue.add(peer, request(ms)));
         while let Some((id, _)) = queue.next(now) {
             let cost = peers.iter().find(|(peer, _)| peer.id == id).map_or(0, |(_, cost)| *cost);
-            queue.pay(id, cost);
+            queue.charge(id, cost);
             *costs.entry(id.0).or_default() += cost;
             peers.iter().for_each(|(peer, _)| queue.add(peer, request(ms)));
         }
@@ -45,7 +46,8 @@ fn ten_strangers_together_cost_no_more_than_one() {
         let strangers: Vec<_> = (0..count).map(|id| (peer(id, false), 150)).collect();
         let costs = run(&mut RequestQueue::default(), &strangers, 60);
         let all: u64 = costs.values().sum();
-        // The first second is there from the beginning, and the last answer may cost more than is left.
+        // The first second is there from the beginning, and the last answer may cost more than is
+        // left.
         let most = UNITS_PER_SECOND[1].unsigned_abs() * 61 + 150;
         assert!((most * 9 / 10..=most).contains(&all), "{all} of {most}");
     }
@@ -110,6 +112,6 @@ fn newer_request_of_a_kind_takes_the_place_of_the_older() {
     let order: Vec<_> = std::iter::from_fn(|| queue.next(Monotonic(0))).collect();
     assert_eq!(order, [(PeerId(1), find), (PeerId(1), request(2))]);
     queue.add(&peer(1, true), request(3));
-    queue.disconnected(PeerId(1));
+    queue.on_disconnected(PeerId(1));
     assert_eq!(queue.next(Monotonic(0)), None);
 }

@@ -4,8 +4,8 @@ use super::*;
 use crate::types::message::Tip;
 
 impl Fixture {
-    /// `count` chains of headers without bodies, each heavier than the one before and than 20 blocks in a row. They begin with
-    /// different blocks, and share no slot with the first 20.
+    /// `count` chains of headers without bodies, each heavier than the one before and than 20
+    /// blocks in a row. They begin with different blocks, and share no slot with the first 20.
     fn heavy_chains(&self, count: usize) -> Vec<Rc<Vec<Block>>> {
         (0..count).map(|index| self.line(20 + index as u64, 100, 25 + index)).collect()
     }
@@ -50,7 +50,8 @@ fn chain_that_a_member_shows_stays_when_heavier_forks_fill_the_tree() {
     assert_eq!(test.chain.tip_count(), 64);
 }
 
-/// A round adds to the weight only once for each forger. So one juror's blocks in all its slots weigh less than ours in every round.
+/// A round adds to the weight only once for each forger. So one juror's blocks in all its slots
+/// weigh less than ours in every round.
 #[test]
 fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     let mut test = Fixture::new();
@@ -58,7 +59,8 @@ fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     let end = fixture::end_of(&theirs[theirs.len() - 1]);
     let rounds = end.at.expect("a block").0.0 + 1;
     test.ms = (rounds + 10) * 20 * SLOT_MS;
-    // Ours is only just heavier than their first window, so more than half of that window is above our tip.
+    // Ours is only just heavier than their first window, so more than half of that window is above
+    // our tip.
     let window: BTreeSet<_> =
         theirs[..WINDOW_MAX].iter().map(|it| it.header.header.round).collect();
     let ours = test.line(1, 19, window.len() + 5);
@@ -70,8 +72,8 @@ fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     assert!(test.run(&theirs, 3 * ANSWER_MS).is_some(), "the pause ends before its time is up");
 }
 
-/// The hostile member shows one invented tip after another, and answers with the same headers of a lighter chain. That keeps its
-/// failure score at zero.
+/// The hostile member shows one invented tip after another, and answers with the same headers of a
+/// lighter chain. That keeps its failure score at zero.
 #[test]
 fn honest_member_with_the_worst_score_gets_its_turn_for_headers() {
     let mut test = Fixture::new();
@@ -82,7 +84,8 @@ fn honest_member_with_the_worst_score_gets_its_turn_for_headers() {
     test.natures.insert(PeerId(2), Behaviour::Honest(honest.clone()));
     test.join(3, 3, tip_of(&lighter), Behaviour::Hollow(lighter.clone()));
     (0..9).for_each(|_| test.peers.failed(PeerId(2)));
-    // Each request takes two trips. He answers in a quarter of the time that he may take, which still counts as fast.
+    // Each request takes two trips. He answers in a quarter of the time that he may take, which
+    // still counts as fast.
     test.trip_ms = ANSWER_MS / 4;
     for step in 0..80 {
         let point = Point { height: Height(25), hash: BlockHash(Hash([step; 32])) };
@@ -113,8 +116,9 @@ fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_ot
     assert!(test.chain.entry(&tip_of(&honest).point.hash).is_some());
 }
 
-/// Two hostile members fill the tree with headers. The honest headers push some of them out, and are pushed out in turn when these are
-/// fetched again. Both chains are shown by members, so only their weight would decide.
+/// Two hostile members fill the tree with headers. The honest headers push some of them out, and
+/// are pushed out in turn when these are fetched again. Both chains are shown by members, so only
+/// their weight would decide.
 #[test]
 fn honest_headers_stay_in_an_overfull_tree_until_their_bodies_have_come() {
     fetch_into_an_overfull_tree(20);

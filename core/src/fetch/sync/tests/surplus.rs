@@ -49,7 +49,8 @@ impl Fixture {
         all.filter(|at| juror(at) == first).take(count).collect()
     }
 
-    /// A chain of empty blocks from genesis through these slots. Chains with different `after_ms` have no block in common.
+    /// A chain of empty blocks from genesis through these slots. Chains with different `after_ms`
+    /// have no block in common.
     pub(super) fn chain_through(&self, slots: &[(Round, Slot)], after_ms: u64) -> Vec<Block> {
         let (mut parent, state) =
             (*self.builder.chain(&Disk::default()).tip(), self.builder.state());
@@ -72,13 +73,14 @@ impl Fixture {
         verdict
     }
 
-    /// Offers each chain twice, each time on a new connection: a peer whose headers were of no use is not asked for bodies until it
-    /// connects again. Returns how many bodies the database holds in the end.
+    /// Offers each chain twice, each time on a new connection: a peer whose headers were of no use
+    /// is not asked for bodies until it connects again. Returns how many bodies the database holds
+    /// in the end.
     fn bodies_after(&mut self, chains: Vec<Vec<Block>>) -> usize {
         for (id, chain) in (1..).zip(chains.iter().flat_map(|chain| [chain, chain])) {
             self.join(id, 2, tip_of(chain), Behaviour::Honest(Rc::new(chain.clone())));
             self.run(&[], ANSWER_MS);
-            self.event(|test, ctx| test.peers.disconnected(ctx, PeerId(id), Fault::None));
+            self.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(id), Fault::None));
         }
         self.disk.entries.keys().filter(|(table, _)| *table == Table::Bodies).count()
     }
@@ -111,9 +113,10 @@ fn chains_that_end_in_an_invalid_block_do_not_fill_the_disk() {
     assert_eq!(test.refused, 2, "the second block of each");
 }
 
-/// After an outage a juror has many slots to play with. Each chain is one block longer than the one before, so its last block is the
-/// first of its slot, and is a voucher. The first two chains are taken as they are, and use up ten slots. Only the chains of 13 and
-/// 14 blocks have enough vouchers.
+/// After an outage a juror has many slots to play with. Each chain is one block longer than the one
+/// before, so its last block is the first of its slot, and is a voucher. The first two chains are
+/// taken as they are, and use up ten slots. Only the chains of 13 and 14 blocks have enough
+/// vouchers.
 #[test]
 fn juror_cannot_vouch_for_a_new_chain_with_each_of_its_old_slots() {
     let mut test = Fixture::new();
@@ -156,8 +159,9 @@ fn only_so_many_headers_wait_for_vouchers() {
     assert_eq!(test.fetch(&blocks), Some(HeaderVerdict::Surplus));
 }
 
-/// After an outage of all others, a chain can begin with a long run of one juror's blocks. The first run here is longer than what one
-/// event checks, and the second one goes on in the next answer.
+/// After an outage of all others, a chain can begin with a long run of one juror's blocks. The
+/// first run here is longer than what one event checks, and the second one goes on in the next
+/// answer.
 #[test]
 fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
     for run in [0..100, HEADERS_MAX - 2..HEADERS_MAX + 2] {

@@ -5,25 +5,27 @@ use super::*;
 #[test]
 fn headers_whose_bodies_are_nowhere_fill_one_window_and_leave_room_for_a_better_chain() {
     let mut test = Fixture::new();
-    // The first chain has a block in every second slot. The better one has one in every slot, and they share none.
+    // The first chain has a block in every second slot. The better one has one in every slot, and
+    // they share none.
     let hollow = test.line(1, 2, WINDOW_MAX + 100);
     let better = test.line(0, 1, hollow.len() + 100);
     test.join(2, 2, tip_at(tip_of(&hollow).point, 99_999), Behaviour::Hollow(hollow.clone()));
     assert_eq!(test.run(&better, 8 * ANSWER_MS), None);
     assert_eq!(fixture::headers_ahead(&test.chain), WINDOW_MAX, "no more than a window");
-    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(2), Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(2), Fault::None));
     test.join(3, 3, tip_of(&better), Behaviour::Honest(better.clone()));
     assert!(test.run(&better, 10 * 60_000).is_some());
     assert!(fixture::headers_ahead(&test.chain) <= WINDOW_MAX);
 }
 
-/// A node that holds the headers of a long chain whose bodies nobody has. The peer that sent them is gone.
+/// A node that holds the headers of a long chain whose bodies nobody has. The peer that sent them
+/// is gone.
 fn with_headers_without_bodies() -> Fixture {
     let mut test = Fixture::new();
     let hollow = test.line(1, 2, 200);
     test.join(2, 2, tip_of(&hollow), Behaviour::Hollow(hollow.clone()));
     assert_eq!(test.run(&hollow, 1_000), None);
-    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(2), Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(2), Fault::None));
     test
 }
 
@@ -114,7 +116,8 @@ fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() 
         test.sync.wake();
     });
     test.join(2, 2, tip_at(tip_of(&slow).point, 0), Behaviour::Drips(slow.clone()));
-    // This member has left the fork. If it still showed it, `ask_for_other_chain` would fetch the fork whatever the target is.
+    // This member has left the fork. If it still showed it, `ask_for_other_chain` would fetch the
+    // fork whatever the target is.
     test.join(3, 3, tip_at(tip_of(&slow).point, 0), Behaviour::Honest(fork.clone()));
     for _ in 0..12 {
         // A peer that gives too few bodies is asked again only after it has shown its tip anew.
@@ -124,8 +127,9 @@ fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() 
     assert!(test.chain.entry(&agreed.hash).is_some_and(|entry| entry.full));
 }
 
-/// Keeps a node waiting for bodies while four peers with these keys claim the highest tip, and answer as `behaviour` says. Between the requests
-/// they clear their failure scores, as they can with cheap answers to other requests. Returns whether all bodies came in time.
+/// Keeps a node waiting for bodies while four peers with these keys claim the highest tip, and
+/// answer as `behaviour` says. Between the requests they clear their failure scores, as they can
+/// with cheap answers to other requests. Returns whether all bodies came in time.
 fn fetches_despite_peers_with_clean_scores(
     hostile: [u8; 4],
     behaviour: fn(Rc<Vec<Block>>) -> Behaviour,
@@ -141,7 +145,7 @@ fn fetches_despite_peers_with_clean_scores(
     let clear_scores = |test: &mut Fixture| {
         for number in hostile.repeat(40) {
             test.peers.rate(PeerId(number.into()), true, 0, ANSWER_MS);
-            test.sync.tip_moved(PeerId(number.into()));
+            test.sync.on_tip_moved(PeerId(number.into()));
         }
     };
     clear_scores(&mut test);

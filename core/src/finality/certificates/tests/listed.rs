@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::{Checked, Fixture, SealChain, SealVerdict, network, open, voters};
+use super::{AddSealResult, Checked, Fixture, SealChain, network, open, voters};
 use crate::contract::event::PeerId;
 use crate::contract::note::Ruling;
 use crate::fetch::serve;
@@ -29,14 +29,14 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     let (network, listed) = listing(&line, &[40, 41, 42]);
     let mut test = Fixture::new(network);
     for seal in &line.seals {
-        assert_eq!(test.add(seal), SealVerdict::Added);
+        assert_eq!(test.add(seal), AddSealResult::Added);
     }
     assert_eq!(test.certificates.last(), &listed, "it is next, so it is in force");
     assert_eq!(test.certificates.electorate().voters().len(), 3);
     // If the old voters certify something else for its index, that is only recorded.
     let mut old = SealChain { seals: Vec::new(), last: line.last, electorate: line.electorate };
     old.grow(&test.builder, 1, "old");
-    let SealVerdict::Conflict(conflict) = test.add(&old.seals[0]) else { panic!("a conflict") };
+    let AddSealResult::Conflict(conflict) = test.add(&old.seals[0]) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
     // It has no certificate, so it is not served. And peers are asked only for the seals after it.
     let (_, sent) = test.event(|_, ctx| serve::seals(ctx, PeerId(9), 1, 0));
@@ -52,7 +52,7 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     new.grow(&test.builder, 1, "new");
     assert_eq!(test.answer(peer, number, &new.seals).1, Checked::default());
     let mut again = open(&test.builder, &test.disk).expect("whole");
-    assert_eq!(again.contradiction(&test.disk), None);
+    assert_eq!(again.find_contradiction(&test.disk), None);
     assert_eq!(again.last(), &new.last);
 }
 
@@ -88,20 +88,20 @@ fn seal_that_contradicts_a_listed_checkpoint_is_found_before_and_after_it_is_sto
     let (network, listed) = listing(&line, &[40, 41, 42]);
     // Before it is reached: a seal with an earlier index, but at the same height, is refused.
     let mut test = Fixture::new(network);
-    assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
+    assert_eq!(test.add(&line.seals[0]), AddSealResult::Added);
     let wide = Checkpoint { round: listed.round, height: listed.height, ..line.next("b") };
     let wide = Checkpoint { index: 2, ..wide };
     let last = *test.certificates.last();
     let seal = test.builder.seal(&last, test.certificates.electorate(), wide, (&[], &[]));
-    let SealVerdict::Conflict(conflict) = test.add(&seal) else { panic!("a conflict") };
+    let AddSealResult::Conflict(conflict) = test.add(&seal) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
     // Afterwards: a node holds a seal of the old voters, and restarts with the new file.
     let mut late = Fixture::new(builder.network.clone());
     let mut old = line;
     old.grow(&builder, 1, "old");
     for seal in &old.seals {
-        assert_eq!(late.add(seal), SealVerdict::Added);
+        assert_eq!(late.add(seal), AddSealResult::Added);
     }
     let mut opened = open(&test.builder, &late.disk).expect("whole");
-    assert_eq!(opened.contradiction(&late.disk), Some((listed, old.last)));
+    assert_eq!(opened.find_contradiction(&late.disk), Some((listed, old.last)));
 }

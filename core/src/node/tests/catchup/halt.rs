@@ -1,4 +1,5 @@
-//! A node that learns what it must not go on from, in each of the ways there are, and of what it must only keep.
+//! A node that learns what it must not go on from, in each of the ways there are, and of what it
+//! must only keep.
 
 use super::*;
 use crate::contract::event_context::EventContext;
@@ -44,7 +45,8 @@ impl World {
         record.reason
     }
 
-    /// A second certificate is kept, shown, and told of once, over a restart; and nothing else comes of it.
+    /// A second certificate is kept, shown, and told of once, over a restart; and nothing else
+    /// comes of it.
     fn keeps(&mut self, held: Checkpoint, other: &Seal, ruling: Ruling) {
         let certificate = other.certificate.clone();
         let index = certificate.checkpoint.index;
@@ -103,7 +105,7 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     assert_eq!(world.node.replica.chain().sealed().checkpoint, ours.certificate.checkpoint);
     assert!(!world.node.replica.chain().knows(&blocks[0].header.point(), &world.disk));
     let mut again = SingleNode::on(network(), world.disk.clone()).expect("whole");
-    assert_eq!(again.certify(&ours), SealVerdict::Known);
+    assert_eq!(again.certify(&ours), AddSealResult::Known);
     // Who has signed both is known, and that there are two is said once.
     world.run(60_000, |_| false);
     let status = world.node.status(at(&network(), world.ms));
@@ -133,7 +135,7 @@ fn sealed_state_that_differs_from_ours_halts_the_node() {
     let ours = state.checkpoint(6, point.height, point.hash);
     state.beacon = Hash([9; 32]);
     let seal = sealed(&one, state.checkpoint(6, point.height, point.hash));
-    assert_eq!(one.certify(&seal), SealVerdict::Added);
+    assert_eq!(one.certify(&seal), AddSealResult::Added);
     let mut world = World::new(other.disk);
     world.join(1, Server::honest(one));
     let reason = world.halts("state_differs", 6);
@@ -229,7 +231,7 @@ fn second_certificate_for_an_older_seal_halts_nobody() {
     let mut world = World::new(one.disk);
     for _ in 0..3 {
         world.act(|node, ctx| {
-            let SealVerdict::Conflict(conflict) =
+            let AddSealResult::Conflict(conflict) =
                 node.replica.blocks.certificates_mut().add(ctx, theirs.clone())
             else {
                 panic!("it is well certified")

@@ -8,7 +8,7 @@ use crate::types::rng::Rng;
 
 /// After a failure we wait. The wait doubles within these bounds, with jitter.
 const WAIT_MIN_MS: u64 = 500;
-pub const WAIT_MAX_MS: u64 = 30_000;
+pub(crate) const WAIT_MAX_MS: u64 = 30_000;
 /// The longest wait between dials while no member is connected. It also limits how precisely we
 /// know when our internet connection came back.
 const EAGER_WAIT_MAX_MS: u64 = 10_000;
@@ -17,8 +17,8 @@ const EAGER_WAIT_MAX_MS: u64 = 10_000;
 const STABLE_MS: u64 = 60_000;
 /// A dial counts as over if the driver has reported no result within this time.
 const DIAL_TIMEOUT_MS: u64 = 60_000;
-/// How long we wait before we dial an endpoint again if the wrong node has answered there: our own, a banned one, or one with which
-/// we are connected already.
+/// How long we wait before we dial an endpoint again if the wrong node has answered there: our own,
+/// a banned one, or one with which we are connected already.
 const WRONG_NODE_MS: u64 = 6 * 3_600_000;
 /// The first wait after the wrong node has answered at a member's endpoint. A router may have
 /// misdirected a single dial, and that must not keep us from the member for hours. The wait doubles
@@ -27,7 +27,7 @@ const WRONG_NODE_FIRST_MS: u64 = 60_000;
 
 /// How often an endpoint is dialled. The table in `dialler.rs` says when each pace applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Pace {
+pub(crate) enum Pace {
     /// The endpoint is dialled about every 10 s.
     Eager,
     /// The endpoint is dialled about every 30 s.
@@ -40,7 +40,7 @@ pub enum Pace {
 
 /// How a dial, or the connection that came of it, has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DialOutcome {
+pub(crate) enum DialOutcome {
     Failed(DialFailure),
     /// The connection was made and has ended, with the reason if one side gave one.
     Closed(Option<ByeReason>),
@@ -48,7 +48,7 @@ pub enum DialOutcome {
 
 /// The history and backoff of our dials to one endpoint.
 #[derive(Debug, Default)]
-pub struct DialHistory {
+pub(crate) struct DialHistory {
     /// When the dial that is under way began.
     pub dialled_at: Option<Monotonic>,
     /// The key of the node that last answered at this endpoint.
@@ -69,23 +69,23 @@ pub struct DialHistory {
 
 impl DialHistory {
     /// The state of a new endpoint that inherits a backoff. Its first dial is not delayed.
-    pub fn with_wait(wait_ms: u64) -> DialHistory {
+    pub(crate) fn with_wait(wait_ms: u64) -> DialHistory {
         DialHistory { wait_ms, ..DialHistory::default() }
     }
 
-    pub fn begin(&mut self, now: Monotonic) {
+    pub(crate) fn begin(&mut self, now: Monotonic) {
         (self.dialled_at, self.dials) = (Some(now), self.dials.saturating_add(1));
         self.is_punch_due = false;
     }
 
     /// Whether a dial is under way, or its connection waits for the hello.
-    pub fn is_dialling(&self, now: Monotonic) -> bool {
+    pub(crate) fn is_dialling(&self, now: Monotonic) -> bool {
         self.dialled_at.is_some_and(|at| now < at.plus(DIAL_TIMEOUT_MS))
     }
 
     /// Records that the dial has failed or its connection has ended, and doubles the backoff.
     /// `ready` is when the peer proved its key, if it did.
-    pub fn end(
+    pub(crate) fn end(
         &mut self,
         now: Monotonic,
         outcome: DialOutcome,
@@ -103,14 +103,14 @@ impl DialHistory {
     }
 
     /// Lets the next dial come at once.
-    pub fn reset_backoff(&mut self) {
+    pub(crate) fn reset_backoff(&mut self) {
         (self.ended_at, self.wait_ms, self.jittered_ms) = (Monotonic(0), 0, 0);
         // Forget who answered: it may have been this node itself, at its old address.
         self.answered_by = None;
     }
 
     /// Why we are not connected here with the member that we expect: a code and a sentence.
-    pub fn failure_reason(&self, expected: Option<PublicKey>) -> (&'static str, String) {
+    pub(crate) fn failure_reason(&self, expected: Option<PublicKey>) -> (&'static str, String) {
         let is_other =
             self.answered_by.zip(expected).is_some_and(|(answered, expected)| answered != expected);
         match self.outcome {
@@ -123,21 +123,22 @@ impl DialHistory {
     }
 
     /// Records that the node at this endpoint has proven `key`.
-    pub fn record_answer(&mut self, key: PublicKey) {
+    pub(crate) fn record_answer(&mut self, key: PublicKey) {
         self.repeats =
             if self.answered_by == Some(key) { self.repeats.saturating_add(1) } else { 0 };
         (self.dialled_at, self.answered_by, self.outcome) = (None, Some(key), None);
     }
 
-    /// The earliest time of the next dial. `is_for_member` is false at an entry point. `is_unwanted` says with whom we want no
-    /// new connection.
-    pub fn due(
+    /// The earliest time of the next dial. `is_for_member` is false at an entry point.
+    /// `is_unwanted` says with whom we want no new connection.
+    pub(crate) fn due(
         &self,
         pace: Pace,
         is_for_member: bool,
         is_unwanted: &dyn Fn(&PublicKey) -> bool,
     ) -> Monotonic {
-        // After a broken connection, the node that has answered here may have moved, and another one may have its address.
+        // After a broken connection, the node that has answered here may have moved, and another
+        // one may have its address.
         let has_failed = matches!(
             self.outcome,
             Some(DialOutcome::Failed(_) | DialOutcome::Closed(None | Some(ByeReason::Timeout)))
@@ -166,7 +167,8 @@ impl DialHistory {
     }
 }
 
-/// The wait after something has failed for this long: a minute for each hour, and six hours at most.
-pub fn long_backoff_ms(failing_ms: u64) -> u64 {
+/// The wait after something has failed for this long: a minute for each hour, and six hours at
+/// most.
+pub(crate) fn long_backoff_ms(failing_ms: u64) -> u64 {
     (failing_ms / 60).min(6 * 3_600_000)
 }

@@ -1,6 +1,8 @@
-//! Remembers the IP addresses of host names, and has a name looked up again while nobody answers there.
+//! Remembers the IP addresses of host names, and has a name looked up again while nobody answers
+//! there.
 //!
-//! The driver asks the name server. Nothing here waits for its answer, which may be late, wrong or missing.
+//! The driver asks the name server. Nothing here waits for its answer, which may be late, wrong or
+//! missing.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,14 +20,15 @@ const IPS_MAX: usize = 2;
 
 /// A cache of DNS results, with the times at which we asked.
 #[derive(Debug, Default)]
-pub struct Lookups(BTreeMap<HostName, Lookup>);
+pub(crate) struct Lookups(BTreeMap<HostName, Lookup>);
 
 #[derive(Debug, Default)]
 struct Lookup {
     /// The addresses from the last successful lookup. Empty if all lookups have failed, and `None`
     /// before the first answer.
     ips: Option<Vec<IpAddr>>,
-    /// Whether the last answer had new addresses. These are dialled at once, so the next lookup has to wait as long as a dial would.
+    /// Whether the last answer had new addresses. These are dialled at once, so the next lookup has
+    /// to wait as long as a dial would.
     has_changed: bool,
     /// The times of the first and the last lookup since the member was last connected. They are
     /// kept per owner because the driver may drop the lookups of a hostile member, which could
@@ -35,31 +38,31 @@ struct Lookup {
 
 impl Lookups {
     /// The endpoints of a host, as far as they are known.
-    pub fn endpoints(&self, host: &HostPort) -> impl Iterator<Item = Endpoint> {
+    pub(crate) fn endpoints(&self, host: &HostPort) -> impl Iterator<Item = Endpoint> {
         let ips = host.name().and_then(|name| self.0.get(name)?.ips.as_ref());
         let found = ips.into_iter().flatten().map(|ip| Endpoint { ip: *ip, port: host.port() });
         host.endpoint().into_iter().chain(found)
     }
 
     /// Whether a lookup of this name has ended.
-    pub fn has_answer(&self, name: &HostName) -> bool {
+    pub(crate) fn has_answer(&self, name: &HostName) -> bool {
         self.0.get(name).is_some_and(|lookup| lookup.ips.is_some())
     }
 
     /// When to look a name up next.
-    pub fn due(&self, name: &HostName, owner: &Owner, is_urgent: bool) -> Monotonic {
+    pub(crate) fn due(&self, name: &HostName, owner: &Owner, is_urgent: bool) -> Monotonic {
         let Some(lookup) = self.0.get(name) else { return Monotonic(0) };
         let Some(&(first, last)) = lookup.asked.get(owner) else { return Monotonic(0) };
         let backoff_ms = if is_urgent { 0 } else { long_backoff_ms(last.since(first)) };
         last.plus(backoff_ms.max(if lookup.has_changed { WAIT_MAX_MS } else { PAUSE_MS }))
     }
 
-    pub fn record_lookup(&mut self, name: &HostName, owner: Owner, now: Monotonic) {
+    pub(crate) fn record_lookup(&mut self, name: &HostName, owner: Owner, now: Monotonic) {
         self.0.entry(name.clone()).or_default().asked.entry(owner).or_insert((now, now)).1 = now;
     }
 
     /// Stores the result of a lookup. If the lookup has failed, the old addresses stay.
-    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+    pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         let Some(lookup) = self.0.get_mut(name) else { return };
         let usable = |family: Family| {
             let fits = move |ip: &IpAddr| {
@@ -76,14 +79,14 @@ impl Lookups {
     }
 
     /// Resets the backoff between lookups of a name whose member was connected until now.
-    pub fn restart(&mut self, name: &HostName, now: Monotonic) {
+    pub(crate) fn restart(&mut self, name: &HostName, now: Monotonic) {
         for (first, _) in self.0.get_mut(name).into_iter().flat_map(|it| it.asked.values_mut()) {
             *first = now;
         }
     }
 
     /// Forgets all names but those of these hosts.
-    pub fn retain(&mut self, hosts: &[HostPort]) {
+    pub(crate) fn retain(&mut self, hosts: &[HostPort]) {
         self.0.retain(|name, _| hosts.iter().any(|host| host.name() == Some(name)));
     }
 }

@@ -18,11 +18,11 @@ const RESERVED_DIALS: u64 = 4;
 const REFILL_MS: u64 = 4 * 3_600_000;
 
 /// The member that has named an endpoint. `None` stands for entry points, which share one quota.
-pub type Owner = Option<PublicKey>;
+pub(crate) type Owner = Option<PublicKey>;
 
 /// The dial quota of each member. A member without an entry has its full quota.
 #[derive(Debug, Default)]
-pub struct DialQuotas(BTreeMap<Owner, Quota>);
+pub(crate) struct DialQuotas(BTreeMap<Owner, Quota>);
 
 #[derive(Debug, Default)]
 struct Quota {
@@ -35,13 +35,13 @@ struct Quota {
 impl DialQuotas {
     /// When the owner's quota next allows a dial. `is_new` means that the endpoint is untried, and
     /// may use the reserve.
-    pub fn available_at(&self, owner: &Owner, is_new: bool) -> Monotonic {
+    pub(crate) fn available_at(&self, owner: &Owner, is_new: bool) -> Monotonic {
         let usable = if is_new { DIALS_MAX } else { DIALS_MAX - RESERVED_DIALS };
         let full_at = self.0.get(owner).map_or(0, |quota| quota.full_at.0);
         Monotonic(full_at.saturating_sub((usable - 1) * REFILL_MS))
     }
 
-    pub fn spend(&mut self, owner: Owner, endpoint: Endpoint, now: Monotonic) {
+    pub(crate) fn spend(&mut self, owner: Owner, endpoint: Endpoint, now: Monotonic) {
         self.0.retain(|_, quota| quota.full_at > now);
         let quota = self.0.entry(owner).or_default();
         *quota =
@@ -49,7 +49,7 @@ impl DialQuotas {
     }
 
     /// Refunds the last dial of each owner that spent it on this endpoint and passes `deserves`.
-    pub fn refund(&mut self, endpoint: Endpoint, deserves: impl Fn(&Owner) -> bool) {
+    pub(crate) fn refund(&mut self, endpoint: Endpoint, deserves: impl Fn(&Owner) -> bool) {
         for (owner, quota) in &mut self.0 {
             if quota.spent_on == Some(endpoint) && deserves(owner) {
                 *quota = Quota { full_at: Monotonic(quota.full_at.0 - REFILL_MS), spent_on: None };

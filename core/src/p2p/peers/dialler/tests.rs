@@ -113,8 +113,8 @@ fn name_is_looked_up_again_while_nobody_answers_and_few_of_its_addresses_count()
     test.claim(host.clone());
     assert_eq!((test.pass(MINUTE), test.lookups), (Vec::new(), 6));
     let many: Vec<IpAddr> = (50..250).map(|number| endpoint(number).ip).collect();
-    test.dialler.resolved(host.name().unwrap(), &many);
-    test.dialler.resolved(host.name().unwrap(), &[]);
+    test.dialler.on_resolved(host.name().unwrap(), &many);
+    test.dialler.on_resolved(host.name().unwrap(), &[]);
     assert_eq!(test.pass(1_000), [endpoint(50), endpoint(51)]);
 }
 
@@ -140,7 +140,8 @@ fn second_way_to_a_connected_member_is_not_dialled_again_and_again() {
     assert!(test.pass(1).contains(&endpoint(8)));
 }
 
-/// Somebody on the way, or a confused router, leads our dials to member 2 to member 3, with which we are connected.
+/// Somebody on the way, or a confused router, leads our dials to member 2 to member 3, with which
+/// we are connected.
 #[test]
 fn endpoint_of_a_missing_member_is_tried_again_after_another_node_has_answered_there() {
     let mut test = Fixture::new(&[3, 4, 5]);
@@ -185,7 +186,7 @@ fn name_server_that_always_gives_a_new_address_does_not_reset_the_backoff() {
         hits += test.pass(1_000).iter().filter(|it| it.port == 80).count();
         if std::mem::take(&mut test.lookups) > 0 {
             let ip = [0x2a00, 0, 0, 0, 0, 0, 1, second].into();
-            test.dialler.resolved(host.name().unwrap(), &[ip]);
+            test.dialler.on_resolved(host.name().unwrap(), &[ip]);
         }
     }
     assert!((120..240).contains(&hits), "{hits} dials in an hour");

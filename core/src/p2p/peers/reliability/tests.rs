@@ -36,7 +36,7 @@ impl Fixture {
 
     fn hang_up(&mut self, peer: PeerId, owes: bool) {
         let mut ctx = fixture::event_context(&self.builder.network, 0, &self.disk);
-        self.peers.disconnected(&mut ctx, peer, Fault::None);
+        self.peers.on_disconnected(&mut ctx, peer, Fault::None);
         self.gone(owes);
     }
 

@@ -1,5 +1,6 @@
-//! A long outage. Each honest member has forged alone, and two of seven never vote, show a new heavy chain
-//! in each slot, and deliver none of its bodies. So a seal needs all five, whose forks are kept apart.
+//! A long outage. Each honest member has forged alone, and two of seven never vote, show a new
+//! heavy chain in each slot, and deliver none of its bodies. So a seal needs all five, whose forks
+//! are kept apart.
 
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::{BEAT_ROUNDS, Setting};

@@ -1,4 +1,5 @@
-//! The records of the last blocks that streams have read, ready to be sent. Most streams want the same block at the same time.
+//! The records of the last blocks that streams have read, ready to be sent. Most streams want the
+//! same block at the same time.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -7,11 +8,11 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::Point;
 
 /// The most bytes in the cache, not counting the block that was read last.
-pub const BYTES_MAX: usize = 512 * 1024;
+pub(crate) const BYTES_MAX: usize = 512 * 1024;
 const BLOCKS_MAX: usize = 32;
 
 /// A record as an event of a stream.
-pub struct RecordEvent {
+pub(crate) struct RecordEvent {
     pub sender: PublicKey,
     pub topic: String,
     pub text: Box<[u8]>,
@@ -20,11 +21,11 @@ pub struct RecordEvent {
 /// The stream events of recently read blocks, each block with its size in bytes. The oldest comes
 /// first.
 #[derive(Default)]
-pub struct BlockCache(VecDeque<(Point, usize, Rc<[RecordEvent]>)>);
+pub(crate) struct BlockCache(VecDeque<(Point, usize, Rc<[RecordEvent]>)>);
 
 impl BlockCache {
     /// Returns the events of a block, and calls `read` if they are not cached.
-    pub fn get(
+    pub(crate) fn get(
         &mut self,
         point: Point,
         read: impl FnOnce() -> Rc<[RecordEvent]>,

@@ -1,8 +1,9 @@
 //! Judges the key spaces beside the node by their reports over time.
 //!
-//! Only the node's own store makes the node degraded, and only by being down. All else is a warning that leaves it healthy. The
-//! updater takes a release back if the node is not healthy with it, and no release is to blame for a full store, for the members
-//! that hold no snapshot, or for a program that is installed separately.
+//! Only the node's own store makes the node degraded, and only by being down. All else is a warning
+//! that leaves it healthy. The updater takes a release back if the node is not healthy with it, and
+//! no release is to blame for a full store, for the members that hold no snapshot, or for a program
+//! that is installed separately.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,13 +15,14 @@ use hypernode_runner::{Phase, Report};
 use crate::shell::host::tasks::TaskReport;
 
 /// The topic of the key space that the node runs itself.
-pub const OWN_TOPIC: &str = "kv1:default";
+pub(crate) const OWN_TOPIC: &str = "kv1:default";
 /// The reason that a key space reports when its program shuts down cleanly.
 const CLOSED: &str = "it was closed";
 /// A program counts as stopped after this time without a report. It normally reports every five
 /// seconds.
-pub const SILENT_MS: u64 = 15_000;
-/// A program that has failed gets this long to start again. The first start of the store may take longer on a slow card.
+pub(crate) const SILENT_MS: u64 = 15_000;
+/// A program that has failed gets this long to start again. The first start of the store may take
+/// longer on a slow card.
 const RESTART_MS: u64 = 10_000;
 const FIRST_START_MS: u64 = 60_000;
 /// A program counts as crash-looping after this many crashes, each within `STEADY_MS` of the one
@@ -31,17 +33,18 @@ const STEADY_MS: u64 = 180_000;
 const STUCK_MS: u64 = 120_000;
 /// A starting key space is stuck if its height stays the same for this long.
 const HEIGHT_STUCK_MS: u64 = 1_800_000;
-/// The store takes no more puts at this size. The EVM's state has the same limit, and its report also counts its history.
+/// The store takes no more puts at this size. The EVM's state has the same limit, and its report
+/// also counts its history.
 const FULL_BYTES: u64 = 256 << 20;
 const EVM_HISTORY_BYTES: u64 = 128 << 20;
 /// The most characters of a program's reason that are shown.
 const REASON_CHARS_MAX: usize = 300;
 
 /// The last report of each key space, and when it came.
-pub type Reports = BTreeMap<String, (Report, Monotonic)>;
+pub(crate) type Reports = BTreeMap<String, (Report, Monotonic)>;
 
 /// The state of the node that matters for judging its key spaces.
-pub struct NodeCondition {
+pub(crate) struct NodeCondition {
     pub now: Monotonic,
     /// The task that runs the node's own store, once that is needed.
     pub store: Option<TaskReport>,
@@ -50,9 +53,10 @@ pub struct NodeCondition {
     pub may_run: bool,
 }
 
-/// The recent past of each key space. It has no more entries than there are reports, and one for the node's own store.
+/// The recent past of each key space. It has no more entries than there are reports, and one for
+/// the node's own store.
 #[derive(Default)]
-pub struct SpaceWatch(BTreeMap<String, SpaceHistory>);
+pub(crate) struct SpaceWatch(BTreeMap<String, SpaceHistory>);
 
 #[derive(Default)]
 struct SpaceHistory {
@@ -69,7 +73,7 @@ struct SpaceHistory {
 
 impl SpaceWatch {
     /// Records the current reports, and returns what is wrong with the key spaces.
-    pub fn check(&mut self, reports: &Reports, at: &NodeCondition) -> Vec<Reason> {
+    pub(crate) fn check(&mut self, reports: &Reports, at: &NodeCondition) -> Vec<Reason> {
         let own = at.store.as_ref().map(|_| OWN_TOPIC);
         self.0.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
         let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
@@ -137,7 +141,8 @@ impl SpaceHistory {
         now: Monotonic,
     ) -> Option<String> {
         let stopped = self.last.as_ref().filter(|it| it.phase == Phase::Stopped);
-        // Our own programs report that they were closed. Others may simply end when they are told to.
+        // Our own programs report that they were closed. Others may simply end when they are told
+        // to.
         let is_ours = topic.starts_with("kv1:") || topic.starts_with("evm1:");
         if task.is_none() && stopped.map_or(is_silent && !is_ours, is_closed) {
             self.down_since = None;
@@ -225,7 +230,7 @@ fn check_size(report: &Report) -> Option<Reason> {
 }
 
 /// A reason that leaves the node healthy.
-pub fn warning(code: &str, text: String) -> Reason {
+pub(crate) fn warning(code: &str, text: String) -> Reason {
     Reason { code: code.to_owned(), health: Health::Healthy, text }
 }
 
@@ -264,7 +269,8 @@ mod tests {
     }
 
     impl Scene {
-        /// Lets a program report this for some seconds, or nothing. Returns the codes at the end, with `!` if degraded.
+        /// Lets a program report this for some seconds, or nothing. Returns the codes at the end,
+        /// with `!` if degraded.
         fn run(&mut self, seconds: u64, report: Option<Report>) -> String {
             let mut found = Vec::new();
             for _ in 0..seconds {

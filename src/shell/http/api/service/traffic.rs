@@ -6,18 +6,24 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::message::Message;
 
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{Sighting, TrafficKind};
+use crate::shell::http::document::{TrafficEvent, TrafficKind};
 
 const SIGHTINGS_MAX: usize = 256;
 
 /// The latest blocks, votes and seals that were sent or received, the oldest first. Their ids are
 /// consecutive.
 #[derive(Default)]
-pub struct Traffic(VecDeque<Sighting>);
+pub(crate) struct Traffic(VecDeque<TrafficEvent>);
 
 impl Traffic {
     /// Records a message to or from a peer, if it carries a block, a vote or a seal.
-    pub fn record(&mut self, clock: &SystemClock, peer: PeerId, is_sent: bool, message: &Message) {
+    pub(crate) fn record(
+        &mut self,
+        clock: &SystemClock,
+        peer: PeerId,
+        is_sent: bool,
+        message: &Message,
+    ) {
         let kind = if matches!(message, Message::NewBlock { .. }) {
             TrafficKind::Block
         } else if matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Votes(_)) {
@@ -31,16 +37,16 @@ impl Traffic {
         if self.0.len() == SIGHTINGS_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(Sighting { id, at: clock.now().wall, kind, peer: peer.0, is_sent });
+        self.0.push_back(TrafficEvent { id, at: clock.now().wall, kind, peer: peer.0, is_sent });
     }
 
     /// The id of the newest recorded message, or 0.
-    pub fn last_id(&self) -> u64 {
+    pub(crate) fn last_id(&self) -> u64 {
         self.0.back().map_or(0, |seen| seen.id)
     }
 
     /// The messages that were recorded after the one with this id. Empty if no id is given.
-    pub fn after(&self, id: Option<u64>) -> Vec<Sighting> {
+    pub(crate) fn after(&self, id: Option<u64>) -> Vec<TrafficEvent> {
         self.0.iter().filter(|seen| id.is_some_and(|id| seen.id > id)).copied().collect()
     }
 }

@@ -15,8 +15,9 @@ const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The router's latest answer about a port mapping, and when to renew it.
 #[derive(Debug, Clone, Copy)]
-pub struct Lease {
-    /// The last mapping and its end. It stays open until then, also if a renewal is refused or lost.
+pub(crate) struct Lease {
+    /// The last mapping and its end. It stays open until then, also if a renewal is refused or
+    /// lost.
     granted: Option<(Endpoint, Instant)>,
     last_answer: Mapping,
     /// When to ask again.
@@ -26,7 +27,7 @@ pub struct Lease {
 impl Lease {
     /// The lease after an answer that is valid for `seconds`. `spread` is jitter that differs
     /// between nodes, so that they do not all renew at once.
-    pub fn after(
+    pub(crate) fn after(
         before: Option<Lease>,
         (answer, seconds): (Mapping, u32),
         now: Instant,
@@ -49,12 +50,12 @@ impl Lease {
     }
 
     /// The outer endpoint to ask for again.
-    pub fn outer(self) -> Option<Endpoint> {
+    pub(crate) fn outer(self) -> Option<Endpoint> {
         self.granted.map(|(outer, _)| outer)
     }
 
     /// The granted mapping if it is still valid at `now`, or else the router's last answer.
-    pub fn mapping(self, now: Instant) -> Mapping {
+    pub(crate) fn mapping(self, now: Instant) -> Mapping {
         let open = self.granted.filter(|(_, end)| *end > now);
         open.map_or(self.last_answer, |(outer, _)| Mapping::Granted(outer))
     }

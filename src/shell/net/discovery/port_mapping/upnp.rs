@@ -1,10 +1,12 @@
-//! Asks a router that knows only UPnP to forward our port: Internet Gateway Device, versions 1 and 2, for IPv4.
+//! Asks a router that knows only UPnP to forward our port: Internet Gateway Device, versions 1 and
+//! 2, for IPv4.
 //!
-//! Any device in the house can answer a search for routers, and can name any URL. So we listen only to the default gateway: the answer
-//! must come from its address, and every URL must have that address. Redirects are not followed. All that is read has a bound, and so has
-//! the time.
+//! Any device in the house can answer a search for routers, and can name any URL. So we listen only
+//! to the default gateway: the answer must come from its address, and every URL must have that
+//! address. Redirects are not followed. All that is read has a bound, and so has the time.
 //!
-//! `search.rs` finds the router's description, and `service.rs` reads it and calls its actions. This file chooses the port and the lease.
+//! `search.rs` finds the router's description, and `service.rs` reads it and calls its actions.
+//! This file chooses the port and the lease.
 
 mod http;
 mod search;
@@ -32,7 +34,8 @@ const REFUSAL_SECONDS: u32 = 300;
 const SPARE_PORTS: usize = 3;
 const SPARE_RANGE: std::ops::Range<u16> = 20_000..30_000;
 
-/// The errors of `AddPortMapping` that have a remedy. Some routers give the general one for a lease that they do not support.
+/// The errors of `AddPortMapping` that have a remedy. Some routers give the general one for a lease
+/// that they do not support.
 const INVALID_ARGUMENTS: Fault = Fault::Code(402);
 const CONFLICT: Fault = Fault::Code(718);
 const ONLY_PERMANENT_LEASES: Fault = Fault::Code(725);
@@ -59,13 +62,14 @@ pub(super) struct Upnp {
 pub(crate) struct Forwarding {
     service: Service,
     outer: Endpoint,
-    /// Whether it stays until we delete it. A mapping that the owner has made is not ours to delete.
+    /// Whether it stays until we delete it. A mapping that the owner has made is not ours to
+    /// delete.
     needs_release: bool,
 }
 
 impl Upnp {
     /// Creates a client for `port`. The nonce distinguishes nodes behind the same router.
-    pub fn new(nonce: [u8; 12], port: u16) -> Upnp {
+    pub(crate) fn new(nonce: [u8; 12], port: u16) -> Upnp {
         let spare_ports = std::array::from_fn(|index| {
             let drawn = u16::from_be_bytes([nonce[2 * index], nonce[2 * index + 1]]);
             SPARE_RANGE.start + drawn % (SPARE_RANGE.end - SPARE_RANGE.start)
@@ -75,20 +79,22 @@ impl Upnp {
     }
 
     /// Whether this router has granted a mapping to this address of ours.
-    pub fn is_known(&self, local: IpAddr, gateway: IpAddr) -> bool {
+    pub(crate) fn is_known(&self, local: IpAddr, gateway: IpAddr) -> bool {
         self.held.as_ref().is_some_and(|held| held.service.is_between(local, gateway))
     }
 
     /// The mapping that has to be released when the node stops.
-    pub fn permanent(&self) -> Option<Forwarding> {
+    pub(crate) fn permanent(&self) -> Option<Forwarding> {
         self.held.clone().filter(|held| held.needs_release)
     }
 
-    /// Makes or renews the mapping for our address `local`. Returns the router's answer, and for how many seconds it holds.
-    pub async fn ask(&mut self, local: IpAddr, gateway: IpAddr) -> (Mapping, u32) {
+    /// Makes or renews the mapping for our address `local`. Returns the router's answer, and for
+    /// how many seconds it holds.
+    pub(crate) async fn ask(&mut self, local: IpAddr, gateway: IpAddr) -> (Mapping, u32) {
         let attempt = within(ATTEMPT_TIME, async { Some(self.attempt(local, gateway).await) });
         match attempt.await.unwrap_or(Err(Fault::NoAnswer)) {
-            // A permanent mapping is checked as often as others are renewed, since a router that restarts may forget it.
+            // A permanent mapping is checked as often as others are renewed, since a router that
+            // restarts may forget it.
             Ok(forwarding) => (Mapping::Granted(self.held.insert(forwarding).outer), LIFETIME),
             Err(Fault::NoAnswer) => (Mapping::NoAnswer, 0),
             Err(Fault::Offline) => (Mapping::Refused, 0),
@@ -102,7 +108,8 @@ impl Upnp {
     async fn attempt(&self, local: IpAddr, gateway: IpAddr) -> Result<Forwarding, Fault> {
         if let Some(held) = self.held.as_ref().filter(|_| self.is_known(local, gateway)) {
             match self.forward_any(&held.service).await {
-                // After a restart the router may have another URL, and after a new setting another service.
+                // After a restart the router may have another URL, and after a new setting another
+                // service.
                 Err(Fault::NoAnswer | Fault::Offline) => {}
                 answer => return answer,
             }
@@ -177,7 +184,7 @@ impl Upnp {
 
 impl Forwarding {
     /// Asks the router to delete this mapping.
-    pub async fn release(self) {
+    pub(crate) async fn release(self) {
         let delete = async { self.service.delete(self.outer.port).await.ok() };
         match within(RELEASE_TIME, delete).await {
             Some(()) => log::info!("the router no longer forwards {}", self.outer),

@@ -1,9 +1,11 @@
-//! Blocks that the best chain has left long ago are kept: voters may be locked on one of them, and still seal it.
+//! Blocks that the best chain has left long ago are kept: voters may be locked on one of them, and
+//! still seal it.
 
 use super::*;
 
-/// Two nodes. The first one had a chain of its own in rounds 4 and 5, and then went over to the heavier chain of the second,
-/// up to round 9. Also returns the last blocks of rounds 4 and 5 of the chain that it has left.
+/// Two nodes. The first one had a chain of its own in rounds 4 and 5, and then went over to the
+/// heavier chain of the second, up to round 9. Also returns the last blocks of rounds 4 and 5 of
+/// the chain that it has left.
 fn left() -> (SingleNode, SingleNode, Block, Block) {
     let (mut one, mut other) = two_nodes();
     let own = one.round(4, &[1, 2], &[]);
@@ -50,7 +52,7 @@ fn node_returns_to_a_fork_that_it_had_left_when_the_fork_is_sealed() {
             one.restart();
         }
         let heavy = other.chain.tip().point;
-        assert_eq!(one.certify(&seal), SealVerdict::Added);
+        assert_eq!(one.certify(&seal), AddSealResult::Added);
         assert_eq!(one.chain.sealed().checkpoint, seal.certificate.checkpoint);
         assert_eq!(one.chain.tip().point, above.header.point(), "with what stands on it");
         assert_eq!(one.chain.round_of_full(&heavy, &one.disk), None, "what is beside it is gone");
@@ -73,13 +75,13 @@ fn node_goes_to_a_sealed_block_that_memory_had_dropped_as_the_lightest_tip() {
     }
     assert!(one.chain.entry(&agreed.hash).is_none(), "there are better ones than may be held");
     assert_eq!(one.chain.round_of_full(&agreed, &one.disk), Some(Round(4)));
-    assert_eq!(one.certify(&seal), SealVerdict::Added);
+    assert_eq!(one.certify(&seal), AddSealResult::Added);
     assert_eq!(one.chain.tip().point, agreed);
     assert_eq!(one.chain.sealed().checkpoint, seal.certificate.checkpoint);
 }
 
-/// A node, a seal that it does not have yet, and a good block that may follow the seal. The seal conflicts with the node's tip,
-/// because that goes on from the sealed block in its own round.
+/// A node, a seal that it does not have yet, and a good block that may follow the seal. The seal
+/// conflicts with the node's tip, because that goes on from the sealed block in its own round.
 fn before_a_late_seal() -> (SingleNode, Seal, Block) {
     let (mut one, mut other) = two_nodes();
     for block in one.round(4, &[0, 1], &[]) {
@@ -109,14 +111,14 @@ fn with_many_forks(is_good_block_stored: bool) -> (SingleNode, Seal, Block) {
 fn trimmed_block_is_followed_when_a_seal_removes_the_heavier_forks() {
     let (mut node, seal, good) = with_many_forks(true);
     assert!(node.chain.entry(&good.header.hash()).is_none(), "it is the lightest tip");
-    assert_eq!(node.certify(&seal), SealVerdict::Added);
+    assert_eq!(node.certify(&seal), AddSealResult::Added);
     assert_eq!(node.chain.tip().point, good.header.point());
 }
 
 #[test]
 fn block_above_a_certified_seal_is_followed_after_a_restart_with_many_heavier_forks() {
     let (mut node, seal, good) = with_many_forks(false);
-    assert_eq!(node.certify_within(0, &seal), SealVerdict::Added);
+    assert_eq!(node.certify_within(0, &seal), AddSealResult::Added);
     node.event(0, |it, db| {
         let verdict = it.chain.add_header(it.now, Rc::new(good.header.clone()), false, db);
         assert_eq!(verdict, HeaderVerdict::Added);
@@ -139,6 +141,6 @@ fn old_fork_is_followed_after_a_restart_when_a_seal_cuts_the_best_chain_short() 
     other.restart();
     assert!(other.chain.entry(&good.header.hash()).is_none(), "it is only in the database");
 
-    assert_eq!(other.certify(&seal), SealVerdict::Added);
+    assert_eq!(other.certify(&seal), AddSealResult::Added);
     assert_eq!(other.chain.tip().point, good.header.point());
 }

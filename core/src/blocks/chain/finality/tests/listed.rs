@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::{Breach, Discarded, HeaderVerdict};
 use crate::contract::tables::Table;
-use crate::finality::certificates::SealVerdict;
+use crate::finality::certificates::AddSealResult;
 use crate::fixture;
 use crate::fixture::single_node::SingleNode;
 use crate::types::block::Block;
@@ -63,8 +63,8 @@ impl Past {
         SingleNode::new(self.listing())
     }
 
-    /// The next seal after those that a node holds, changed, and certified with the keys of the founders. They are the
-    /// voters on the first seals, so the certificate is good.
+    /// The next seal after those that a node holds, changed, and certified with the keys of the
+    /// founders. They are the voters on the first seals, so the certificate is good.
     fn forged(&self, to: &SingleNode, change: impl Fn(&mut Checkpoint)) -> Seal {
         let mut checkpoint = self.checkpoint(to.certificates.last().index + 1);
         change(&mut checkpoint);
@@ -73,11 +73,12 @@ impl Past {
         to.builder.seal(before, electorate, checkpoint, (&state.registry, &state.voters))
     }
 
-    /// Gives the newcomer the true seals, and checks that it comes to the listed checkpoint and goes on from there.
+    /// Gives the newcomer the true seals, and checks that it comes to the listed checkpoint and
+    /// goes on from there.
     fn arrives(&self, new: &mut SingleNode) {
         for seal in &self.seals[..LISTED] {
             if seal.certificate.checkpoint.index > new.certificates.last().index {
-                assert_eq!(new.certify(seal), SealVerdict::Added);
+                assert_eq!(new.certify(seal), AddSealResult::Added);
             }
         }
         new.prove(&self.path()[3 * usize::try_from(new.chain.sealed().seal.index).expect("few")..]);
@@ -90,7 +91,7 @@ impl Past {
         for block in &self.blocks[3 * LISTED..] {
             assert_eq!(new.take(block), HeaderVerdict::Added);
         }
-        assert_eq!(new.certify(&self.seals[LISTED]), SealVerdict::Added);
+        assert_eq!(new.certify(&self.seals[LISTED]), AddSealResult::Added);
         assert_eq!(new.chain.sealed().checkpoint, self.checkpoint(6));
     }
 }
@@ -121,7 +122,7 @@ fn certificates_below_a_listed_checkpoint_are_discarded_when_a_peer_shows_others
             it.height = Height(number + 1);
         };
         let seal = past.forged(&new, false_block);
-        assert_eq!(new.certify(&seal), SealVerdict::Added);
+        assert_eq!(new.certify(&seal), AddSealResult::Added);
     }
     new.chain.distrust_certificates();
     assert_eq!(drop_discarded(&mut new), Some(Discarded { index: 1, is_shown: false }));
@@ -145,7 +146,7 @@ fn listed_checkpoint_with_another_state_than_its_blocks_give_is_a_breach() {
     listing.checkpoints[0].checkpoint.state = hash("another", &[]);
     let mut new = SingleNode::new(Rc::new(listing));
     for seal in &past.seals[..LISTED - 1] {
-        assert_eq!(new.certify(seal), SealVerdict::Added);
+        assert_eq!(new.certify(seal), AddSealResult::Added);
     }
     new.prove(&past.path()[..3 * (LISTED - 1)]);
     assert_eq!((new.chain.sealed().seal.index, new.chain.breach()), (4, None));
@@ -167,7 +168,8 @@ fn stored_chain_that_is_higher_than_the_listed_block_is_not_followed_past_it() {
     past.arrives(&mut new);
 }
 
-/// With an empty round after the listed block, the node must start, and not call its database damaged.
+/// With an empty round after the listed block, the node must start, and not call its database
+/// damaged.
 #[test]
 fn node_starts_with_a_listed_checkpoint_whatever_rounds_have_blocks_above_it() {
     // Each bit says whether one of the four rounds after the listed block has blocks.

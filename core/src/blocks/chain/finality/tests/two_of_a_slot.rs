@@ -1,5 +1,5 @@
-//! Between two seals a juror gets two blocks of a slot taken in, whatever becomes of them. If one that has left the memory made room
-//! for the next, one slot would be enough to fill the disk.
+//! Between two seals a juror gets two blocks of a slot taken in, whatever becomes of them. If one
+//! that has left the memory made room for the next, one slot would be enough to fill the disk.
 
 use super::*;
 
@@ -49,7 +49,8 @@ fn blocks_that_are_too_old_for_memory_count_also_after_a_restart() {
     }
 }
 
-/// Each is written to the disk before its messages can be checked, and deleted afterwards. Without a limit that would wear out a card.
+/// Each is written to the disk before its messages can be checked, and deleted afterwards. Without
+/// a limit that would wear out a card.
 #[test]
 fn invalid_blocks_count() {
     let (mut node, _) = two_nodes();

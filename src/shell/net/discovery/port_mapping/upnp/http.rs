@@ -14,19 +14,19 @@ use smol::{Async, Timer};
 /// The time limit of one request, from connecting to the last byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Descriptions have a few kilobytes, and answers to actions less than one.
-pub const ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024;
 const PATH_BYTES_MAX: usize = 256;
 
 /// A URL at the gateway. There is no way to make one that leads elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Url {
+pub(crate) struct Url {
     server: SocketAddr,
     /// Begins with `/`, and has no character that could end the first line of a request.
     path: String,
 }
 
 /// The router's response to a request.
-pub struct Answer {
+pub(crate) struct Answer {
     pub status: u16,
     pub body: String,
 }
@@ -34,7 +34,7 @@ pub struct Answer {
 impl Url {
     /// Parses an `http://` URL whose host is the gateway's IP address. Host names are refused,
     /// since they could lead anywhere.
-    pub fn parse(text: &str, gateway: IpAddr) -> Option<Url> {
+    pub(crate) fn parse(text: &str, gateway: IpAddr) -> Option<Url> {
         let (_, rest) = text.split_once("://").filter(|it| it.0.eq_ignore_ascii_case("http"))?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         let server = host.parse().or_else(|_| host.parse().map(|ip| SocketAddr::new(ip, 80)));
@@ -42,7 +42,7 @@ impl Url {
     }
 
     /// Resolves a reference that was found in the document at this URL.
-    pub fn join(&self, reference: &str) -> Option<Url> {
+    pub(crate) fn join(&self, reference: &str) -> Option<Url> {
         if reference.contains("://") {
             return Url::parse(reference, self.ip());
         }
@@ -53,17 +53,17 @@ impl Url {
     }
 
     /// The gateway's address.
-    pub fn ip(&self) -> IpAddr {
+    pub(crate) fn ip(&self) -> IpAddr {
         self.server.ip()
     }
 
     /// Sends a GET for this URL from our address `local`.
-    pub async fn get(&self, local: IpAddr) -> Option<Answer> {
+    pub(crate) async fn get(&self, local: IpAddr) -> Option<Answer> {
         self.send(local, &[], None).await
     }
 
     /// Calls an action of SOAP.
-    pub async fn post(&self, local: IpAddr, action: &str, body: &str) -> Option<Answer> {
+    pub(crate) async fn post(&self, local: IpAddr, action: &str, body: &str) -> Option<Answer> {
         let headers = [
             ("Content-Type", "text/xml; charset=\"utf-8\""),
             ("SOAPAction", &format!("\"{action}\"")),
@@ -98,7 +98,7 @@ impl Url {
 }
 
 /// Runs `work`, and returns `None` if it takes longer than `time`.
-pub async fn within<T>(time: Duration, work: impl Future<Output = Option<T>>) -> Option<T> {
+pub(crate) async fn within<T>(time: Duration, work: impl Future<Output = Option<T>>) -> Option<T> {
     let late = async {
         Timer::after(time).await;
         None

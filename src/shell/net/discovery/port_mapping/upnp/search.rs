@@ -1,4 +1,5 @@
-//! Finds the URL at which the router describes itself, with a search of SSDP (UPnP Device Architecture 1.1, section 1.3).
+//! Finds the URL at which the router describes itself, with a search of SSDP (UPnP Device
+//! Architecture 1.1, section 1.3).
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use smol::Async;
 use super::http::{Url, within};
 
 /// Where devices listen for searches.
-pub const PORT: u16 = 1900;
+pub(crate) const PORT: u16 = 1900;
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
 const DEVICE: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:";
 /// A device may wait for a second before it answers.
@@ -20,10 +21,11 @@ const DATAGRAM_BYTES_MAX: usize = 2_048;
 
 /// Searches from our address `local` for the URL of the router's description. Returns `None` unless
 /// the gateway answers with a URL at its own address.
-pub async fn find(local: IpAddr, gateway: SocketAddr) -> Option<Url> {
+pub(crate) async fn find(local: IpAddr, gateway: SocketAddr) -> Option<Url> {
     let socket = Async::<UdpSocket>::bind((local, 0)).ok()?;
     let search = async {
-        // Older routers hear only the group. Some wifi networks do not pass on what is sent to a group.
+        // Older routers hear only the group. Some wifi networks do not pass on what is sent to a
+        // group.
         for to in [gateway, (GROUP, gateway.port()).into()] {
             for version in [1, 2] {
                 let request = format!(
@@ -56,7 +58,8 @@ fn location(datagram: &[u8], gateway: IpAddr) -> Option<Url> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut answer = httparse::Response::new(&mut headers);
     answer.parse(&datagram).ok()?;
-    // A router can be several devices, such as a media server, and some of these answer every search.
+    // A router can be several devices, such as a media server, and some of these answer every
+    // search.
     let is_router = answer.code == Some(200) && header(&answer, "st")?.starts_with(DEVICE);
     Url::parse(header(&answer, "location")?, gateway).filter(|_| is_router)
 }

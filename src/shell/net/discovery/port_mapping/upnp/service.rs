@@ -20,7 +20,7 @@ const SERVICES_MAX: usize = 4;
 
 /// Why a UPnP action failed. Later variants are more informative, so the greatest is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fault {
+pub(crate) enum Fault {
     /// The response is missing, late, too long, or not UPnP.
     NoAnswer,
     /// The WAN link of this service has no address.
@@ -31,14 +31,14 @@ pub enum Fault {
 
 /// A port-forwarding service of the router, and the local address from which we call it.
 #[derive(Debug, Clone)]
-pub struct Service {
+pub(crate) struct Service {
     pub local: IpAddr,
     kind: &'static str,
     control: Url,
 }
 
 /// A mapping that the router has already.
-pub struct Entry {
+pub(crate) struct Entry {
     /// The target of the mapping. `None` if it is disabled, or its target is a host name.
     pub leads_to: Option<Endpoint>,
     pub description: String,
@@ -47,8 +47,9 @@ pub struct Entry {
 }
 
 impl Service {
-    /// The services in the description at this URL. Those whose control URL leads away from the gateway are left out.
-    pub async fn described_at(local: IpAddr, location: &Url) -> Vec<Service> {
+    /// The services in the description at this URL. Those whose control URL leads away from the
+    /// gateway are left out.
+    pub(crate) async fn described_at(local: IpAddr, location: &Url) -> Vec<Service> {
         let answer = location.get(local).await.filter(|answer| answer.status == 200);
         let description = answer.map(|answer| answer.body).unwrap_or_default();
         // A router that has moved to another address may still name its first one as the base.
@@ -71,12 +72,12 @@ impl Service {
     }
 
     /// Whether this service belongs to `gateway` and is called from `local`.
-    pub fn is_between(&self, local: IpAddr, gateway: IpAddr) -> bool {
+    pub(crate) fn is_between(&self, local: IpAddr, gateway: IpAddr) -> bool {
         (self.local, self.control.ip()) == (local, gateway)
     }
 
     /// Asks the router for its external address.
-    pub async fn outer_ip(&self) -> Result<IpAddr, Fault> {
+    pub(crate) async fn outer_ip(&self) -> Result<IpAddr, Fault> {
         let answer = match self.call("GetExternalIPAddress", &[]).await {
             // Some routers answer with an error when they are offline.
             Err(Fault::Code(_)) => return Err(Fault::Offline),
@@ -88,7 +89,7 @@ impl Service {
     }
 
     /// The mapping of an outer port. Nothing if there is none, or if the router does not say.
-    pub async fn entry(&self, outer_port: u16) -> Result<Option<Entry>, Fault> {
+    pub(crate) async fn entry(&self, outer_port: u16) -> Result<Option<Entry>, Fault> {
         let answer = match self.call("GetSpecificPortMappingEntry", &key(outer_port)).await {
             Err(Fault::Code(_)) => return Ok(None),
             answer => answer?,
@@ -104,7 +105,7 @@ impl Service {
     }
 
     /// Has an outer port forwarded to a port of ours, for `lease` seconds.
-    pub async fn add(
+    pub(crate) async fn add(
         &self,
         outer_port: u16,
         port: u16,
@@ -122,7 +123,7 @@ impl Service {
     }
 
     /// Ends the mapping of an outer port.
-    pub async fn delete(&self, outer_port: u16) -> Result<(), Fault> {
+    pub(crate) async fn delete(&self, outer_port: u16) -> Result<(), Fault> {
         self.call("DeletePortMapping", &key(outer_port)).await.map(drop)
     }
 

@@ -1,4 +1,5 @@
-//! A router on loopback, with the habits of real ones and with bad answers. `tests/system/test_upnp.py` asks miniupnpd.
+//! A router on loopback, with the habits of real ones and with bad answers.
+//! `tests/system/test_upnp.py` asks miniupnpd.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,7 +24,8 @@ const NO_ANSWER: (Mapping, u32) = (Mapping::NoAnswer, 0);
 /// Where a port leads, the description, and the lease.
 type Row = (String, String, u32);
 
-/// How the router behaves. In the texts, `$OWN` is its HTTP server and `$OTHER` that of the stranger.
+/// How the router behaves. In the texts, `$OWN` is its HTTP server and `$OTHER` that of the
+/// stranger.
 struct Habits {
     answers_search_from: IpAddr,
     search_answer: &'static str,
@@ -44,7 +46,8 @@ struct Habits {
 struct Router {
     habits: RefCell<Habits>,
     search: Async<UdpSocket>,
-    /// The stranger's server answers like the router's, so a client that asks it would get a mapping.
+    /// The stranger's server answers like the router's, so a client that asks it would get a
+    /// mapping.
     servers: [Async<TcpListener>; 2],
     table: RefCell<BTreeMap<u16, Row>>,
     /// The requests received so far: `GET`, or the name of an action.
@@ -196,7 +199,8 @@ impl Router {
             "AddPortMapping" => {
                 let lease = value("NewLeaseDuration").parse().unwrap();
                 let to = format!("{}:{}", value("NewInternalClient"), value("NewInternalPort"));
-                // A router that lists its mappings does not protect them here, as some real ones do not.
+                // A router that lists its mappings does not protect them here, as some real ones do
+                // not.
                 let is_taken = |old: &Row| !habits.renews || !habits.lists && old.0 != to;
                 let conflict = table.get(&port).is_some_and(is_taken).then_some(718);
                 let refusal = habits.refuses.or(habits.refuses_leases.filter(|_| lease > 0));

@@ -1,9 +1,11 @@
-//! Reads the few values that we need from a router's XML. It builds no tree and expands no entity that a document declares.
+//! Reads the few values that we need from a router's XML. It builds no tree and expands no entity
+//! that a document declares.
 
 use xmlparser::{ElementEnd, Token, Tokenizer};
 
-/// The end of each element, up to the first error: its name without a prefix, and the text just before it.
-pub fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
+/// The end of each element, up to the first error: its name without a prefix, and the text just
+/// before it.
+pub(crate) fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
     let (mut opened, mut text) = ("", "");
     // Routers put spaces before the declaration, and zeros after the end.
     let tokens = Tokenizer::from(document.trim_start()).map_while(Result::ok);
@@ -24,6 +26,6 @@ pub fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// The text of the first element with this name.
-pub fn value<'a>(document: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn value<'a>(document: &'a str, name: &str) -> Option<&'a str> {
     elements(document).find_map(|(found, text)| (found == name).then_some(text))
 }

@@ -15,10 +15,11 @@ const FORECAST_DAYS_MAX: u64 = 100 * 365;
 
 /// Tracks disk usage and growth, from which follow the retention and the disk's status.
 #[derive(Default)]
-pub struct RoomWatch {
+pub(crate) struct DiskMonitor {
     keep: Keep,
     usage: Option<Usage>,
-    /// The growth of the database, which fills its map, and the growth with the files of programs, which fills the disk.
+    /// The growth of the database, which fills its map, and the growth with the files of programs,
+    /// which fills the disk.
     growth: Growth,
     total_growth: Growth,
     reserve: DiskReserve,
@@ -27,28 +28,28 @@ pub struct RoomWatch {
     next_measurement: Monotonic,
 }
 
-impl RoomWatch {
+impl DiskMonitor {
     /// Sets how long old blocks are kept. The core learns of it with the next event.
-    pub fn set_keep(&mut self, keep: Keep) {
+    pub(crate) fn set_keep(&mut self, keep: Keep) {
         self.keep = keep;
         self.next_measurement = Monotonic(0);
     }
 
     /// Forgets what the core was told, so that a reopened core is told again.
-    pub fn start_over(&mut self) {
+    pub(crate) fn reset_reported(&mut self) {
         self.next_measurement = Monotonic(0);
         self.reported_reserve = DiskReserve::Untouched;
     }
 
     /// The state of the reserve, if the core does not know it yet.
-    pub fn take_reserve_change(&mut self) -> Option<DiskReserve> {
+    pub(crate) fn take_reserve_change(&mut self) -> Option<DiskReserve> {
         let told = std::mem::replace(&mut self.reported_reserve, self.reserve);
         (told != self.reserve).then_some(self.reserve)
     }
 
     /// If a measurement is due, measures the disk and updates the core. Returns the retention that
     /// the core was given, and whether pruning is paused.
-    pub fn look(
+    pub(crate) fn measure_if_due(
         &mut self,
         now: Now,
         store: &mut Store,
@@ -64,7 +65,7 @@ impl RoomWatch {
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve(self.reserve));
         let retention = self.retention();
         store.allow_headroom(retention.keep_ms().is_some());
-        let is_paused = store.has_snapshot();
+        let is_paused = store.has_other_reader();
         node.set_retention(retention, is_paused);
         let Some(usage) = self.usage.filter(|_| self.growth.is_due(now.mono, round_ms)) else {
             return Some((retention, is_paused));
@@ -81,7 +82,7 @@ impl RoomWatch {
     }
 
     /// The disk's usage, growth and forecast, for `hypernode status`.
-    pub fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
+    pub(crate) fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
         let (usage, retention) = (self.usage?, self.retention());
         let (room_bytes, limit) = usage.room_bytes();
         let [own, growth] = [&self.growth, &self.total_growth]

@@ -9,53 +9,53 @@ use super::s3::Bucket;
 use crate::shell::disk::directory;
 
 /// The size limit of an object, which is held in memory as a whole.
-pub const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
+pub(crate) const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
 /// The folder of an archive that holds the chain.
-pub const SEGMENTS: &str = "segments";
+pub(crate) const SEGMENTS: &str = "segments";
 /// The folder of an archive that holds the snapshots of programs.
-pub const SNAPSHOTS: &str = "snapshots";
+pub(crate) const SNAPSHOTS: &str = "snapshots";
 
 /// The directory or S3 bucket that holds an archive's objects.
-pub enum Place {
+pub(crate) enum ObjectStore {
     Directory(PathBuf),
     S3(Bucket),
 }
 
 /// Stores objects, and counts them and their bytes.
-pub(super) struct Upload<'a> {
-    pub store: &'a Place,
+pub(super) struct Uploader<'a> {
+    pub store: &'a ObjectStore,
     pub objects: usize,
     pub bytes: u64,
 }
 
-impl Upload<'_> {
+impl Uploader<'_> {
     /// Stores an object.
-    pub fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
+    pub(crate) fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
         (self.objects, self.bytes) = (self.objects + 1, self.bytes + bytes.len() as u64);
         self.store.put(name, bytes)
     }
 }
 
-impl Place {
+impl ObjectStore {
     /// Reads an object, or returns `None` if it does not exist.
-    pub fn get(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
+    pub(crate) fn get(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         match self {
-            Place::Directory(dir) => match read(&dir.join(name)) {
+            ObjectStore::Directory(dir) => match read(&dir.join(name)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
                 read => Ok(Some(read?)),
             },
-            Place::S3(bucket) => bucket.get(name, OBJECT_BYTES_MAX),
+            ObjectStore::S3(bucket) => bucket.get(name, OBJECT_BYTES_MAX),
         }
     }
 
     /// Whether each operation is a network request.
-    pub fn is_remote(&self) -> bool {
-        matches!(self, Place::S3(_))
+    pub(crate) fn is_remote(&self) -> bool {
+        matches!(self, ObjectStore::S3(_))
     }
 
     /// Whether this is a directory with files that an interrupted push cannot have left.
-    pub fn has_other_files(&self) -> io::Result<bool> {
-        let Place::Directory(dir) = self else { return Ok(false) };
+    pub(crate) fn has_other_files(&self) -> io::Result<bool> {
+        let ObjectStore::Directory(dir) = self else { return Ok(false) };
         let is_other = |entry: fs::DirEntry| {
             let name = entry.file_name().to_string_lossy().into_owned();
             !name.starts_with('.') && ![SEGMENTS, SNAPSHOTS, "lost+found"].contains(&&*name)
@@ -64,18 +64,18 @@ impl Place {
     }
 
     /// Whether an object exists. Fails if that cannot be determined.
-    pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
+    pub(crate) fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         match self {
-            Place::Directory(dir) => match fs::metadata(dir.join(name)) {
+            ObjectStore::Directory(dir) => match fs::metadata(dir.join(name)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
                 found => Ok(found?.is_file()),
             },
-            Place::S3(bucket) => bucket.has(name),
+            ObjectStore::S3(bucket) => bucket.has(name),
         }
     }
 
     /// Whether an object is known to be there, so that it need not be stored again.
-    pub fn is_known(&self, name: &str) -> Result<bool, ArchiveError> {
+    pub(crate) fn is_known_to_exist(&self, name: &str) -> Result<bool, ArchiveError> {
         match self.has(name) {
             // S3 answers 403 for a missing object if the credentials may not list the bucket.
             Err(ArchiveError::Refused { status: 403, .. }) => Ok(false),
@@ -84,36 +84,37 @@ impl Place {
     }
 
     /// Lists the names in a folder. S3 returns only the first thousand.
-    pub fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
+    pub(crate) fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
         match self {
-            Place::Directory(dir) => match fs::read_dir(dir.join(folder)) {
+            ObjectStore::Directory(dir) => match fs::read_dir(dir.join(folder)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
                 all => {
                     Ok(all?.flatten().filter_map(|it| it.file_name().into_string().ok()).collect())
                 }
             },
-            Place::S3(bucket) => bucket.list(folder),
+            ObjectStore::S3(bucket) => bucket.list(folder),
         }
     }
 
     /// Deletes an object.
-    pub fn delete(&self, name: &str) -> Result<(), ArchiveError> {
+    pub(crate) fn delete(&self, name: &str) -> Result<(), ArchiveError> {
         match self {
-            Place::Directory(dir) => Ok(fs::remove_file(dir.join(name))?),
-            Place::S3(bucket) => bucket.delete(name),
+            ObjectStore::Directory(dir) => Ok(fs::remove_file(dir.join(name))?),
+            ObjectStore::S3(bucket) => bucket.delete(name),
         }
     }
 
-    /// Makes the directory of a new archive. Only this does, so a push fails if its disk is unmounted while it runs.
-    pub fn prepare(&self) -> io::Result<()> {
-        let Place::Directory(dir) = self else { return Ok(()) };
+    /// Makes the directory of a new archive. Only this does, so a push fails if its disk is
+    /// unmounted while it runs.
+    pub(crate) fn prepare(&self) -> io::Result<()> {
+        let ObjectStore::Directory(dir) = self else { return Ok(()) };
         // Do not create a missing parent, which may be on a disk that is not mounted.
         fs::metadata(directory::folder_of(dir))?;
         directory::make(dir)
     }
 
     /// Stores an object, whole or not at all.
-    pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
+    pub(crate) fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
         if bytes.len() as u64 > OBJECT_BYTES_MAX {
             return Err(io::Error::other(format!(
                 "{name} would be larger than {} MiB",
@@ -122,13 +123,13 @@ impl Place {
             .into());
         }
         match self {
-            Place::Directory(dir) => {
+            ObjectStore::Directory(dir) => {
                 fs::metadata(dir)?;
                 let path = dir.join(name);
                 directory::make(directory::folder_of(&path))?;
                 Ok(directory::replace(&path, |file| file.write_all(bytes))?)
             }
-            Place::S3(bucket) => bucket.put(name, bytes),
+            ObjectStore::S3(bucket) => bucket.put(name, bytes),
         }
     }
 }
