@@ -1,6 +1,6 @@
 //! The promise to users of each release: what they have stored opens whole, and what they have
 //! written against it keeps working. `tests/released/README.md` says how its files were made, and
-//! `tests/system/upgrade` runs the released programs themselves.
+//! `tests/system/test_upgrade.py` runs the released programs themselves.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 

@@ -1,4 +1,4 @@
-// What a member does with the web page, step by step. `tests/system/page` runs this in namespaces of its own.
+// What a member does with the web page, step by step. `tests/system/test_page.py` runs this in namespaces of its own.
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

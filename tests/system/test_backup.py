@@ -11,7 +11,7 @@ import os
 import shutil
 import subprocess
 
-from lib.boards import REPOSITORY, entered, kill
+from lib.boards import entered, kill
 from lib.waiting import wait
 
 TOPICS = {"kv1:default", "evm1:default"}
@@ -35,12 +35,6 @@ TRANSACTIONS = [
     "3830caac0d71b94e4c872f2a95bfcadc14f3683595b6a07d125321c58c843b2ac1e4a4efe68e544f83c84d646e40a74dbaca"
     "6d677d90d3",
 ]
-
-
-def evm_program():
-    if "HYPERNODE_EVM" not in os.environ:
-        subprocess.run(["cargo", "build", "--locked", "--release", "-p", "hypernode-evm"], check=True, cwd=REPOSITORY)
-    return REPOSITORY / os.environ.get("HYPERNODE_EVM", "target/release/hypernode-evm")
 
 
 def post(board, port, path, body):
@@ -125,7 +119,7 @@ def replace_board(board, key, archive, peer):
 
 
 def test_every_key_lease_and_contract_comes_back_from_the_archive(network):
-    evm, archive = evm_program(), network.directory / "archive"
+    evm, archive = os.environ["HYPERNODE_EVM"], network.directory / "archive"
     anna, ben, cleo, dora = boards = found(network)
     keys = {board: board.run("key", "export", "--secret").stdout for board in boards}
     begun = anna.execute(evm, "new", "default", "--api", "api.sock", "--chain-id", "4242", "--fund", f"{OWNER}=1ether")

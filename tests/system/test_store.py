@@ -13,7 +13,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from lib.boards import HTTP_PORT, REPOSITORY, kill
+from lib.boards import HTTP_PORT, kill
+from lib.commands import released_program
 from lib.counter import EVM, Counter
 from lib.load import LimitedStore
 from lib.spaces import ETCD_PORT, STORE, Etcd, found_together, post, space
@@ -123,18 +124,6 @@ def test_store_stays_up_with_little_memory(network):
         store.measure(step)
 
 
-def released(*options):
-    words = [REPOSITORY / "tests/released/program", *options, "0.2.0"]
-    return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-
-
-def new_evm():
-    if "HYPERNODE_EVM" in os.environ:
-        return os.environ["HYPERNODE_EVM"]
-    subprocess.run(["cargo", "build", "--locked", "--release", "-p", "hypernode-evm"], cwd=REPOSITORY, check=True)
-    return REPOSITORY / "target/release/hypernode-evm"
-
-
 class Gateway:
     """A gateway on a board, which writes through that board's node."""
 
@@ -159,8 +148,8 @@ class Village:
     """Four members that begin with release 0.2.0, each with the store and the EVM, and what they must contain."""
 
     def __init__(self, network):
-        self.network, old, old_evm = network, released(), released("--evm")
-        self.new_evm = new_evm()
+        self.network, old, old_evm = network, released_program("0.2.0"), released_program("--evm", "0.2.0")
+        self.new_evm = os.environ["HYPERNODE_EVM"]
         self.boards = [network.add_home(name, program=old) for name in NAMES]
         for board in self.boards:
             # One member will replay every call.

@@ -7,7 +7,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 from lib import internet
-from lib.boards import REPOSITORY, Board, entered, kill
+from lib.boards import Board, entered, kill
+from lib.commands import REPOSITORY
 from lib.namespaces import PORT
 from lib.waiting import wait
 

@@ -6,10 +6,9 @@
 `lib/village.py` says what must hold after each step.
 """
 
-import subprocess
 import time
 
-from lib.boards import REPOSITORY
+from lib.commands import released_program
 from lib.truth import CUT_OFF, OFF, STOPPED
 from lib.village import Village
 from lib.waiting import wait, wait_until
@@ -69,8 +68,7 @@ def random_ports_and_long_stop(network):
 
 
 def beside_the_release(network):
-    built = subprocess.run([REPOSITORY / "tests/released/program"], check=True, stdout=subprocess.PIPE, text=True)
-    village = Village(network, random_ports=False, old_program=built.stdout.strip())
+    village = Village(network, random_ports=False, old_program=released_program())
     village.found()
     village.measure_idle_costs(3)
     village.outage("dora", OFF)

@@ -1,4 +1,4 @@
-//! The commands, as far as they need no node. `tests/system/evm` has the rest.
+//! The commands, as far as they need no node. `tests/system/test_evm.py` has the rest.
 
 use std::process::Command;
 

@@ -12,6 +12,8 @@ package runs: the node, and `hypernode watch` with the shipped `systemd/tell`. A
         wait("ben to be up", network.rounds(10), lambda: anna.members()["ben"]["state"] == "up")
 
 Whatever asks a node fails an assertion if it gets no answer, which `wait` takes for "not yet".
+
+Joining takes minutes. A test that needs only a running network calls `start_cluster` or `start_devnet`.
 """
 
 import contextlib
@@ -25,11 +27,12 @@ import time
 from pathlib import Path
 
 from . import internet
+from .cluster import Cluster
+from .commands import REPOSITORY
 from .namespaces import CLONE_NEWNET, LIBC, PORT
 from .ntfy import Ntfy
 from .waiting import wait
 
-REPOSITORY = Path(__file__).resolve().parents[3]
 CLONE_NEWNS = 0x00020000
 HTTP_PORT = 8080
 # Short slots save the most time, but on a busy machine a node may miss a slot that is shorter than this.
@@ -90,23 +93,36 @@ class Network:
         self.boards[name] = Board(self, name, router, f"192.168.1.{10 + number}", program or self.program)
         return self.boards[name]
 
+    def start_cluster(self, count, profile):
+        """So many members in the test's own namespace, with rules 2 and rounds of three seconds: see `cluster.py`."""
+        cluster = Cluster(self, count)
+        cluster.found(profile)
+        cluster.start()
+        return cluster
+
+    def start_devnet(self, count, *options):
+        """The nodes of `hypernode devnet` in the test's own namespace, with slots of one second."""
+        cluster = Cluster(self, count)
+        cluster.start_as_devnet(*options)
+        return cluster
+
     def rounds(self, count):
         """A time limit in seconds for something that takes so many rounds, with room for a busy machine."""
         return count * self.round_seconds + 30
 
-    def spawn(self, machine, log_name, *command):
-        """Starts a program on a machine. It ends with the test at the latest."""
+    def spawn(self, machine, log_name, *command, **options):
+        """Starts a program on a machine, with these options of `Popen`. It ends with the test at the latest."""
+        prefix = machine.prefix if machine else []
         with open(self.directory / f"{log_name}.log", "a") as log:
-            process = subprocess.Popen(
-                [*machine.prefix, *command],
-                env=self.environment,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
+            defaults = {"env": self.environment, "stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
+            # Not a session of its own: Linux may share the CPU between sessions, and `nice` then counts only in one.
+            process = subprocess.Popen([*prefix, *command], text=True, process_group=0, **defaults | options)
         self.processes.append(process)
         return process
+
+    def spawn_here(self, log_name, *command, **options):
+        """Starts a program in the test's own namespace."""
+        return self.spawn(None, log_name, *command, **options)
 
     def log(self, text):
         """Prints a line of the test's story, and keeps it beside the logs."""
@@ -123,6 +139,11 @@ class Network:
         for board in self.boards.values():
             if board.card:
                 internet.sh(f"umount --lazy {board.directory}")
+
+
+def print_ends_of_logs(directory):
+    for log in sorted(directory.rglob("*.log")):
+        print(f"-- {log}", *log.read_text(errors="replace").splitlines()[-8:], sep="\n")
 
 
 def kill(process):

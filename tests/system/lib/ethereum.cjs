@@ -1,4 +1,4 @@
-// What tests/system/evm needs of JavaScript: solc, signing, and the same steps with ethers and with viem.
+// What test_evm.py needs of JavaScript: solc, signing, and the same steps with ethers and with viem.
 
 const fs = require("node:fs");
 

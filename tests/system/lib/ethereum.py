@@ -1,15 +1,14 @@
-"""Ethereum's tools, and chains beside nodes. `tests/system/evm` and `benches/beside-anvil` use it."""
+"""Ethereum's tools, and chains beside nodes. `test_evm.py` and `benches/beside-anvil` use it."""
 
 import http.client
 import json
 import os
 import platform
-import subprocess
 from pathlib import Path
 
-from .store import CACHE, built, run, start, wait
+from .commands import CACHE, run
+from .waiting import wait
 
-EVM = os.environ["HYPERNODE_EVM"] = built("HYPERNODE_EVM", "hypernode-evm", "-p", "hypernode-evm")
 TOOLS = CACHE / "ethereum"
 MACHINE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 FROM_NPM = [f"@foundry-rs/{it}-linux-{MACHINE}@1.7.1" for it in ("cast", "anvil")]
@@ -75,23 +74,22 @@ class Rpc:
             return False
 
 
-def serve(net, node, *options):
-    """Runs the chain beside a node, as politely as its service does."""
-    with open(f"{net.directory}/{node}/evm.log", "a") as log:
-        words = ["--api", f"{net.directory}/{node}/api.sock", "--listen", str(8540 + node), *options]
-        return start("nice", EVM, *words, stderr=log)
+def serve(node, *options):
+    """Runs the chain beside a node, with a low priority as its service does."""
+    words = ["--api", node.socket, "--listen", str(8540 + node.number), *options]
+    return node.spawn("evm", "nice", os.environ["HYPERNODE_EVM"], *words)
 
 
 def begin(net, *options):
-    """Begins a chain on a network, and returns its servers and their processes."""
+    """Begins a chain on a cluster, and returns its servers and their processes."""
     new = ["new", "default", "--chain-id", str(CHAIN_ID), "--fund", f"{OWNER}=10000ether"]
-    run(EVM, *new, "--api", f"{net.directory}/1/api.sock")
-    processes, servers = [serve(net, it, *options) for it in net.children], [Rpc(8540 + it) for it in net.children]
-    wait("the chain", lambda: all(it.has_begun() for it in servers))
+    run(os.environ["HYPERNODE_EVM"], *new, "--api", net[1].socket)
+    processes, servers = [serve(it, *options) for it in net], [Rpc(8540 + it.number) for it in net]
+    wait("the chain", 180, lambda: all(it.has_begun() for it in servers))
     return servers, processes
 
 
-def anvil(*options):
-    start(ANVIL, "--silent", "--port", str(ANVIL_PORT), "--hardfork", "cancun", *options, stdout=subprocess.DEVNULL)
-    wait("anvil", Rpc(ANVIL_PORT).has_begun)
+def anvil(network, *options):
+    network.spawn_here("anvil", ANVIL, "--silent", "--port", str(ANVIL_PORT), "--hardfork", "cancun", *options)
+    wait("anvil", 180, Rpc(ANVIL_PORT).has_begun)
     return Rpc(ANVIL_PORT)

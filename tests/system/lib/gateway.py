@@ -1,4 +1,4 @@
-"""A client of etcd's JSON gateway, and random requests for it. `tests/system/etcd` uses it."""
+"""A client of etcd's JSON gateway, and random requests for it. `test_etcd.py` uses it."""
 
 import base64
 import http.client

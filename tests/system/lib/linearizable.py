@@ -1,4 +1,4 @@
-"""Whether a history of one register is linearizable, by the search of Wing and Gong. `tests/system/etcd` uses it."""
+"""Whether a history of one register is linearizable, by the search of Wing and Gong. `test_etcd.py` uses it."""
 
 import math
 from typing import NamedTuple

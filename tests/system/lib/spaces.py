@@ -8,6 +8,7 @@ import socket
 from pathlib import Path
 
 from .boards import SHORT_SLOT_SECONDS, SHORT_SLOTS, entered
+from .commands import children
 from .gateway import coded
 from .waiting import wait
 
@@ -108,7 +109,6 @@ def space(board, topic):
 
 def store_process(board):
     """The id of the store's process, which is the node's only child."""
-    children = Path(f"/proc/{board.node.pid}/task").glob("*/children")
-    found = [int(pid) for file in children for pid in file.read_text().split()]
+    found = children(board.node.pid)
     assert len(found) == 1, f"the node of {board} has the children {found}"
     return found[0]

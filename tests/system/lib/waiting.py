@@ -3,10 +3,11 @@
 import time
 
 
-def wait(what, seconds, condition):
+def wait(what, seconds, condition, *, pause=1):
     """Calls `condition` until it returns something true, and returns that. Fails after `seconds`.
 
     A condition may also say "not yet" with a failed assertion. The last one is then part of the failure.
+    `pause` is the time between two calls. Shorten it to catch a state that does not last.
     """
     end = time.monotonic() + seconds
     while True:
@@ -19,7 +20,7 @@ def wait(what, seconds, condition):
             reason = f": {error}"
         if is_last_try:
             raise AssertionError(f"waited {seconds:.0f} s for {what}{reason}")
-        time.sleep(1)
+        time.sleep(pause)
 
 
 def wait_until(moment):

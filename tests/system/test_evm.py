@@ -1,21 +1,20 @@
-#!/usr/bin/env python3
-"""Chains of the EVM on real nodes, with real wallets: tests/system/evm PART
+"""Chains of the EVM on real nodes, with real wallets. Choose a test with -k:
 
   clients   ethers, viem, web3.py and cast deploy and use an ERC-20 through different members, and get what anvil gives
   members   wrong and overtaken requests; web sites; one root; a newcomer with a snapshot; a node of another network
-  install   only fetches these tools
 
-Needs root, node and npm. HYPERNODE and HYPERNODE_EVM name binaries that are built already.
+Needs node and npm.
 """
 
 import json
+import os
 import re
-import subprocess
 from pathlib import Path
 
 from lib import ethereum
-from lib.ethereum import CAST, EVM, KEY, OWNER, Rpc
-from lib.store import PROGRAM, LocalNet, main, run, start, wait
+from lib.commands import run
+from lib.ethereum import CAST, KEY, OWNER, Rpc
+from lib.waiting import wait
 
 FRIEND = f"0x{0xAA:040x}"
 
@@ -40,9 +39,9 @@ def with_cast(one, two, three):
     })
 
 
-def clients(directory):
-    servers, _ = ethereum.begin(LocalNet(directory, 4, "programs"))
-    anvil, built = ethereum.anvil(), json.dumps(ethereum.token())
+def test_clients_get_what_anvil_gives(network):
+    servers, _ = ethereum.begin(network.start_cluster(4, "programs"))
+    anvil, built = ethereum.anvil(network), json.dumps(ethereum.token())
     web3 = Path(ethereum.__file__).with_name("ethereum_web3.py")
     steps = {
         "ethers": lambda *urls: ethereum.script("ethers", KEY, *urls, given=built),
@@ -66,7 +65,7 @@ def clients(directory):
         found = []
         for server in servers[0], anvil:
             sent = server.ask("eth_sendRawTransaction", signed)
-            wait("its receipt", lambda server=server, sent=sent: server.ask("eth_getTransactionReceipt", sent))
+            wait("its receipt", 180, lambda server=server, sent=sent: server.ask("eth_getTransactionReceipt", sent))
             block = server.ask("eth_getBlockByNumber", "latest", False)
             found.append([without_block(server.ask(f"eth_getTransaction{it}", sent)) for it in ("ByHash", "Receipt")]
                          + [block[it] for it in ("transactionsRoot", "receiptsRoot", "logsBloom", "transactions")])
@@ -82,12 +81,12 @@ def without_block(value):
     return value
 
 
-def members(directory):
-    net = LocalNet(directory, 4, "devnet")
+def test_members_refuse_wrong_requests_and_reach_one_root(network):
+    net = network.start_cluster(4, "devnet")
     (one, two, *_), processes = ethereum.begin(net, "--allow-origin", "https://app.example.org")
     processes[3].kill()
-    run("rm", "-r", directory / "4/data/programs")
-    new = [EVM, "new", "--api", directory / "2/api.sock", "default", "--chain-id"]
+    run("rm", "-r", net[4].directory / "data/programs")
+    new = [os.environ["HYPERNODE_EVM"], "new", "--api", net[2].socket, "default", "--chain-id"]
     assert "another chain default" in run(*new, "5", fails=True)
     assert "mistyped" in run(*new, "5", f"--fund={OWNER.replace('F', 'f', 1)}=1", fails=True)
 
@@ -111,22 +110,18 @@ def members(directory):
 
     many = ethereum.sign([transfers[0] | {"nonce": 6 + it} for it in range(300)])
     assert all(isinstance(it, str) for it in one.batch([("eth_sendRawTransaction", it) for it in reversed(many)]))
-    wait("a snapshot", lambda: net.status(4)["spaces"][0]["snapshot"])
-    ethereum.serve(net, 4)
-    wait("the newcomer", Rpc(8544).has_begun)
-    assert "starts from the snapshot" in (directory / "4/evm.log").read_text()
+    wait("a snapshot", 180, lambda: net[4].status()["spaces"][0]["snapshot"])
+    ethereum.serve(net[4])
+    wait("the newcomer", 180, Rpc(8544).has_begun)
+    assert "starts from the snapshot" in (net[4].directory / "evm.log").read_text()
     assert Rpc(8544).ask("eth_getBlockByNumber", "latest", True) == one.ask("eth_getBlockByNumber", "latest", True)
     one.ask("eth_sendRawTransaction", ethereum.sign([transfers[0] | {"nonce": 306}])[0])
-    wait("one root", lambda: len((net.status(4)["spaces"][0]["root"] or {}).get("agree", [])) == 4)
+    wait("one root", 180, lambda: len((net[4].status()["spaces"][0]["root"] or {}).get("agree", [])) == 4)
 
-    net.kill(2)
-    run("rm", "-r", directory / "2/api.sock")
+    net[2].kill()
+    run("rm", "-r", net[2].socket)
     found = ["network", "new", "--for", "programs", "--name", "two", "--as", "ben", "--clock", "local", "--no-start"]
-    run(PROGRAM, *found, "--dir", directory / "other", "--listen", "127.0.0.1:6969")
-    start("env", f"HYPERNODE_API_SOCKET={directory}/2/api.sock", PROGRAM, "run", "--config",
-          directory / "other/hypernode.toml", stderr=subprocess.DEVNULL)
-    assert processes[1].wait(60) == 1 and "another network" in (directory / "2/evm.log").read_text()
-    print("wrong requests are refused, nonces are put in order, and a newcomer starts from a snapshot")
-
-
-main(__doc__, clients, members, install=ethereum.install, needs_etcd=False)
+    directory, same_socket = network.directory / "other", f"HYPERNODE_API_SOCKET={net[2].socket}"
+    run(network.program, *found, "--dir", directory, "--listen", "127.0.0.1:6969")
+    network.spawn_here("other", "env", same_socket, network.program, "run", "--config", directory)
+    assert processes[1].wait(60) == 1 and "another network" in (net[2].directory / "evm.log").read_text()

@@ -1,36 +1,24 @@
-#!/usr/bin/env python3
 """Holds docs/reference/openapi.json against a running node.
-
-  tests/system/openapi [--install]      with --install it only fetches the validator
 
 The file is valid, and has the paths, methods and options of the node. Each operation is asked with the file's examples:
 its answers fit their schemas and have no other keys, and it needs the token that the file says.
-
-Needs root; says so and passes without it. HYPERNODE names a binary that is built already.
 """
 
 import http.client
 import json
-import os
 import re
-import signal
-import subprocess
-import sys
-import tempfile
-import time
 import urllib.parse
-from pathlib import Path
 from types import SimpleNamespace
 
-from lib.namespaces import binary, configure
-from lib.records import Api
+from jsonschema import Draft202012Validator
+from lib.commands import REPOSITORY
+from lib.waiting import wait
+from openapi_spec_validator import OpenAPIV31SpecValidator
 
-TOOLS = "target/openapi"
-PINNED = """openapi-spec-validator==0.7.2 openapi-schema-validator==0.6.3 jsonschema==4.26.0 jsonschema-path==0.3.4
-    referencing==0.36.2""".split()
+SPEC = json.loads((REPOSITORY / "docs/reference/openapi.json").read_text())
 # These answer only when seals have stopped, so they are asked last.
 RECOVERY = ["recover", "getCheckpoint"]
-# Only gateways and programs can ask these rightly, which they do in tests/system/spaces.
+# Only gateways and programs can ask these rightly, which they do in test_spaces.py.
 OF_PROGRAMS = ["runCalls", "answerQuery", "getSnapshotPart", "holdSnapshot"]
 # Browsers and chat programs add options to links, so these need not refuse an unknown one.
 FILES = {"getPage", "getPageFile"}
@@ -40,9 +28,10 @@ TOKENS = {None: None, "wrong": "hnt_" + "0" * 40}
 
 
 class Operation:
-    """A method and a path of the file."""
+    """A method and a path of the file, and the node that is asked."""
 
-    def __init__(self, method, path, entry):
+    def __init__(self, node, method, path, entry):
+        self.node = node
         self.method, self.path, self.entry, self.name = method.upper(), path, entry, entry["operationId"]
         self.parameters = [resolved(it) for it in entry.get("parameters", [])]
         self.is_socket_only = "servers" in entry
@@ -64,11 +53,15 @@ class Operation:
         for parameter, value in [*required, *more]:
             given[parameter["in"]][parameter["name"]] = value
         target = self.path.format(**given["path"]) + "?" + urllib.parse.urlencode(given["query"])
-        return request(token, method or self.method, target.rstrip("?"), given["header"], body or self.bodies[0])
+        method, body = method or self.method, body or self.bodies[0]
+        return request(self.node, token, method, target.rstrip("?"), given["header"], body)
 
     def ask(self, *arguments, **options):
-        """The same, and checks that the answer is one of the documented ones."""
-        answer, responses = self.send(*arguments, **options), self.entry["responses"]
+        return self.check(self.send(*arguments, **options))
+
+    def check(self, answer):
+        """Asserts that the answer is one of the documented ones, and returns it."""
+        responses = self.entry["responses"]
         assert str(answer.status) in responses or answer.status >= 400, f"{self.name}: undocumented {answer}"
         content = resolved(responses.get(str(answer.status), responses["default"]))["content"]
         assert answer.kind in content, f"{self.name} answers with {answer.kind}"
@@ -82,10 +75,10 @@ class Operation:
         assert answer.status == 200 or is_unsigned, f"{self.name} with {options}: {answer}"
 
 
-def open_answer(token, method, target, headers=None, body=None):
+def open_answer(node, token, method, target, headers=None, body=None):
     """Asks on the socket, or on the port with one of TOKENS."""
-    connection = Api(NET, "node-1") if token == "socket" else http.client.HTTPConnection(NET.http, timeout=30)
-    headers = {"Host": NET.http, "Content-Length": len(body or "")} | (headers or {})
+    connection = node.connection() if token == "socket" else http.client.HTTPConnection(node.http, timeout=30)
+    headers = {"Host": node.http, "Content-Length": len(body or "")} | (headers or {})
     if TOKENS.get(token):
         headers["Authorization"] = f"Bearer {TOKENS[token]}"
     lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items()), "", body or ""]
@@ -116,8 +109,6 @@ def resolved(entry):
 
 
 def validator(schema):
-    from jsonschema import Draft202012Validator
-
     return Draft202012Validator(schema | {"components": SPEC["components"]})
 
 
@@ -193,64 +184,58 @@ def check_security(operation):
 
 
 def check_event(operation):
-    with open_answer("read", "GET", "/v1/stream?from=1") as answer:
+    with open_answer(operation.node, "read", "GET", "/v1/stream?from=1") as answer:
         data = next(line for line in answer if line.startswith(b"data: ")).removeprefix(b"data: ")
     schema = operation.entry["responses"]["200"]["content"]["text/event-stream"]["x-data-schema"]
     check_value(json.loads(data), schema, "an event")
 
 
-def wait(what, condition):
-    begun = time.monotonic()
-    while not condition():
-        assert time.monotonic() - begun < 60, f"{what}: not within a minute"
-        time.sleep(0.2)
-
-
-def ask(path, body=None):
-    return Api(NET, "node-1").ask(path, body) or {}
-
-
-def prepare():
+def prepare(node):
     """Gives the node something to show."""
-    wait("the node is healthy", lambda: ask("/health").get("health") == "healthy")
-    NET.http = ask("/v1/tokens")["http"]
+    wait("the node to be healthy", 60, node.is_healthy)
+    assert node.request("/v1/tokens")["http"] == node.http
     for role, rights in {"read": {}, "write_data": {"write_data": True}, "write": {"write": True}}.items():
-        TOKENS[role] = ask("/v1/tokens", {"action": "new", "name": role, **rights})["token"]
-    record = ask("/v1/records?wait=sealed", {"topic": "weather", "content": "rain"})
-    first = ask("/v1/round?round=0")
+        TOKENS[role] = node.request("/v1/tokens", {"action": "new", "name": role, **rights})["token"]
+    record = node.request("/v1/records?wait=sealed", {"topic": "weather", "content": "rain"})
+    first = node.request("/v1/round?round=0")
     LIVE["getProof", "id"] = LIVE["findMessage", "id"] = record["id"]
     LIVE["getProof", "height"] = record["height"]
     LIVE["getFigures", "since"], LIVE["getFigures", "until"] = first["starts_at"] // 1000, first["ends_at"] // 1000
-    wait("the store runs", lambda: "revision" in ask("/v1/kv/put", {"key": "door", "value": "shut"}))
-    wait("the history has a row", lambda: ask("/v1/history")["hours"])
+    wait("the store to run", 60, lambda: "revision" in node.request("/v1/kv/put", {"key": "door", "value": "shut"}))
+    wait("a row in the history", 60, lambda: node.request("/v1/history")["hours"])
 
 
-def lose_the_others(devnet, recover):
-    for pid in Path(f"/proc/{devnet.pid}/task/{devnet.pid}/children").read_text().split():
-        if "/node-1/" not in Path(f"/proc/{pid}/cmdline").read_text():
-            os.kill(int(pid), signal.SIGKILL)
-    wait("the node has a checkpoint to go on alone", lambda: recover.ask().status == 200)
+def lose_the_others(net, recover):
+    net[2].kill()
+    net[3].kill()
+    answers = []
+
+    def has_checkpoint():
+        answers.append(recover.send())
+        return answers[-1].status == 200
+
+    wait("a checkpoint to go on alone", 60, has_checkpoint, pause=0.2)
+    # They are checked only now, since `wait` would take a wrong answer for "not yet".
+    for answer in answers:
+        recover.check(answer)
     LIVE["getCheckpoint", "round"] = json.loads(recover.ask().text)["round"]
     LIVE["getCheckpoint", "seen_since"] = 0
 
 
-def run():
-    from openapi_spec_validator import OpenAPIV31SpecValidator
-
-    configure(b"lo", "127.0.0.1")
-    options = ["--nodes", "3", "--slot", "1s", "--slots", "2", "--no-records", "--dir", NET.directory]
-    devnet = subprocess.Popen([PROGRAM, "devnet", *options], stdout=subprocess.DEVNULL)
+def test_node_answers_as_the_file_says(network):
+    net = network.start_devnet(3, "--slots", "2", "--no-records")
     OpenAPIV31SpecValidator(SPEC).validate()
-    found = [Operation(method, path, it) for path, item in SPEC["paths"].items() for method, it in item.items()]
+    paths = SPEC["paths"].items()
+    found = [Operation(net[1], method, path, it) for path, item in paths for method, it in item.items()]
     operations = {operation.name: operation for operation in found}
-    prepare()
+    prepare(net[1])
     check_paths(found)
     check_event(operations["streamRecords"])
     for operation in found:
         if operation.name not in RECOVERY + OF_PROGRAMS:
             check_options(operation)
         check_security(operation)
-    lose_the_others(devnet, operations["recover"])
+    lose_the_others(net, operations["recover"])
     for name in RECOVERY:
         check_options(operations[name])
     # Some lists have entries only when something is wrong.
@@ -260,31 +245,3 @@ def run():
         if operation.name not in FILES:
             check_unknown_option(operation)
     print(f"{len(found)} operations with {sum(len(it.parameters) for it in found)} parameters are as the file says")
-
-
-def install():
-    ready = Path(TOOLS, "ready")
-    if ready.exists() and ready.read_text().split() == PINNED:
-        return
-    # Debian's Python comes without venv.
-    script = f"""python3 -m venv --clear {TOOLS} ||
-            {{ apt-get -q update; apt-get -q -y install python3-venv; python3 -m venv --clear {TOOLS}; }}
-        {TOOLS}/bin/pip install --quiet --disable-pip-version-check {" ".join(PINNED)}"""
-    subprocess.run(["sh", "-ec", script], check=True)
-    ready.write_text(" ".join(PINNED))
-
-
-SCRIPT = os.path.abspath(__file__)
-PROGRAM = os.environ["HYPERNODE"] = binary()
-if sys.argv[1:2] == ["--inside"]:
-    SPEC = json.loads(Path("docs/reference/openapi.json").read_text())
-    NET = SimpleNamespace(directory=f"{sys.argv[2]}/net", http=None)
-    run()
-elif sys.argv[1:] == ["--install"]:
-    install()
-else:
-    install()
-    with tempfile.TemporaryDirectory() as directory:
-        # With a PID namespace, nothing outlives the test.
-        isolated = ["unshare", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
-        sys.exit(subprocess.run([*isolated, f"{TOOLS}/bin/python", SCRIPT, "--inside", directory]).returncode)

@@ -1,35 +1,23 @@
-#!/usr/bin/env python3
 """Debian's Prometheus scrapes a devnet, with the rules and the dashboard of examples/.
-
-  tests/system/prometheus [--install]      with --install it only fetches Prometheus
 
 No alert is raised while all is well, and the unchanged rules fire when a node is killed. All queries name metrics that
 exist, and docs/operate/monitoring.md lists the metrics and the alerts. Made-up series show that each rule can fire.
-
-Needs root; says so and passes without it. HYPERNODE names a binary that is built already.
 """
 
 import json
-import os
 import re
 import shutil
-import signal
-import subprocess
-import sys
-import tempfile
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from pathlib import Path
 
-from lib.namespaces import binary, configure
+from lib.commands import REPOSITORY, run
+from lib.waiting import wait
 
-TOOLS = "target/prometheus/usr/bin"
-RULES = "examples/prometheus/rules.yml"
-CONFIG = "examples/prometheus/prometheus.yml"
+TOOLS = REPOSITORY / "target/prometheus/usr/bin"
+RULES = REPOSITORY / "examples/prometheus/rules.yml"
+CONFIG = REPOSITORY / "examples/prometheus/prometheus.yml"
 PROMETHEUS = "127.0.0.1:9090"
-NODES = ["node-1", "node-2", "node-3", "node-4"]
 # These have a series only while something is wrong.
 EMPTY_WHEN_WELL = {"hypernode_health_reason", "hypernode_blocks_refused_total"}
 # For each alert, series that raise it, with a value for each minute in the notation of promtool.
@@ -49,14 +37,6 @@ TROUBLES = [
     ("HypernodeUpdateNeeded", {"hypernode_update_needed": "1x20"}),
 ]
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def wait(what, seconds, condition):
-    begun = time.monotonic()
-    while not condition():
-        assert time.monotonic() - begun < seconds, f"{what}: not within {seconds} s"
-        time.sleep(0.25)
-    print(f"{what} after {time.monotonic() - begun:.0f} s", flush=True)
 
 
 def get(host, path):
@@ -81,8 +61,7 @@ def query(expression):
 
 
 def promtool(*words, text=None):
-    done = subprocess.run([f"{TOOLS}/promtool", *words], input=text, capture_output=True, text=True)
-    assert done.returncode == 0, f"promtool {' '.join(words)}:\n{done.stdout}{done.stderr}"
+    run(TOOLS / "promtool", *words, given=text)
 
 
 def loaded_rules():
@@ -97,7 +76,7 @@ def metrics_in(expression):
 
 def dashboard_queries():
     """With the variables filled in, as Grafana would."""
-    dashboard = json.loads(Path("examples/grafana/hypernode.json").read_text())
+    dashboard = json.loads((REPOSITORY / "examples/grafana/hypernode.json").read_text())
     source, node = dashboard["templating"]["list"]
     assert (source["name"], source["type"]) == ("datasource", "datasource")
     for user in [node, *dashboard["panels"]]:
@@ -122,7 +101,7 @@ def check_queries(families):
 
 
 def check_manual(text, families):
-    manual = Path("docs/operate/monitoring.md").read_text()
+    manual = (REPOSITORY / "docs/operate/monitoring.md").read_text()
     cells = re.findall(r"^\| (`.*?) \|", manual, re.MULTILINE)
     listed = dict(re.findall(r"`(\w+)(?:\{(.*?)\})?`", " ".join(cells)))
     listed = {name if name[0].isupper() else f"hypernode_{name}": labels for name, labels in listed.items()}
@@ -159,25 +138,21 @@ def check_each_rule_can_fire(work):
             ],
         })
     # JSON is YAML too.
-    (work / "tests.yml").write_text(json.dumps({"rule_files": [os.path.abspath(RULES)], "tests": tests}))
+    (work / "tests.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": tests}))
     promtool("test", "rules", str(work / "tests.yml"))
     print("each rule fires on made-up series")
 
 
-def start_prometheus(work, hosts):
+def start_prometheus(network, hosts):
     """With the shipped files. Only the targets and the intervals differ."""
-    config, count = re.subn(r"(?m)^( +- targets: ).*", rf"\1{json.dumps(hosts)}", Path(CONFIG).read_text())
+    work = network.directory
+    config, count = re.subn(r"(?m)^( +- targets: ).*", rf"\1{json.dumps(hosts)}", CONFIG.read_text())
     assert count == 1
     (work / "prometheus.yml").write_text(re.sub(r"(_interval: )\w+", r"\g<1>1s", config))
     shutil.copy(RULES, work)
     options = [f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/tsdb", "--log.level=error"]
-    subprocess.Popen([f"{TOOLS}/prometheus", *options, f"--web.listen-address={PROMETHEUS}"])
-    wait("Prometheus is ready", 60, lambda: get(PROMETHEUS, "/-/ready")[0] == 200)
-
-
-def process_of(devnet, node):
-    children = Path(f"/proc/{devnet.pid}/task/{devnet.pid}/children").read_text().split()
-    return next(int(pid) for pid in children if f"/{node}/" in Path(f"/proc/{pid}/cmdline").read_text())
+    network.spawn_here("prometheus", TOOLS / "prometheus", *options, f"--web.listen-address={PROMETHEUS}")
+    wait("Prometheus to be ready", 60, lambda: get(PROMETHEUS, "/-/ready")[0] == 200)
 
 
 def alerts(*states):
@@ -187,60 +162,33 @@ def alerts(*states):
     return {(it["alertname"], it.get("member") or it["instance"]) for it in found}
 
 
-def run(work):
-    configure(b"lo", "127.0.0.1")
-    options = ["--nodes", str(len(NODES)), "--slot", "1s", "--slots", "3", "--dir", f"{work}/net"]
-    devnet = subprocess.Popen([PROGRAM, "devnet", *options], stdout=subprocess.DEVNULL)
+def test_shipped_rules_fire_only_when_a_node_is_killed(network):
+    net = network.start_devnet(4, "--slots", "3")
     promtool("check", "rules", "--lint-fatal", RULES)
     promtool("check", "config", CONFIG)
-    wait("the devnet runs", 60, lambda: all((work / "net" / node / "api.sock").exists() for node in NODES))
-    configs = [(work / "net" / node / "hypernode.toml").read_text() for node in NODES]
-    hosts = [re.search(r'listen = "(.*):', config)[1] + ":6970" for config in configs]
-    wait("all are healthy", 60, lambda: all(get(host, "/health")[0] == 200 for host in hosts))
-    start_prometheus(work, hosts)
+    hosts = [node.http for node in net]
+    wait("all to be healthy", 60, lambda: all(get(host, "/health")[0] == 200 for host in hosts))
+    start_prometheus(network, hosts)
 
     text = get(hosts[0], "/metrics")[1]
     promtool("check", "metrics", text=text)
     families = set(re.findall(r"^# TYPE (\S+)", text, re.MULTILINE))
     sealing = "changes(hypernode_seal_index[1m]) > 0"
-    wait("Prometheus has seen all nodes seal", 60, lambda: len(query(sealing)) == len(NODES))
+    wait("Prometheus to see all nodes seal", 60, lambda: len(query(sealing)) == len(hosts))
     check_queries(families)
     assert all(rule["health"] == "ok" for rule in loaded_rules()), loaded_rules()
     # Pending ones count too, since most rules would take minutes to fire.
     assert not alerts("pending", "firing"), f"all is well, yet there are alerts: {alerts('pending', 'firing')}"
 
     # A node that is asked to end says goodbye, and would be away only after five minutes.
-    os.kill(process_of(devnet, NODES[-1]), signal.SIGKILL)
+    net[4].kill()
     check_manual(text, families)
-    check_each_rule_can_fire(work)
-    expected = {("HypernodeDown", hosts[-1]), ("HypernodeMemberAway", NODES[-1])}
-    wait("a node was killed, and its two alerts fire", 120, lambda: alerts("firing") >= expected)
+    check_each_rule_can_fire(network.directory)
+    expected = {("HypernodeDown", net[4].http), ("HypernodeMemberAway", net[4].name)}
+    wait("the two alerts about the killed node", 120, lambda: alerts("firing") >= expected)
     blamed = {alert for alert in alerts("firing") if alert[0] in dict(expected)}
     assert blamed == expected, f"nodes that run are blamed too: {blamed}"
     for alert in ask("alerts")["alerts"]:
         words = alert["annotations"]
         assert words["description"] and not re.search(r"<no value>|<error|  |^ ", words["summary"]), alert
     promtool("check", "metrics", text=get(hosts[0], "/metrics")[1])
-
-
-def install():
-    if not os.path.exists("target/prometheus/ready"):
-        # It is only unpacked: its package would start a service on this machine.
-        script = """rm -rf target/prometheus; mkdir -p target/prometheus; cd target/prometheus
-            apt-get -qq download prometheus || { apt-get -qq update; apt-get -qq download prometheus; }
-            dpkg-deb -x ./*.deb .; rm ./*.deb; touch ready"""
-        subprocess.run(["sh", "-ec", script], check=True)
-
-
-SCRIPT = os.path.abspath(__file__)
-PROGRAM = os.environ["HYPERNODE"] = binary()
-if sys.argv[1:2] == ["--inside"]:
-    run(Path(sys.argv[2]))
-elif sys.argv[1:] == ["--install"]:
-    install()
-else:
-    install()
-    with tempfile.TemporaryDirectory() as directory:
-        # With a PID namespace, nothing outlives the test.
-        isolated = ["unshare", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
-        sys.exit(subprocess.run([*isolated, sys.executable, SCRIPT, "--inside", directory]).returncode)

@@ -1,32 +1,21 @@
-#!/usr/bin/env python3
-"""200 streams of records on the HTTP port of one node, half of which never read: tests/system/streams
+"""200 streams of records on the HTTP port of one node, half of which never read.
 
 While members write enough to fill every buffer, no slot is missed, and the node's anonymous memory grows by at most
 8 MiB. The readers get every record once and in order, also those that reconnect, and across a restart of the node.
-
-Needs root; says so and passes without it. HYPERNODE names a binary that is built already.
 """
 
 import http.client
 import json
-import os
 import re
-import select
-import signal
 import socket
-import subprocess
-import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
-from types import SimpleNamespace
 
-from lib.namespaces import binary, configure
-from lib.records import Api
+import pytest
+from lib.cluster import HTTP_PORT
+from lib.waiting import wait
 
-NODES = ["node-1", "node-2", "node-3", "node-4"]
-HTTP_PORT = 6970
 READERS = IDLERS = 100
 GROWTH_KIB_MAX = 8 * 1024
 # What each node writes at a time: most of its quota for a round.
@@ -38,14 +27,14 @@ CONTENT = '"' * 1000
 class Reader(threading.Thread):
     """Follows the stream as a browser would. It hangs up after every `patience` events, if that is given."""
 
-    def __init__(self, ip, token, patience):
+    def __init__(self, ip, token, patience, is_over):
         super().__init__(daemon=True)
-        self.ip, self.token, self.patience = ip, token, patience
+        self.ip, self.token, self.patience, self.is_over = ip, token, patience, is_over
         self.last_id, self.records, self.bytes = None, [], 0
         self.hang_ups, self.breaks = 0, []
 
     def run(self):
-        while True:
+        while not self.is_over.is_set():
             try:
                 self.follow()
                 self.hang_ups += 1
@@ -64,12 +53,12 @@ class Reader(threading.Thread):
             while piece := answer.read1(65536):
                 *events, rest = (rest + piece).split(b"\n\n")
                 for event in events:
-                    if self.take(event) and self.patience and len(self.records) % self.patience == 0:
+                    if self.store_event(event) and self.patience and len(self.records) % self.patience == 0:
                         return
         raise EOFError("the stream has ended")
 
-    def take(self, event):
-        """Whether the event has a record."""
+    def store_event(self, event):
+        """Returns whether the event has a record."""
         fields = dict(line.split(": ", 1) for line in event.decode().split("\n") if not line.startswith(":"))
         if "data" in fields:
             self.records.append(essence(json.loads(fields["data"])))
@@ -81,9 +70,9 @@ class Reader(threading.Thread):
 class Memory(threading.Thread):
     """The most by which a process has grown from now on, in KiB."""
 
-    def __init__(self, pid):
+    def __init__(self, pid, is_over):
         super().__init__(daemon=True)
-        self.pid, self.done = pid, threading.Event()
+        self.pid, self.is_over, self.done = pid, is_over, threading.Event()
         self.first = self.most = self.measure()
         self.start()
 
@@ -92,7 +81,7 @@ class Memory(threading.Thread):
         return [int(re.search(rf"{name}:\s*(\d+)", status)[1]) for name in ("RssAnon", "VmRSS")]
 
     def run(self):
-        while not self.done.wait(0.05):
+        while not self.done.wait(0.05) and not self.is_over.is_set():
             self.most = list(map(max, self.most, self.measure()))
 
     def growth(self):
@@ -105,42 +94,35 @@ def essence(record):
     return record["sender_name"], record["number"], record["height"], record["sealed"], record["content"] == CONTENT
 
 
-def wait(what, condition):
-    begun = time.monotonic()
-    while not condition():
-        assert time.monotonic() - begun < 60, f"{what}: not within a minute"
-        time.sleep(0.1)
-    print(f"{what} after {time.monotonic() - begun:.0f} s", flush=True)
-
-
-def ask(node, path, body=None):
-    return Api(NET, node).ask(path, body) or {}
+def write_within_quota(node):
+    """The node's answer to a record, or None if its quota is used up."""
+    answer = node.connection().ask("/v1/records", {"content": CONTENT}) or {"error": {"code": "no answer"}}
+    return answer if "number" in answer or answer["error"]["code"] != "quota" else None
 
 
 def write(nodes):
     """Has each node write a batch, and returns how many records that makes."""
     deadline = time.monotonic() + 60
     for node in nodes * BATCH:
-        while "number" not in (answer := ask(node, "/v1/records", {"content": CONTENT})):
-            assert answer["error"]["code"] == "quota" and time.monotonic() < deadline, answer
-            time.sleep(0.1)
+        answer = wait("quota", deadline - time.monotonic(), lambda it=node: write_within_quota(it), pause=0.1)
+        assert "number" in answer, answer
     return len(nodes) * BATCH
 
 
-def sealed_records():
-    """As another node lists them than the one that streams."""
+def sealed_records(net):
+    """The sealed records, as a node lists them that does not stream."""
     height, found = 1, []
     while height:
-        answer = ask(NODES[1], f"/v1/records?from={height}")
+        answer = net[2].request(f"/v1/records?from={height}")
         found += [essence(record) for record in answer["records"] if record["sealed"]]
         height = answer["next"]
     return found
 
 
-def check_readers(readers, count):
-    wait(f"{count} records are sealed", lambda: len(sealed_records()) == count)
-    expected = sealed_records()
-    wait("all readers have the last one", lambda: all(expected[-1] in reader.records for reader in readers))
+def check_readers(net, readers, count):
+    wait(f"{count} sealed records", 60, lambda: len(sealed_records(net)) == count)
+    expected = sealed_records(net)
+    wait("the last record at all readers", 60, lambda: all(expected[-1] in reader.records for reader in readers))
     assert all(is_whole for *_, is_whole in expected)
     for number, reader in enumerate(readers):
         assert reader.records == expected, f"reader {number} has {len(reader.records)} records, or another order"
@@ -168,38 +150,31 @@ def open_streams(ip):
     return int(re.search(rb"\nhypernode_api_streams (\d+)", connection.getresponse().read())[1])
 
 
-def process_of(devnet, node):
-    children = Path(f"/proc/{devnet.pid}/task/{devnet.pid}/children").read_text().split()
-    return next(int(pid) for pid in children if f"/{node}/" in Path(f"/proc/{pid}/cmdline").read_text())
+@pytest.fixture
+def is_over():
+    """An event that is set when the test has ended."""
+    event = threading.Event()
+    yield event
+    event.set()
 
 
-def stop(pid):
-    process = os.pidfd_open(pid)
-    os.kill(pid, signal.SIGTERM)
-    assert select.select([process], [], [], 60)[0], "the node does not end"
+def test_streams_that_are_not_read_harm_neither_node_nor_readers(network, is_over):
+    net = network.start_devnet(4, "--slots", "3", "--no-records")
+    wait("all to be healthy", 60, lambda: all(it.is_healthy() for it in net))
+    node, *others = net
+    ip = node.ip
+    token = node.request("/v1/tokens", {"action": "new", "name": "streams"})["token"]
 
-
-def run():
-    configure(b"lo", "127.0.0.1")
-    options = ["--nodes", str(len(NODES)), "--slot", "1s", "--slots", "3", "--no-records", "--dir", NET.directory]
-    devnet = subprocess.Popen([PROGRAM, "devnet", *options], stdout=subprocess.DEVNULL)
-    wait("all are healthy", lambda: all(ask(node, "/health").get("health") == "healthy" for node in NODES))
-    node, others = NODES[0], NODES[1:]
-    config = f"{NET.directory}/{node}/hypernode.toml"
-    ip = re.search(r'listen = "(.*):', Path(config).read_text())[1]
-    token = ask(node, "/v1/tokens", {"action": "new", "name": "streams"})["token"]
-    pid = process_of(devnet, node)
-
-    first_round, memory = ask(node, "/v1/status")["round"], Memory(pid)
+    first_round, memory = node.request("/v1/status")["round"], Memory(node.pid, is_over)
     idlers = [open_idler(ip, token) for _ in range(IDLERS)]
     # Every fourth reader hangs up now and then, each at other places.
-    readers = [Reader(ip, token, 30 + number if number % 4 == 0 else None) for number in range(READERS)]
+    readers = [Reader(ip, token, 30 + number if number % 4 == 0 else None, is_over) for number in range(READERS)]
     for reader in readers:
         reader.start()
-    wait("all streams have begun", lambda: all(reader.last_id for reader in readers))
-    count = sum(write(NODES) for _ in range(3))
-    check_readers(readers, count)
-    wait("all streams are still open", lambda: open_streams(ip) == READERS + IDLERS)
+    wait("all streams to begin", 60, lambda: all(reader.last_id for reader in readers))
+    count = sum(write(net.nodes) for _ in range(3))
+    check_readers(net, readers, count)
+    wait("all streams to be open", 60, lambda: open_streams(ip) == READERS + IDLERS)
     anonymous, resident = memory.growth()
     print(f"anonymous memory grew by {anonymous / 1024:.1f} MiB, VmRSS by {resident / 1024:.1f} MiB")
 
@@ -209,8 +184,8 @@ def run():
     breaks = [error for reader in readers for error in reader.breaks]
     assert not breaks, f"the node refused or ended {len(breaks)} streams: {set(breaks)}"
     print(f"readers hung up and went on {sum(reader.hang_ups for reader in readers)} times")
-    rounds = range(first_round, ask(node, "/v1/status")["round"] + 1)
-    slots = [(number, slot) for number in rounds for slot in ask(node, f"/v1/round?round={number}")["slots"]]
+    rounds = range(first_round, node.request("/v1/status")["round"] + 1)
+    slots = [(number, slot) for number in rounds for slot in node.request(f"/v1/round?round={number}")["slots"]]
     missed = [(number, slot["slot"], slot["juror_name"]) for number, slot in slots if slot["state"] == "missed"]
     assert not missed, f"missed slots: {missed}"
     print(f"no slot was missed in {len(rounds)} rounds", flush=True)
@@ -218,26 +193,13 @@ def run():
     # The node stops while readers are within a batch, and more is sealed while it is down.
     before = count
     count += write(others)
-    wait("the next batch arrives", lambda: any(len(reader.records) > before for reader in readers))
-    stop(pid)
+    wait("the next batch", 60, lambda: any(len(reader.records) > before for reader in readers), pause=0.1)
+    node.stop()
     count += write(others)
-    wait("the node is down, and the others have sealed more", lambda: len(sealed_records()) == count)
-    environment = os.environ | {"HYPERNODE_HTTP": f"{ip}:{HTTP_PORT}"}
-    subprocess.Popen([PROGRAM, "run", "--config", config], env=environment, stderr=subprocess.DEVNULL)
+    wait("the others to seal more", 60, lambda: len(sealed_records(net)) == count)
+    node.start()
     count += write(others[:1])
-    check_readers(readers, count)
+    check_readers(net, readers, count)
     assert all(reader.breaks for reader in readers)
     print(f"{READERS} readers have all {count} records once and in order, across a restart")
     assert anonymous <= GROWTH_KIB_MAX, f"anonymous memory grew by {anonymous} KiB, more than {GROWTH_KIB_MAX}"
-
-
-SCRIPT = os.path.abspath(__file__)
-PROGRAM = os.environ["HYPERNODE"] = binary()
-if sys.argv[1:2] == ["--inside"]:
-    NET = SimpleNamespace(directory=f"{sys.argv[2]}/net")
-    run()
-else:
-    with tempfile.TemporaryDirectory() as directory:
-        # With a PID namespace, nothing outlives the test.
-        isolated = ["unshare", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
-        sys.exit(subprocess.run([*isolated, sys.executable, SCRIPT, "--inside", directory]).returncode)

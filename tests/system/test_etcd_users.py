@@ -1,22 +1,22 @@
-#!/usr/bin/env python3
-"""Programs that were written for etcd, against `devnet --etcd`: tests/system/etcd-users PART
+"""Programs that were written for etcd, against `devnet --etcd`. Choose a test with -k:
 
   libraries   Python's etcd3gw and npm's etcd3
   patroni     two Patronis with PostgreSQL elect a leader, and fail over when it is killed with its node
 
-Installs them from Debian and npm. Otherwise it needs what tests/system/etcd needs.
+They come from Debian and npm. The tests are skipped without micromamba or etcd 3.4 on the PATH.
 """
 
 import json
 import os
 import shutil
 import signal
-import subprocess
 from pathlib import Path
 
-from lib.store import CACHE, devnet, etcdctl, main, run, start, wait
+from lib.commands import CACHE, attempt, run
+from lib.etcd import etcdctl, needs_etcd, start_etcd_devnet
+from lib.waiting import wait
 
-PACKAGES = ["patroni", "postgresql", "python3-etcd", "python3-etcd3gw"]
+pytestmark = needs_etcd
 
 PYTHON = """
 import sys
@@ -62,23 +62,14 @@ const {Etcd3} = require("etcd3");
 """
 
 
-def install():
-    if subprocess.run(["dpkg", "--status", *PACKAGES], capture_output=True).returncode != 0:
-        run("apt-get", "-q", "update")
-        run("apt-get", "-q", "-y", "install", "--no-install-recommends", *PACKAGES)
-    if not (CACHE / "etcd3/node_modules/etcd3").exists():
-        run("npm", "install", "--ignore-scripts", "--prefix", CACHE / "etcd3", "etcd3@1.1.2")
-
-
-def libraries(directory):
-    hosts = devnet(directory)
+def test_libraries_use_keys_watches_leases_and_locks(network):
+    _, hosts = start_etcd_devnet(network)
     run("/usr/bin/python3", "-c", PYTHON, *hosts)
     run("env", f"NODE_PATH={CACHE}/etcd3/node_modules", "node", "-e", JAVASCRIPT, *hosts)
-    print("etcd3gw and etcd3: keys, transactions, watches, leases and locks")
 
 
-def start_patroni(directory, number, host):
-    home = directory / f"patroni/{number}"
+def start_patroni(network, number, host):
+    home = network.directory / f"patroni/{number}"
     home.mkdir(parents=True)
     shutil.chown(home, "postgres")
     rules = [f"host {it} all 127.0.0.0/8 trust" for it in ("all", "replication")]
@@ -99,35 +90,36 @@ def start_patroni(directory, number, host):
         },
     }
     (home / "patroni.yml").write_text(json.dumps(config))
-    with open(home / "log", "w") as log:
-        return start("/usr/bin/patroni", home / "patroni.yml", user="postgres", cwd=home, stdout=log, stderr=log)
+    return network.spawn_here(f"patroni-{number}", "/usr/bin/patroni", home / "patroni.yml", user="postgres", cwd=home)
 
 
 def sql(number, query):
     words = ["psql", "-h", "127.0.0.1", "-p", f"544{number}", "-U", "postgres", "-Atc", query]
-    return subprocess.run(words, capture_output=True, text=True).stdout.strip()
+    return attempt(*words).stdout.strip()
 
 
-def patroni(directory):
-    hosts = devnet(directory)
-    directory.parent.chmod(0o755)
-    both = {number: start_patroni(directory.parent, number, hosts[number - 1]) for number in (1, 2)}
+def test_patroni_fails_over_when_its_leader_is_killed(network):
+    net, hosts = start_etcd_devnet(network)
+    network.directory.chmod(0o755)
+    both = {number: start_patroni(network, number, hosts[number - 1]) for number in (1, 2)}
 
     def leader():
         return run(*etcdctl(hosts[3], "get", "--print-value-only", "/service/test/leader")).strip()
 
-    wait("a leader", leader)
+    def kill_database(number):
+        postmaster = (network.directory / f"patroni/{number}/data/postmaster.pid").read_text().split()[0]
+        both[number].kill()
+        os.kill(int(postmaster), signal.SIGKILL)
+
+    wait("a leader", 180, leader)
     first = int(leader()[2:])
     second = 3 - first
-    wait("it takes a write", lambda: sql(first, "create table kept as select 7") == "SELECT 1")
-    wait("the other follows it", lambda: sql(second, "select *, pg_is_in_recovery() from kept") == "7|t")
-    postmaster = (directory.parent / f"patroni/{first}/data/postmaster.pid").read_text().split()[0]
-    node = run("pgrep", "-f", f"run --config .*node-{first}/")
-    for process in both[first].pid, postmaster, node:
-        os.kill(int(process), signal.SIGKILL)
-    wait("the other takes a write", lambda: sql(second, "insert into kept values (8)") == "INSERT 0 1")
+    wait("the leader to take a write", 180, lambda: sql(first, "create table kept as select 7") == "SELECT 1")
+    wait("the other to follow", 180, lambda: sql(second, "select *, pg_is_in_recovery() from kept") == "7|t")
+    kill_database(first)
+    net[first].kill()
+    wait("the other to take a write", 180, lambda: sql(second, "insert into kept values (8)") == "INSERT 0 1")
     assert leader() == f"pg{second}"
     print(f"pg{first} was elected; after it was killed with its node, pg{second} has taken over")
-
-
-main(__doc__, libraries, patroni, install=install)
+    # PostgreSQL has a session of its own, so the fixture would not end it.
+    kill_database(second)

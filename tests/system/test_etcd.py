@@ -1,13 +1,10 @@
-#!/usr/bin/env python3
-"""The key-value store with etcd's own client, and beside a real etcd: tests/system/etcd PART [NUMBER]
+"""The key-value store with etcd's own client, and beside a real etcd. Choose a test with -k:
 
   clients   etcdctl against `devnet --etcd`; tokens, limits, and a store that is killed or loses its state
-  same      random requests to one node and to etcd give the same answers and events (10000 requests)
-  linear    eight clients see a linearizable store while nodes are killed and links are cut (120 seconds)
-  install   only fetches etcd from conda-forge
+  same      random requests to one node and to etcd give the same answers and events (--size requests, 10000)
+  linear    eight clients see a linearizable store while nodes are killed and links are cut (--size seconds, 120)
 
-Needs root, /dev/net/tun, and micromamba or etcd 3.4 on the PATH; says so and passes without them. HYPERNODE names a
-binary that is built already.
+They are skipped without micromamba or etcd 3.4 on the PATH. SEED chooses the random requests.
 """
 
 import collections
@@ -18,28 +15,36 @@ import os
 import random
 import shutil
 import signal
-import subprocess
-import threading
 import time
+from subprocess import PIPE
+from threading import Event, Thread
 
+from lib.boards import entered
+from lib.cluster import Cluster
+from lib.commands import attempt, children, run
+from lib.etcd import ETCD, etcdctl, needs_etcd, start_etcd_devnet
 from lib.gateway import Gateway, Requests, coded, comparable
 from lib.linearizable import Operation, is_linearizable
-from lib.namespaces import Links, address, inside
-from lib.network import Net
-from lib.store import OUTSIDE, PROGRAM, devnet, etcdctl, main, run, start, wait
+from lib.waiting import wait
+
+pytestmark = needs_etcd
+# An address for the test's own namespace that is not loopback, so that clients need a token there.
+OUTSIDE = "10.78.0.1"
 
 
-def clients(directory):
-    hosts = devnet(directory)
-    for part in keys, locks, tokens, full_disk, recovery:
-        part(directory, hosts)
-    print("etcdctl: put, get, del, txn, watch, compaction, lease, lock, elect, endpoint; tokens; recovery")
+def test_clients_of_etcd_work_on_a_devnet(network):
+    net, hosts = start_etcd_devnet(network)
+    check_keys(network, hosts)
+    check_locks(network, hosts)
+    check_tokens(net[1], hosts)
+    check_full_disk(net[1])
+    check_recovery(net[2], hosts)
 
 
-def keys(_, hosts):
+def check_keys(network, hosts):
     one, two, three, _ = hosts
     run(*etcdctl(one, "put", "door", "open"))
-    watch = start(*etcdctl(three, "watch", "--prefix", "d", "--rev=1"))
+    watch = network.spawn_here("etcdctl", *etcdctl(three, "watch", "--prefix", "d", "--rev=1"), stdout=PIPE)
     assert run(*etcdctl(two, "get", "door")) == "door\nopen\n"
     swap = 'value("door") = "open"\n\nput door shut\n\nget door\n\n'
     assert run(*etcdctl(two, "txn"), given=swap).split() == ["SUCCESS", "OK"]
@@ -63,7 +68,7 @@ def keys(_, hosts):
     assert len({it["Status"]["header"]["member_id"] for it in status}) == 4, status
 
 
-def locks(_, hosts):
+def check_locks(network, hosts):
     one, two, three, _ = hosts
     lease = run(*etcdctl(one, "lease", "grant", "1000")).split()[1]
     run(*etcdctl(two, "put", "held", "x", f"--lease={lease}"))
@@ -71,87 +76,90 @@ def locks(_, hosts):
     assert "keys([held])" in run(*etcdctl(one, "lease", "timetolive", "--keys", lease))
     run(*etcdctl(two, "lease", "revoke", lease))
     assert run(*etcdctl(one, "get", "held")) == ""
-    holder = start(*etcdctl(one, "lock", "--ttl=10", "gate"))
+    holder = network.spawn_here("etcdctl", *etcdctl(one, "lock", "--ttl=10", "gate"), stdout=PIPE)
     assert holder.stdout.readline().startswith("gate/")
-    waiter = start(*etcdctl(two, "lock", "gate", "echo", "mine"))
-    wait("the second in line", lambda: run(*etcdctl(three, "get", "--prefix", "gate/")).count("gate/") == 2)
+    waiter = network.spawn_here("etcdctl", *etcdctl(two, "lock", "gate", "echo", "mine"), stdout=PIPE)
+    queue = etcdctl(three, "get", "--prefix", "gate/")
+    wait("the second in line", 180, lambda: run(*queue).count("gate/") == 2, pause=0.1)
     assert waiter.poll() is None
     # Only the end of its lease frees the lock.
     holder.kill()
     assert waiter.communicate(timeout=60)[0] == "mine\n"
-    leader = start(*etcdctl(one, "elect", "chief", "anna"))
+    leader = network.spawn_here("etcdctl", *etcdctl(one, "elect", "chief", "anna"), stdout=PIPE)
     assert [leader.stdout.readline() for _ in range(2)][1] == "anna\n"
-    follower = start(*etcdctl(two, "elect", "chief", "ben"))
+    follower = network.spawn_here("etcdctl", *etcdctl(two, "elect", "chief", "ben"), stdout=PIPE)
     leader.send_signal(signal.SIGINT)
     assert [follower.stdout.readline() for _ in range(2)][1] == "ben\n"
     follower.send_signal(signal.SIGINT)
     follower.wait()
 
 
-def tokens(directory, hosts):
-    config, port = ["--config", directory / "node-1/hypernode.toml"], f"{OUTSIDE}:2479"
-    serve = [PROGRAM, "kv", "serve", *config, "--listen", port]
+def check_tokens(node, hosts):
+    run("ip", "address", "add", OUTSIDE, "dev", "lo")
+    port = f"{OUTSIDE}:2479"
+    serve = node.command("kv", "serve", "--listen", port)
     assert "another process" in run(*serve, fails=True)
     assert "small letters" in run(*serve, "--space", "../x", fails=True)
-    start(*serve, "--space", "other", stderr=subprocess.DEVNULL)
-    wait("the other space", lambda: subprocess.run(["bash", "-c", f": </dev/tcp/{OUTSIDE}/2479"],
-                                                   stderr=subprocess.DEVNULL).returncode == 0)
-    reader, writer = (run(PROGRAM, "token", "new", *config, *it).strip() for it in (["r"], ["w", "--write"]))
+    node.spawn("other-space", *serve, "--space", "other")
+    wait("the other space", 180, lambda: attempt("bash", "-c", f": </dev/tcp/{OUTSIDE}/2479").returncode == 0)
+    reader, writer = (node.run("token", "new", *it).strip() for it in (["r"], ["w", "--write"]))
     assert "user name is empty" in run(*etcdctl(port, "get", "a"), fails=True)
     assert "authentication failed" in run(*etcdctl(port, "--user=x:wrong", "get", "a"), fails=True)
     assert "permission denied" in run(*etcdctl(port, f"--user=x:{reader}", "put", "own", "1"), fails=True)
     run(*etcdctl(port, f"--user=x:{writer}", "put", "own", "1"))
     assert run(*etcdctl(port, f"--user=x:{reader}", "get", "--prefix", "")) == "own\n1\n"
     assert run(*etcdctl(hosts[0], "get", "own")) == ""
-    run(PROGRAM, "token", "revoke", *config, "w")
+    node.run("token", "revoke", "w")
     assert Gateway(OUTSIDE, 2479).ask("kv/put", {"key": coded("a")}, {"Authorization": writer})[0] == 401
-    local = Gateway(hosts[0].split(":")[0])
+    local = Gateway(node.ip)
     assert local.ask("kv/put", {"key": coded("a")}, {"Origin": "http://example.org"})[0] == 403
 
 
-def full_disk(directory, _):
+def check_full_disk(node):
     """A store whose space has stopped ends, so that it can be started again. Then it has the write."""
-    state, local = directory / "node-1/data/programs/kv1-small", Gateway("127.0.0.1", 2579)
+    state, local = node.directory / "data/programs/kv1-small", Gateway("127.0.0.1", 2579)
     state.mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=64k", "none", state)
-    serve = [PROGRAM, "kv", "serve", "--config", directory / "node-1/hypernode.toml", "--space=small", "--listen=2579"]
-    store = start(*serve, stderr=subprocess.PIPE)
-    wait("the small space", local.answers)
+    serve = node.command("kv", "serve", "--space=small", "--listen=2579")
+    store = node.spawn("small-space", *serve, stderr=PIPE)
+    wait("the small space", 180, local.answers)
     # The store may end before it has answered.
-    subprocess.run(etcdctl("127.0.0.1:2579", "put", "big", "v" * 45_000), capture_output=True)
+    attempt(*etcdctl("127.0.0.1:2579", "put", "big", "v" * 45_000))
     assert "the key space has stopped" in store.communicate(timeout=60)[1] and store.returncode == 1
     run("mount", "-o", "remount,size=4m", state)
-    start(*serve, stderr=subprocess.DEVNULL)
-    wait("it is back", local.answers)
+    store = node.spawn("small-space", *serve)
+    wait("the small space to be back", 180, local.answers)
     assert run(*etcdctl("127.0.0.1:2579", "get", "big")) == f"big\n{'v' * 45_000}\n"
+    store.kill()
+    run("umount", "--lazy", state)
 
 
-def recovery(directory, hosts):
+def check_recovery(node, hosts):
     """A store whose files are damaged cannot run. Its node goes on, and starts it again until it can."""
     def everything(host):
         return json.loads(run(*etcdctl(host, "get", "--prefix", "", "-wjson")))["kvs"]
 
-    state, log = directory / "node-2/data/programs/kv1-default", directory / "node-2/node.log"
-    process = int(run("pgrep", "-f", f"kv serve --listen {hosts[1]}"))
+    state = node.directory / "data/programs/kv1-default"
+    [process] = children(node.pid)
     (state / "data.mdb").unlink()
     (state / "data.mdb").write_bytes(b"x" * 65_536)
     os.kill(process, signal.SIGKILL)
-    wait("the log tells of it", lambda: log.read_text().count("the task store has failed") >= 2)
-    run(PROGRAM, "write", "--wait", "--api", directory / "node-2/api.sock", "still here")
+    wait("two failures in the log", 180, lambda: node.log.read_text().count("the task store has failed") >= 2)
+    run(node.program, "write", "--wait", "--api", node.socket, "still here")
     run(*etcdctl(hosts[0], "put", "meanwhile", "x"))
     shutil.rmtree(state)
-    wait("the store is back", Gateway(hosts[1].split(":")[0]).answers)
+    wait("the store to be back", 180, Gateway(node.ip).answers)
     assert everything(hosts[1]) == everything(hosts[0])
 
 
-def same(directory, count=10_000):
+def test_random_requests_get_the_same_answers_as_from_etcd(network, size):
+    count, directory = size or 10_000, network.directory / "node"
     new = ["network", "new", "--for", "programs", "--name", "one", "--as", "anna", "--clock", "local", "--no-start"]
-    run(PROGRAM, *new, "--dir", directory, "--listen", "127.0.0.1:6969")
-    node = ["env", "HYPERNODE_ETCD=2479", PROGRAM, "run", "--config", directory / "hypernode.toml"]
-    for words in node, ["etcd", "--data-dir", directory / "etcd"]:
-        start(*words, stderr=subprocess.DEVNULL)
+    run(network.program, *new, "--dir", directory, "--listen", "127.0.0.1:6969")
+    network.spawn_here("node", "env", "HYPERNODE_ETCD=2479", network.program, "run", "--config", directory)
+    network.spawn_here("etcd", ETCD, "--data-dir", network.directory / "etcd")
     both = [Gateway("127.0.0.1", port) for port in (2479, 2379)]
-    wait("both answer", lambda: all(it.answers() for it in both))
+    wait("both to answer", 180, lambda: all(it.answers() for it in both))
     watches = [
         {"key": coded("\0"), "range_end": coded("\0")},
         {"key": coded("b"), "range_end": coded("c"), "filters": ["NOPUT"]},
@@ -163,17 +171,17 @@ def same(directory, count=10_000):
         path, body = requests.draw()
         if path == "kv/compaction":
             # What a watch has not been told yet would be lost.
-            wait("the same events", lambda: all(len(ours) == len(theirs) for ours, theirs in events))
+            wait("the same events", 180, lambda: all(len(ours) == len(theirs) for ours, theirs in events), pause=0.1)
         ours, theirs = ((status, comparable(answer)) for status, answer in (it.ask(path, body) for it in both))
         assert ours == theirs, f"request {number}\nours: {ours}\netcd: {theirs}\n{path} {json.dumps(body)}"
         requests.revision = int(ours[1].get("header", {}).get("revision", requests.revision))
         refused += ours[0] != 200
-    wait("the same events", lambda: all(ours == theirs != [] for ours, theirs in events))
+    wait("the same events", 180, lambda: all(ours == theirs != [] for ours, theirs in events))
     print(f"{count} requests, {refused} of them refused, {requests.revision} revisions and "
           f"{sum(len(it[0]) for it in events)} events: all as etcd has them")
 
 
-def client(net, name, is_over, histories):
+def run_client(net, name, is_over, histories):
     """Reads, writes and swaps two keys, each time through another node."""
     chance, last, number = random.Random(name), {}, 0
     while not is_over.is_set():
@@ -186,11 +194,11 @@ def client(net, name, is_over, histories):
             "swap": ("kv/txn", {"compare": [{"key": key, "target": "VALUE", "value": found}],
                                 "success": [{"request_put": put}], "failure": [{"request_range": {"key": key}}]}),
         }[kind]
+        gateway = Gateway("127.0.0.1", timeout=4)
         try:
-            inside(net.children[chance.choice(net.nodes)][0])()
-            gateway = Gateway("127.0.0.1", timeout=4)
-            gateway.connection.connect()
-        except (KeyError, OSError):
+            with entered(chance.choice(net.nodes).machine):
+                gateway.connection.connect()
+        except OSError:
             time.sleep(0.05)
             continue
         begin = time.monotonic()
@@ -208,32 +216,29 @@ def client(net, name, is_over, histories):
             histories[key].append(Operation(begin, end, last[key], None))
 
 
-def linear(directory, seconds=120):
-    os.environ["HYPERNODE_ETCD"] = "on"
-    directory.mkdir()
-    links, chance = Links(), random.Random(7)
-    net = Net(PROGRAM, directory, links, 4, 1, 4, [('name = "partitions"', '# Rules 2 for: programs\nname = "linear"')])
-    for node in net.nodes:
-        net.start(node)
-    wait("rules 2", lambda: all((status := net.status(it)) and status["rules"]["pace_ms"] for it in net.nodes))
-    is_over, histories, faults = threading.Event(), collections.defaultdict(list), collections.Counter()
-    threads = [threading.Thread(target=client, args=(net, it, is_over, histories), daemon=True) for it in "ABCDEFGH"]
+def test_store_is_linearizable_under_faults(network, size):
+    net, chance = Cluster(network, 4, etcd="on"), random.Random(7)
+    net.found("programs", slots=4, own_machines=True)
+    net.start()
+    is_over, histories, faults = Event(), collections.defaultdict(list), collections.Counter()
+    threads = [Thread(target=run_client, args=(net, it, is_over, histories), daemon=True) for it in "ABCDEFGH"]
     for thread in threads:
         thread.start()
-    until = time.monotonic() + seconds
+    until = time.monotonic() + (size or 120)
     while time.monotonic() < until or len(histories[coded("a")]) < 50:
         assert time.monotonic() < until + 300, "next to nothing was answered"
         time.sleep(chance.uniform(3, 8))
         node, fault = chance.choice(net.nodes), ["cut off", "killed"][faults.total() % 2]
         if fault == "killed":
-            net.kill(node)
+            node.kill()
+            node.cut_line()
             time.sleep(chance.uniform(0.1, 2))
-            net.start(node)
+            node.restore_line()
+            node.start()
         else:
-            links.cut = {it for other in net.nodes for it in ((address(node), address(other)),
-                                                              (address(other), address(node)))}
+            node.cut_line()
             time.sleep(chance.uniform(2, 5))
-            links.cut = set()
+            node.restore_line()
         faults[fault] += 1
     is_over.set()
     for thread in threads:
@@ -246,6 +251,3 @@ def linear(directory, seconds=120):
         assert not is_linearizable([*history, stale]), "the checker misses a stale read"
     ends = [it.end for history in histories.values() for it in history]
     print(f"{len(ends)} operations, {ends.count(math.inf)} without an answer, are linearizable; nodes: {dict(faults)}")
-
-
-main(__doc__, clients, same, linear)

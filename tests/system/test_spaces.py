@@ -1,12 +1,10 @@
-#!/usr/bin/env python3
-"""Key spaces and gateways on real nodes: tests/system/spaces PART [NUMBER]
+"""Key spaces and gateways on real nodes. Choose a test with -k:
 
   roots        `hypernode kv`; a state that is changed on a disk; a newcomer after the old calls have gone
-  gateways     three gateways write so many records each while they and the nodes are killed (10000)
-  coordinator  the same with a real etcd as coordinator, whose leader is paused (10000)
+  gateways     three gateways write records while they and the nodes are killed (--size records each, 10000)
+  coordinator  the same with a real etcd as coordinator, whose leader is paused (--size records each, 10000)
 
-Needs root, and micromamba or etcd 3.4 on the PATH; says so and passes without them. HYPERNODE names a binary that is
-built already.
+The last two are skipped without micromamba or etcd 3.4 on the PATH. SEED chooses the faults.
 """
 
 import base64
@@ -21,73 +19,75 @@ import signal
 import subprocess
 import threading
 import time
+from subprocess import PIPE
 
+from lib.cluster import Cluster
+from lib.commands import run
+from lib.etcd import ETCD, etcdctl, needs_etcd
 from lib.gateway import Gateway, coded
-from lib.namespaces import address
-from lib.store import OUTSIDE, PROGRAM, LocalNet, etcdctl, main, run, start, wait
+from lib.waiting import wait
 
 
-def space(net, node):
-    return next(iter((net.status(node) or {}).get("spaces", [])), collections.defaultdict(lambda: None))
+def space(node):
+    return next(iter(node.status().get("spaces", [])), collections.defaultdict(lambda: None))
 
 
-def roots(directory):
-    os.environ["HYPERNODE_KEEP"] = "1s"
-    net = LocalNet(directory, 5, "devnet", running=4)
+def test_roots_reveal_a_changed_state_and_snapshots_restore_it(network):
+    net = Cluster(network, 5, keep="1s")
+    net.found("devnet")
+    net.start(4)
 
-    def kv(node, command, *words, **options):
-        return run(PROGRAM, "kv", command, "--config", net.config(node), *words, **options)
+    def kv(number, *words, **options):
+        return net[number].run("kv", *words, **options)
 
-    commands(net, kv)
+    check_commands(net, kv)
     # Enough for several parts of a snapshot.
     for number in range(6):
         kv(1, "put", f"long/{number}", given=str(number) * 40_000)
     kv(1, "put", "door", "a value to look for")
-    run(PROGRAM, "write", "--wait", "--config", net.config(3), "this stays")
-    wait("a snapshot of it", lambda: (it := space(net, 2))["root"] and it["snapshot"] == it["root"]["height"]
+    net[3].run("write", "--wait", "this stays")
+    wait("a snapshot of it", 180, lambda: (it := space(net[2]))["root"] and it["snapshot"] == it["root"]["height"]
          and it["bytes"] > 240_000 and kv(2, "get", "door") and len(it["root"]["agree"]) == 4)
 
-    state = directory / "2/data/programs/kv1-default"
+    state = net[2].directory / "data/programs/kv1-default"
     with open(state / "data.mdb", "r+b") as file, mmap.mmap(file.fileno(), 0) as data:
-        wait("the value is stored", lambda: data.find(b"to look for") >= 0)
+        wait("the value to be stored", 180, lambda: data.find(b"to look for") >= 0)
         while (at := data.find(b"to look for")) >= 0:
             data[at:at + 11] = b"that is bad"
     assert kv(2, "get", "door") == "a value that is bad"
     for snapshot in state.glob("snapshot-*"):
         snapshot.write_bytes(b"wrong")
     kv(1, "put", "later", "x")
-    wait("its status says so", lambda: "differs from that of the other members" in (space(net, 2)["reason"] or ""))
-    assert "has stopped" in subprocess.run([PROGRAM, "status", "--config", net.config(2)],
-                                           capture_output=True, text=True).stdout or space(net, 2)["recovered_at"]
+    differs = "differs from that of the other members"
+    wait("the status to say so", 180, lambda: differs in (space(net[2])["reason"] or ""), pause=0.1)
+    assert "has stopped" in net[2].attempt("status").stdout or space(net[2])["recovered_at"]
     kv(3, "put", "meanwhile", "y")
-    wait("it is back", lambda: (it := space(net, 2))["recovered_at"] and it["phase"] == "running")
-    assert "starts from the snapshot" in (directory / "2/log").read_text()
+    wait("the recovery", 180, lambda: (it := space(net[2]))["recovered_at"] and it["phase"] == "running")
+    assert "starts from the snapshot" in net[2].log.read_text()
     assert kv(2, "list") == kv(1, "list") and kv(2, "get", "door") == "a value to look for"
-    assert [space(net, it)["recovered_at"] for it in (1, 3, 4)] == [None] * 3
+    assert [space(net[it])["recovered_at"] for it in (1, 3, 4)] == [None] * 3
 
-    gone = space(net, 1)["snapshot"]
-    wait("old calls go", lambda: all(space(net, it)["calls_gone_below"] > gone / 2 for it in (1, 2, 3, 4)))
-    net.start(5)
-    wait("the newcomer's space runs", lambda: space(net, 5)["phase"] == "running")
-    assert space(net, 5)["calls_gone_below"] > 0 and "starts from the snapshot" in (directory / "5/log").read_text()
+    gone = space(net[1])["snapshot"]
+    wait("pruning", 180, lambda: all(space(net[it])["calls_gone_below"] > gone / 2 for it in (1, 2, 3, 4)))
+    net[5].start()
+    wait("the newcomer's space to run", 180, lambda: space(net[5])["phase"] == "running")
+    assert space(net[5])["calls_gone_below"] > 0 and "starts from the snapshot" in net[5].log.read_text()
     assert kv(5, "list") == kv(1, "list")
-    assert "this stays" in run(PROGRAM, "read", "--topic", "", "--config", net.config(5))
+    assert "this stays" in net[5].run("read", "--topic", "")
     kv(1, "put", "last", "z")
-    wait("all five agree", lambda: len((space(net, 1)["root"] or {}).get("agree", [])) == 5)
-    net.kill(5)
-    run(PROGRAM, "db", "check", "--config", net.config(5))
-    net.kill(1)
-    run(PROGRAM, "db", "check", "--config", net.config(1))
-    print("a changed state stops its space and is restored; a newcomer starts from a snapshot")
+    wait("all five to agree", 180, lambda: len((space(net[1])["root"] or {}).get("agree", [])) == 5)
+    net[5].kill()
+    net[5].run("db", "check")
+    net[1].kill()
+    net[1].run("db", "check")
 
 
-def commands(net, kv):
-    watch = start(PROGRAM, "kv", "watch", "--config", net.config(4), "--from=1", "a")
+def check_commands(net, kv):
+    watch = net[4].spawn("watch", *net[4].command("kv", "watch", "--from=1", "a"), stdout=PIPE)
     assert kv(1, "put", "a", "one\x1b[2J") == "written in revision 2\n"
     assert "there already" in kv(2, "put", "--if-revision=0", "a", "two", fails=True)
     kv(2, "put", "--if-revision=2", "a", "~/two")
-    subprocess.run([PROGRAM, "kv", "put", "--config", net.config(1), "ab"], input=b"\xff\0\n", check=True,
-                   stdout=subprocess.DEVNULL)
+    subprocess.run(net[1].command("kv", "put", "ab"), input=b"\xff\0\n", check=True, stdout=subprocess.DEVNULL)
     assert kv(3, "list", "a") == "a = ~/two\nab = \\xff\\x00\\n\n"
     assert kv(3, "get", "--revision=2", "a") == "one\x1b[2J"
     assert kv(3, "delete", "--prefix", "a") == "2 keys deleted in revision 5\n"
@@ -98,9 +98,9 @@ def commands(net, kv):
     watch.kill()
 
     def records():
-        return run(PROGRAM, "read", "--json", "--topic=kv1:default", "--config", net.config(1)).count("\n")
+        return net[1].run("read", "--json", "--topic=kv1:default").count("\n")
 
-    wait("the marks and roots of that", lambda: (it := space(net, 1))["root"] and len(it["root"]["agree"]) == 4)
+    wait("the marks and roots", 180, lambda: (it := space(net[1]))["root"] and len(it["root"]["agree"]) == 4)
     before = records()
     for _ in range(20):
         kv(1, "list")
@@ -108,21 +108,20 @@ def commands(net, kv):
 
 
 class Gateways:
-    """Three of them, at the ports 3001 to 3003."""
+    """Gateways to all nodes of a cluster. Gateway N listens at port 3000 + N."""
 
     def __init__(self, net, *options):
         self.net, self.options, self.running = net, options, {}
-        self.tokens = [run(PROGRAM, "token", "new", "--config", net.config(it), "gate", "--write").strip()
-                       for it in net.nodes]
+        self.tokens = [node.run("token", "new", "gate", "--write").strip() for node in net]
 
     def words(self, number):
-        nodes = ",".join(f"http://{address(it)}:6970" for it in self.net.nodes)
-        return ["env", f"HYPERNODE_TOKEN={','.join(self.tokens)}", PROGRAM, "gateway", "--nodes", nodes,
-                "--dir", f"{self.net.directory}/gateway-{number}", "--listen", f"300{number}", *self.options]
+        nodes = ",".join(f"http://{node.http}" for node in self.net)
+        directory = self.net.directory / f"gateway-{number}"
+        return ["env", f"HYPERNODE_TOKEN={','.join(self.tokens)}", self.net.network.program, "gateway",
+                "--nodes", nodes, "--dir", directory, "--listen", f"300{number}", *self.options]
 
     def start(self, number):
-        with open(f"{self.net.directory}/{number}/gateway.log", "a") as log:
-            self.running[number] = start(*self.words(number), stderr=log)
+        self.running[number] = self.net.network.spawn_here(f"gateway-{number}", *self.words(number))
 
     def kill(self, number):
         self.running[number].kill()
@@ -131,8 +130,8 @@ class Gateways:
 
 def ask(number, method, path, body=None, headers=None):
     """Repeats a request to a gateway until it is answered."""
-    until = time.monotonic() + 180
-    while time.monotonic() < until:
+
+    def ask_once():
         connection = http.client.HTTPConnection("127.0.0.1", 3000 + number, timeout=40)
         try:
             connection.request(method, path, body and json.dumps(body), headers or {})
@@ -140,14 +139,15 @@ def ask(number, method, path, body=None, headers=None):
             if answer.status != 503:
                 return answer.status, json.loads(answer.read())
         except (OSError, http.client.HTTPException):
-            time.sleep(0.05)
+            return None
         finally:
             connection.close()
-    raise AssertionError(f"gateway {number} does not answer {path}")
+
+    return wait(f"gateway {number} to answer {path}", 180, ask_once, pause=0.05)
 
 
 def write(number, count, revisions):
-    """Every tenth waits until it is final."""
+    """Writes records through a gateway, and waits for the seal of every tenth."""
     for at in range(count):
         record = {"topic": f"g{number}", "content": str(at), "wait": "stored" if at % 10 else "sealed"}
         status, answer = ask(number, "POST", "/v1/kv/records", record, {"Idempotency-Key": str(at)})
@@ -172,9 +172,10 @@ def write_under_faults(gates, count, faults):
         gates.start(number)
 
     def kill_node():
-        gates.net.kill(node := chance.choice(gates.net.nodes))
+        node = chance.choice(gates.net.nodes)
+        node.kill()
         time.sleep(chance.uniform(0, 1))
-        gates.net.start(node)
+        node.start()
 
     writers = [threading.Thread(target=write, args=(it, count, revisions[it]), daemon=True) for it in numbers]
     for number, writer in zip(numbers, writers, strict=True):
@@ -187,51 +188,55 @@ def write_under_faults(gates, count, faults):
         done[fault.__name__] += 1
     for number in numbers:
         assert len(revisions[number]) == count
-        wait("the last are final", lambda number=number: len(read(number)) >= count)
+        wait("the last records to be final", 180, lambda number=number: len(read(number)) >= count)
         records = read(number)
         assert [it["content"] for it in records] == [str(it) for it in range(count)], f"gateway {number}"
         assert all(told in (None, it["revision"]) for told, it in zip(revisions[number], records, strict=True))
     print(f"3 gateways, {count} calls each: all once and in order; {dict(done)}")
 
 
-def gateways(directory, count=10_000):
-    gates = Gateways(LocalNet(directory, 4, "programs"))
+@needs_etcd
+def test_gateways_write_each_record_once_under_faults(network, size):
+    count, net = size or 10_000, network.start_cluster(4, "programs")
+    gates = Gateways(net)
     write_under_faults(gates, count, [])
-    watch = start(*etcdctl("127.0.0.1:3002", "watch", "door", "--rev=1"))
+    watch = network.spawn_here("etcdctl", *etcdctl("127.0.0.1:3002", "watch", "door", "--rev=1"), stdout=PIPE)
     run(*etcdctl("127.0.0.1:3001", "put", "door", "open"))
     assert [watch.stdout.readline() for _ in range(3)] == ["PUT\n", "door\n", "open\n"]
     assert run(*etcdctl("127.0.0.1:3003", "lock", "gate", "echo", "mine")) == "mine\n"
-    assert run(PROGRAM, "kv", "get", "--api", "http://127.0.0.1:3003", "door") == "open"
+    assert run(network.program, "kv", "get", "--api", "http://127.0.0.1:3003", "door") == "open"
     status, answer = ask(1, "POST", "/v1/kv/put", {"key": "a", "value": "b"}, {"Idempotency-Key": str(count - 1)})
     assert answer["error"]["code"] == "key_used", answer
     assert "another process" in run(*gates.words(1)[:-1], "3009", fails=True)
-    assert "need a token" in run(*gates.words(4)[:-1], f"{OUTSIDE}:3009", fails=True)
+    assert "need a token" in run(*gates.words(4)[:-1], f"{net[1].ip}:3009", fails=True)
     assert "each node refuses" in run(*gates.words(4)[2:], fails=True)
     # A directory from a backup would give out numbers again.
     gates.kill(1)
-    shutil.copytree(directory / "gateway-1", directory / "gateway-4", dirs_exist_ok=True)
+    shutil.copytree(net.directory / "gateway-1", net.directory / "gateway-4", dirs_exist_ok=True)
     gates.start(1)
     assert ask(1, "POST", "/v1/kv/put", {"key": "a", "value": "new"})[0] == 200
     # It stops also where most of the members that it names are away.
     words = gates.words(4)
-    words[5] = ",".join([f"http://{address(1)}:6970", *[f"http://{address(1)}:1"] * 3])
-    copy = start(*words, stderr=subprocess.PIPE)
-    wait("the copy listens", Gateway("127.0.0.1", 3004).answers)
+    words[5] = ",".join([f"http://{net[1].http}", *[f"http://{net[1].ip}:1"] * 3])
+    copy = network.spawn_here("copy", *words, stderr=PIPE)
+    wait("the copy to listen", 180, Gateway("127.0.0.1", 3004).answers)
     run(*etcdctl("127.0.0.1:3004", "put", "a", "old", "--command-timeout=3s"), fails=True)
     assert "a copy, a backup" in copy.communicate(timeout=60)[1]
     assert run(*etcdctl("127.0.0.1:3001", "get", "a")) == "a\nnew\n"
 
 
-def coordinator(directory, count=10_000):
-    net, hosts = LocalNet(directory, 4, "programs"), [f"127.0.1.{it}" for it in (1, 2, 3)]
+@needs_etcd
+def test_coordinator_keeps_the_order_while_its_leader_is_paused(network, size):
+    count = size or 10_000
+    net, hosts = network.start_cluster(4, "programs"), [f"127.0.1.{it}" for it in (1, 2, 3)]
     peers, etcds = ",".join(f"{it}=http://{it}:2380" for it in hosts), {}
     for host in hosts:
         urls = [f"--{name}=http://{host}:{port}" for name, port in [
             ("listen-peer-urls", 2380), ("initial-advertise-peer-urls", 2380),
             ("listen-client-urls", 2379), ("advertise-client-urls", 2379)]]
-        etcds[host] = start("etcd", f"--name={host}", f"--data-dir={directory}/etcd-{host}",
-                            f"--initial-cluster={peers}", *urls, stderr=subprocess.DEVNULL)
-    wait("etcd answers", lambda: all(Gateway(it).answers() for it in hosts))
+        options = [f"--name={host}", f"--data-dir={net.directory}/etcd-{host}", f"--initial-cluster={peers}"]
+        etcds[host] = network.spawn_here(f"etcd-{host}", ETCD, *options, *urls)
+    wait("etcd to answer", 180, lambda: all(Gateway(it).answers() for it in hosts))
     events = Gateway(hosts[0]).watch({"key": coded("hypernode/default/epoch")})
 
     def pause_leader():
@@ -251,13 +256,10 @@ def coordinator(directory, count=10_000):
     assert ask(4, "POST", "/v1/kv/put", {"key": "a", "value": "b"})[0] == 200
     gates.options = ("--coordinator", ",".join(f"http://{it}:2379" for it in hosts))
     write_under_faults(gates, count, [pause_leader])
-    wait("the last epoch", lambda: events and sorted(epochs()[-1]["ranges"].values()) == [1, count, count, count])
+    wait("the last epoch", 180, lambda: events and sorted(epochs()[-1]["ranges"].values()) == [1, count, count, count])
     leased = json.loads(run(*etcdctl(f"{hosts[0]}:2379", "get", "--prefix", "hypernode/default/gateways/", "-wjson")))
     assert {str(it["create_revision"]) for it in leased["kvs"]} == set(epochs()[-1]["ranges"]), leased
     for one, other in zip(epochs(), epochs()[1:], strict=False):
         assert one["height"] < other["height"]
         assert all(other["ranges"][it] >= number for it, number in one["ranges"].items()), (one, other)
     print(f"{len(events)} epochs in etcd, none behind the one before")
-
-
-main(__doc__, roots, gateways, coordinator)

@@ -1,0 +1,28 @@
+"""etcd's own server and client, and a devnet that answers that client."""
+
+import os
+import re
+import shutil
+
+import pytest
+
+from .commands import CACHE
+from .gateway import Gateway
+from .waiting import wait
+
+ETCD, ETCDCTL = (shutil.which(it, path=f"{os.environ['PATH']}:{CACHE}/etcd/bin") for it in ("etcd", "etcdctl"))
+needs_etcd = pytest.mark.skipif(not ETCD, reason="there is neither etcd nor micromamba here")
+
+
+def etcdctl(host, *words):
+    return ETCDCTL, f"--endpoints={host}", "--command-timeout=40s", "--dial-timeout=40s", *words
+
+
+def start_etcd_devnet(network):
+    """Starts four nodes, and returns the devnet and their endpoints when all answer."""
+    net, log = network.start_devnet(4, "--etcd", "--no-records"), network.directory / "devnet.log"
+    hosts = [f"{node.ip}:2379" for node in net]
+    hint = wait("a command to try", 180, lambda: re.search(r"put a key: etcdctl --endpoints (\S+) ", log.read_text()))
+    assert hint[1] == hosts[0]
+    wait("the store", 180, lambda: all(Gateway(node.ip).answers() for node in net))
+    return net, hosts
