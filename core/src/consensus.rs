@@ -20,8 +20,8 @@
 //!    (`open_instance/broadcast.rs`).
 //!
 //! When more than two thirds have committed to the same value, the node gets [`Outcome::Decided`]
-//! and makes the certificate (`node/votes.rs`). Finished certificates are not kept here, but in
-//! `finality/certificates.rs`.
+//! and makes the certificate (`node/blocks/seals.rs`). Finished certificates are not kept here, but
+//! in `finality/certificates.rs`.
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
 //!

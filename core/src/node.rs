@@ -142,7 +142,7 @@ impl Node {
         outputs.into_iter().filter_map(Output::into_effect).collect()
     }
 
-    /// Takes in one input, and the requests of clients that have come at the same time. The caller
+    /// Handles one input, and the requests of clients that have come at the same time. The caller
     /// carries out the outputs in their order (`contract/event.rs`).
     pub fn step(
         &mut self,
@@ -187,9 +187,9 @@ impl Node {
         self.next_wake
     }
 
-    /// Says for how long blocks are kept, and how much disk space is left. Without this a node
-    /// prunes nothing. While `is_paused` it deletes nothing either: another program reads the
-    /// database, and each write would take new pages.
+    /// Sets how long blocks are kept, and how much disk space is left. A node prunes nothing until
+    /// this is called. While `is_paused` it deletes nothing either, because another program is
+    /// reading the database, and each write would take new pages.
     pub fn set_retention(&mut self, retention: Retention, is_paused: bool) {
         if let Some(due) = self.storage.set_retention(retention, is_paused) {
             self.next_wake = self.next_wake.min(due);

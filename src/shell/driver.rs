@@ -111,7 +111,7 @@ pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
     run_with((options, ExtraOptions::default()), reload)
 }
 
-/// Like [`run`], with the additional settings in [`Extras`].
+/// Like [`run`], with the additional settings in [`ExtraOptions`].
 pub(crate) fn run_with(
     settings: (RunOptions, ExtraOptions),
     reload: Reload,

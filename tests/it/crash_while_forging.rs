@@ -351,7 +351,7 @@ fn node_with_truncated_sign_state_does_not_start() {
     guard.record(record).unwrap();
     drop(guard);
     let whole = fs::read(node.sign_state()).unwrap();
-    // `guard.rs` tries every length; here is what a process makes of it.
+    // `sign_state_file.rs` tries every length. Here a real process starts on a few of them.
     for length in [0, 1, whole.len() / 2, whole.len() - 1] {
         disk::put_file(&node.sign_state(), &whole[..length]);
         node.start();

@@ -321,9 +321,9 @@ impl OpenInstance {
     }
 
     /// The decision, if there is one. To make a seal of it, the node may need the state after its
-    /// block, which says who votes next. If we do not have that state, `node/votes.rs` lets the
-    /// chain compute it, a part in each event. So the decision is returned after each event until
-    /// it has become a seal.
+    /// block, which says who votes next. If we do not have that state, `node/blocks/seals.rs` lets
+    /// the chain compute it, a part in each event. So the decision is returned after each event
+    /// until it has become a seal.
     pub(crate) fn decided(&self) -> Option<Outcome> {
         let certificate = self.certificate.clone()?;
         let state = self.proposal_check.state_of(&certificate.checkpoint);

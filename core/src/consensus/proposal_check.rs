@@ -235,7 +235,7 @@ impl ProposalCheck {
     }
 
     /// The state of a checkpoint that was our candidate lately. If we do not remember it any more,
-    /// the chain can compute it again from the blocks (`node/votes.rs`).
+    /// the chain can compute it again from the blocks (`node/blocks/seals.rs`).
     pub(crate) fn state_of(&self, checkpoint: &Checkpoint) -> Option<Rc<SealedState>> {
         let known = self.computed.iter().find(|known| known.checkpoint == *checkpoint);
         known.map(|known| known.state.clone())

@@ -77,7 +77,7 @@ pub enum Table {
     /// want to have written.
     Outbox,
     /// number → height of the block that holds this record of ours, or held it before it was
-    /// undone. Also what [`Extra`] lists.
+    /// undone. Also what [`RowKind`] lists.
     OwnRecords,
     /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to
     /// be told; with our own key what we ask of others.

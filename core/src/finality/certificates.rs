@@ -96,7 +96,7 @@ pub(crate) struct Certificates {
     /// The voters on the next seal.
     electorate: Rc<Electorate>,
     fetch: SealFetcher,
-    /// Whether `contradiction` has compared what we hold now with the network file.
+    /// Whether `find_contradiction` has compared what we hold now with the network file.
     is_compared: bool,
     /// The index of the last seal to fetch. Set only while fetching seals below the floor.
     end: Option<u64>,

@@ -5,7 +5,7 @@
 //! against it is evidence: more than a third of the voters' weight has signed twice, or the voters
 //! contradict the network file. We keep this evidence over restarts and show it to people. Whether
 //! the node halts because of it is decided in `finality/certificates.rs` and
-//! `node/certificates.rs`.
+//! `node/blocks/seals.rs`.
 
 use std::collections::BTreeMap;
 

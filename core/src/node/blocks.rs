@@ -202,13 +202,14 @@ impl Blocks {
             && !self.is_shut_out()
     }
 
-    /// Whether we were a member, and are refused blocks. Our sealed state then stays as it is, and
-    /// may still list us.
+    /// Whether we are a former member to which peers no longer serve blocks. Our sealed state then
+    /// stays as it is, and may still list us.
     pub(super) fn is_shut_out(&self) -> bool {
         self.standing().is_shut_out(self.sync.is_refused)
     }
 
-    /// When this part has work again. No seals are fetched before `seals_wait_until`.
+    /// When the chain, sync or the relay next has work. No seals are fetched before
+    /// `seals_wait_until`.
     pub(super) fn due(&self, now: Now, seals_wait_until: Option<Monotonic>) -> Monotonic {
         if self.chain.has_work()
             || self.sync.has_unchecked_headers()
@@ -250,7 +251,7 @@ impl Blocks {
         self.certificates.on_tip_moved();
     }
 
-    /// Hands an answer to sync. An error is the peer's fault.
+    /// Passes a peer's `Intersect`, `Headers` or `Bodies` to sync. An error is the peer's fault.
     pub(super) fn on_sync_answer(
         &mut self,
         ctx: &mut EventContext,
@@ -287,8 +288,8 @@ impl Blocks {
         }
     }
 
-    /// Lets stored blocks count again once their slot has begun. If our clock is right, it sets
-    /// aside those that are in the future.
+    /// Lets stored blocks take part in fork choice again once their slot has begun. If our clock is
+    /// right, blocks whose slot is in the future are set aside.
     pub(super) fn review_future_blocks(&mut self, ctx: &EventContext, is_clock_right: bool) {
         self.chain.readmit_early(ctx.now.wall, &ctx.db);
         if is_clock_right {
@@ -340,8 +341,8 @@ impl Blocks {
         }
         let point = header.point();
         peer.holds_block(point.hash);
-        // Blocks are announced when they are new. An older one may be a tip, for sync to look at;
-        // checking it here would let a peer have us draw the jurors of any round.
+        // Only new blocks are announced, so an older one is just noted as the peer's tip, for sync.
+        // If we checked it here, a peer could make us compute the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
         if !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
@@ -377,8 +378,8 @@ impl Blocks {
             }
             HeaderVerdict::Future => self.early.keep(ctx.now, peers, block),
             HeaderVerdict::Refused(Refusal::UnknownSeal) => {
-                // It names a seal that we have not adopted yet: it waits. If we have adopted one of
-                // this index, it is another one, and the block can never be on our chain.
+                // A block that names a seal which we have not adopted yet waits for it. If we have
+                // adopted a different seal with that index, the block can never be on our chain.
                 if header.header.seal.index > block.seen_at_seal {
                     self.early.keep(ctx.now, peers, block);
                 }
@@ -394,7 +395,7 @@ impl Blocks {
     /// Stores the block that we have just forged. Returns false if the chain refuses its header.
     pub(super) fn add_own_block(&mut self, ctx: &mut EventContext, forged: &Forged) -> bool {
         for (id, why) in &forged.left_out {
-            // A message that is too early stays: it is for the next round, and came a little before
+            // A message that is too early stays in the mempool, because the next round can include
             // it.
             if *why != Refusal::TooEarly {
                 self.mempool.remove(id);
@@ -499,8 +500,9 @@ impl Blocks {
         if let Some((header, body)) = step {
             let ids = body.ids().to_vec();
             let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
-            // Those who hold the block already need to know that we share their tip: it lets them
-            // forge. And all need to know of a new seal: that is how certificates spread.
+            // Peers that hold the block already must learn that we share their tip, so that they
+            // may forge. And all peers must learn of a new seal, since that is how certificates
+            // spread.
             to.retain(|peer| sealed || !told.contains(peer));
         }
         self.announced = best.point;
@@ -618,8 +620,8 @@ impl Blocks {
         }
     }
 
-    /// A peer that announces a block usually has it as its tip: we remember it as that, until the
-    /// peer sends its real one.
+    /// Records an announced block as the peer's tip, which it usually is, until the peer sends its
+    /// real tip.
     fn note_tip(&mut self, peers: &mut Peers, from: PeerId, header: &SignedHeader, point: Point) {
         let fields = &header.header;
         let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
@@ -639,8 +641,8 @@ impl Blocks {
         });
     }
 
-    /// The header of our tip, if we are to announce the block: as a masternode, and when it follows
-    /// the tip that we announced last.
+    /// The header of our tip, if we should announce that block: we are a masternode, and the block
+    /// directly follows the tip that we announced last.
     fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
         let entry = self.chain.entry(&self.chain.tip().point.hash)?;
         let step = entry.header.header.previous == self.announced.hash;

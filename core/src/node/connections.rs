@@ -97,7 +97,8 @@ impl Connections {
             let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
             unlisted.chain(self.inactive_members(replica, state)).collect()
         } else {
-            // If the list is full, a member that returns finds somebody who has not moved.
+            // Inactive members only fill up a short dial list. With a full one there are enough
+            // active members that one who returns finds somebody at a known address.
             let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
             self.inactive_members(replica, state).take(room).collect()
         };
@@ -108,7 +109,7 @@ impl Connections {
         replica.peers.set_round(anchor, plan);
     }
 
-    /// The key and hosts of a member, for the dialler. Nothing if the member is not active.
+    /// The key and hosts of a member, for the dialler. `None` if the member is not active.
     pub(super) fn dial_target(&self, state: &SealedState, address: &Address) -> Option<Target> {
         Some(self.address_book.target(state.member(address)?, state.active_at(address)?.public_key))
     }
@@ -179,7 +180,7 @@ impl Connections {
         }
     }
 
-    /// Handles a peer's message about addresses. Only those of members count.
+    /// Handles a peer's message about addresses. Only messages from members are acted on.
     pub(super) fn on_address_message(
         &mut self,
         ctx: &mut EventContext,
@@ -187,8 +188,8 @@ impl Connections {
         from: PeerId,
         message: &AddressMessage,
     ) {
-        // A node that is catching up takes members for strangers. What they see counts as soon as
-        // it knows better.
+        // A node that is catching up takes some members for strangers. So we store the address at
+        // which any peer sees us, and use it once that peer turns out to be a member.
         if let AddressMessage::Summary { yours, .. } = message {
             if let Some(peer) = replica.peers.peer_mut(from) {
                 peer.sees_us_at = Some(*yours);
@@ -203,8 +204,9 @@ impl Connections {
                 self.address_book.request_differing_buckets(ctx, from, digests)
             }
             AddressMessage::Want { buckets } => {
-                // The question has three bytes, and the answer may have half a megabyte. A byte of
-                // it costs more than one of a block, because an honest member asks once in a round.
+                // The request has three bytes, and the answer may have half a megabyte. It is
+                // charged at a higher rate than blocks, because an honest member asks only once in
+                // a round.
                 let before = ctx.out.count();
                 self.address_book.send_buckets(ctx, from, *buckets);
                 replica.peers.charge(ctx, from, 16 * ctx.out.bytes_after(before));

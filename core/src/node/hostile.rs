@@ -1,5 +1,5 @@
-//! A node among peers that say anything at any time: it does not panic, its bounds hold, its timers
-//! rest, and its disk opens as it was left.
+//! Tests a node whose peers send random messages at random times. It must not panic, exceed its
+//! bounds or wake in a busy loop, and it must reopen with the same tip.
 
 use std::rc::Rc;
 
@@ -23,7 +23,8 @@ use crate::types::tx::Tx;
 
 const FOUNDERS: u8 = 4;
 const SLOT_MS: u64 = 2_000;
-/// Wakes that come at once one after the other: a chain of work ends some time.
+/// How many times in a row the node may ask for an immediate wake before that counts as a busy
+/// loop.
 const AT_ONCE_MAX: u32 = 500;
 
 struct Fixture {
@@ -34,17 +35,17 @@ struct Fixture {
     wall_ms: u64,
     mono_ms: u64,
     next_peer: u64,
-    /// Connections, with what the greeting on them must sign.
+    /// The open connections, each with its handshake hash and whether the node has dialled it.
     peers: Vec<(PeerId, Hash, bool)>,
-    /// Blocks made, on whatever parent.
+    /// All blocks that the test has forged, on any fork.
     blocks: Vec<Block>,
     requests: Vec<u32>,
-    /// Who was asked for seals last, and under what number.
+    /// The peer and the request number of the node's last request for seals.
     asked: Option<(PeerId, u32)>,
     at_once: u32,
 }
 
-/// A node of these founders on this disk.
+/// Opens the node of founder 1 on this disk.
 pub(super) fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
     let setup = Setup {
         network: builder.network.clone(),
@@ -53,7 +54,7 @@ pub(super) fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
         built: Timestamp(0),
         signed: disk.signed,
         seen: disk.signed,
-        // One that has seen nothing, so that each signature is verified.
+        // The verifier's cache starts empty, so that each signature is verified.
         verifier: Verifier::default(),
         limits: Limits::default(),
         listen: fixture::endpoint(1),
@@ -155,7 +156,8 @@ impl Fixture {
             return self.handle(Event::Wake);
         }
         if let Some((peer, request)) = self.asked.take() {
-            // Most answers to the point: seals that come unasked end the connection.
+            // Answer most requests for seals. Random messages rarely get a seal through, because
+            // unrequested seals end the connection.
             if self.peers.iter().any(|(id, ..)| *id == peer) && !self.rng.one_in(4) {
                 let message = Message::Seals { request, seals: self.seals() };
                 let bytes = u32::try_from(message.to_frame().len()).expect("short");
@@ -180,7 +182,7 @@ impl Fixture {
                 self.handle(Event::Wake);
             }
             12 => {
-                // A clock set now and then, and a pause.
+                // Let up to 30 s pass, and set the wall clock up to 2 s forward or back.
                 let (step, pause) = (self.rng.below(4_000), self.rng.below(30_000));
                 self.wall_ms = self.wall_ms + step + pause - 2_000;
                 self.mono_ms += pause;
@@ -239,7 +241,8 @@ impl Fixture {
         self.at_once = 0;
     }
 
-    /// A block by whoever is juror, on our tip, on another block, or on nothing.
+    /// Forges a block with the key of its slot's juror, on the node's tip or on a random earlier
+    /// block.
     fn forge(&mut self) {
         let best = *self.node.replica.chain().tip();
         let (parent, state) = match self.rng.below(3) {
@@ -262,7 +265,7 @@ impl Fixture {
         if !is_known || slot.0 >= 5 || parent.at.is_some_and(|at| at >= (round, slot)) {
             return;
         }
-        // Nobody has the key of the node: who had it would end it.
+        // Skip the node's own slots, because it stops when it sees that its key signs elsewhere.
         let own = self.builder.address(&fixture::key(1));
         let plan =
             self.builder.plans.at(&self.builder.anchor.seal, round).expect("genesis is known");
@@ -324,7 +327,7 @@ impl Fixture {
         Tip { point: self.point(), round, slot, weight, seal, forger: None }
     }
 
-    /// Seals as they may follow on ours, or not at all: of our chain, or of anything.
+    /// Makes a random list of seals, which may validly extend the node's seals or be invalid.
     fn seals(&mut self) -> Vec<Seal> {
         let held = *self.node.replica.blocks.certificates().last();
         let point = self.point();
@@ -333,7 +336,8 @@ impl Fixture {
             Some(state) => state.checkpoint(held.index + 1, point.height, point.hash),
             None => Checkpoint { index: held.index + self.rng.below(3), ..held },
         };
-        // Never the node itself; three of four are enough, and say nothing that is not so.
+        // The three other founders are a quorum. A corrupted checkpoint gets at most two of their
+        // votes, so it is never certified.
         let mut most = 4;
         match self.rng.below(8) {
             0 => (checkpoint.height, most) = (Height(u64::MAX), 3),

@@ -60,7 +60,8 @@ impl Joining {
         }
     }
 
-    /// Answers somebody who wants to join.
+    /// Checks a newcomer's request to join and answers it, with the network's definition if the
+    /// request is accepted.
     pub(super) fn answer_join(
         &mut self,
         ctx: &mut EventContext,
@@ -167,8 +168,8 @@ impl Joining {
         vote.map_or(Ok(()), |decision| members.vote_on(ctx, replica, decision, false))
     }
 
-    /// A member passes revocations on. It sends them again in each round, so one event checks only
-    /// a few.
+    /// Verifies, stores and forwards the revocations of invitations that a member has sent. One
+    /// event checks only a few, since the member repeats them in each round.
     pub(super) fn on_revocations(
         &mut self,
         ctx: &mut EventContext,
@@ -213,11 +214,12 @@ fn possible_inviters(
     sender: Option<PublicKey>,
 ) -> Vec<PublicKey> {
     let state = replica.sealed_state();
-    // A member that has been away for long is heard in no block, and one that has just been
-    // admitted is not heard yet.
+    // Recent blocks lack the keys of members that have long been away or were just admitted, so the
+    // address book is searched, too.
     let heard = state.heard.iter().map(|heard| heard.public_key);
     let keys = heard.chain(address_book.keys().values().copied());
-    // The record of a new member takes a moment, too, and it may invite at once.
+    // A new member may invite somebody before its address record has arrived, so our own key and
+    // the sender's are candidates, too.
     let keys = keys.chain([replica.key.public()]).chain(sender);
     let is_member = |key: &PublicKey| state.registered(&replica.network.address_of(key)).is_some();
     let keys: BTreeSet<_> = keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect();

@@ -58,7 +58,7 @@ impl Members {
         &self.versions
     }
 
-    /// When this part has work again: at once, while there are orders of cold keys to read.
+    /// Returns `now` while there are orders of cold keys left to read, and otherwise `None`.
     pub(super) fn due(
         &self,
         replica: &Replica,
@@ -68,7 +68,7 @@ impl Members {
         self.has_cold_orders_to_read(replica, record_index).then_some(now)
     }
 
-    /// Takes in what the driver has read from the PoW ledger, and reports faults and rollbacks.
+    /// Applies what the driver has read from the PoW ledger, and reports faults and rollbacks.
     pub(super) fn on_ledger_news(&mut self, ctx: &mut EventContext, news: &LedgerNews) {
         let is_whole =
             |ledger: &LedgerFollower| ledger.fault().is_none() && ledger.damage().is_none();
@@ -144,8 +144,8 @@ impl Members {
         self.check_switch_readiness(replica, ctx.now, round);
         let whole = self.ballot.full_ballot(&sealed, round, &replica.network);
         if let Some(decisions) = self.ballot.ballot_to_send(ctx, &sealed.state, round, whole) {
-            // If the chain or the mempool has another ballot of ours for this round, the next round
-            // has room for this one.
+            // Publishing fails if the chain or the mempool has another ballot of ours for this
+            // round. This ballot is then sent in the next round.
             let _ = replica.publish(ctx, round, Body::Ballot(decisions));
         }
     }

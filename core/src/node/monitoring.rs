@@ -90,7 +90,7 @@ impl Monitoring {
         &self.progress
     }
 
-    /// When this part has work again.
+    /// When presence, the record of outages or a test between members next has work.
     pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
         let presence = is_watching(replica).then(|| self.presence.due(&replica.peers));
         let outages = self.outages.due().filter(|_| records_outages(replica, signing));
@@ -130,7 +130,7 @@ impl Monitoring {
         }
     }
 
-    /// Handles a peer's message about who is present. Only those of members count.
+    /// Handles a peer's message about who is present. Messages from non-members are ignored.
     pub(super) fn on_watch_message(
         &mut self,
         ctx: &mut EventContext,
@@ -284,7 +284,8 @@ impl Monitoring {
         Some(Observation::Missing { since, said_goodbye: is_leaving, is_away })
     }
 
-    /// Dials our partners when a slot has begun, and asks the questions that are due.
+    /// Dials the members that we test with when a slot has begun, and sends the test questions
+    /// whose time has come.
     pub(super) fn run_member_tests(
         &mut self,
         ctx: &mut EventContext,
@@ -302,7 +303,7 @@ impl Monitoring {
         self.member_tests.ask(ctx, &replica.peers, data);
     }
 
-    /// A peer sends the question of a test, or the answer to ours.
+    /// Answers a peer's test question, or checks its answer to ours.
     pub(super) fn on_test_message(
         &mut self,
         ctx: &mut EventContext,
@@ -312,7 +313,7 @@ impl Monitoring {
         from: PeerId,
         message: &TestMessage,
     ) {
-        // This may be our first event in the slot.
+        // This may be our first event in the slot, so the slot's tests may not be set up yet.
         self.run_member_tests(ctx, replica, connections, ledger);
         let Some(peer) = replica.peers.get(from) else { return };
         match message {
@@ -326,7 +327,7 @@ impl Monitoring {
         }
     }
 
-    /// Sends our reports on the round before the present one.
+    /// Publishes the results of our tests of other members in the previous round.
     pub(super) fn send_test_reports(
         &mut self,
         ctx: &mut EventContext,
@@ -336,7 +337,7 @@ impl Monitoring {
         let Some(round) = present.0.checked_sub(1).map(Round) else { return };
         let anchor = replica.chain().state().anchor_of(round);
         let Some(reports) = self.member_tests.take_reports(round, anchor) else { return };
-        // If the mempool is full, the reports are lost. Nothing depends on them but the figures.
+        // If the mempool is full, the reports are lost. Only statistics depend on them.
         let _ = replica.publish(ctx, round, Body::TestReports(reports));
     }
 

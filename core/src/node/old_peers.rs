@@ -1,7 +1,7 @@
-//! What a peer that knows only rules 1 is told after the switch (`docs/protocol/19-rules-2.md`).
+//! Hides everything of rules 2 from peers that know only rules 1 (`docs/protocol/19-rules-2.md`).
 //!
-//! It would ban whoever shows it a quick seal, a further block or a long record. So for it our
-//! chain ends at the seal of the switch, from which it learns that it needs an update.
+//! Such a peer would ban whoever shows it a quick seal, a further block or a long record. So for it
+//! our chain ends at the seal that began rules 2, from which it learns that it needs an update.
 
 use std::rc::Rc;
 
@@ -13,7 +13,8 @@ use crate::p2p::peers::Peers;
 use crate::types::message::{Message, Tip};
 use crate::types::version::FIRST_WITH_RULES_2;
 
-/// Removes from the messages of this event what old peers must not see.
+/// Removes from this event's outgoing messages whatever a peer that knows only rules 1 would
+/// reject.
 pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain: &Chain) {
     let old = peers.ready().filter(|peer| peer.version < Some(FIRST_WITH_RULES_2));
     let old: Vec<PeerId> = old.map(|peer| peer.id).collect();
@@ -25,7 +26,8 @@ pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain:
             let end = tip_at_switch(&ctx.db);
             ctx.out.rewrite_messages_to(&old, |message| truncate_at(end, message));
         }
-        // While we catch up, we can hold seals from after a switch that we have not reached.
+        // While we catch up, we can hold quick seals although our chain has not reached rules 2
+        // yet.
         false => ctx.out.rewrite_messages_to(&old, |message| Some(without_quick_seals(message))),
     }
 }

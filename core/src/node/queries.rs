@@ -39,8 +39,8 @@ use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 use crate::types::watch::WatchMessage;
 
-/// The longest definition of a network that is told to somebody who joins, in bytes. It must fit
-/// into a frame of the usual size. More than 1,000 founders do not fit.
+/// The longest definition of a network that is sent to a newcomer, in bytes. It must fit into a
+/// frame of the usual size, which is too small for more than 1,000 founders.
 const DEFINITION_MAX: usize = 60_000;
 
 impl Node {
@@ -79,20 +79,20 @@ impl Node {
         self.replica.blocks.halt().record()
     }
 
-    /// The plan of a round, if this seal is its anchor. Nothing if we do not have the state at that
-    /// seal, or no longer.
+    /// The plan of a round, computed with `seal` as its anchor. `None` if we do not hold the state
+    /// at that seal.
     pub fn plan(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
         self.replica.chain().plan_from(seal, round)
     }
 
-    /// Whether a round is a beat, if this seal is its anchor. Nothing if that is not known any
-    /// more.
+    /// Whether a round with this anchor is a beat, in which even an idle network forges. `None` if
+    /// that is no longer known.
     pub fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
         self.replica.chain().is_beat(anchor, round)
     }
 
-    /// Whether a slot that is over needed a block. Nothing unless this node was connected at the
-    /// time, and has run since.
+    /// Whether a past slot needed a block. `None` unless this node was connected at the time, and
+    /// has run since.
     pub fn was_block_needed(&self, round: Round, slot: Slot) -> Option<bool> {
         self.signing.duty().was_block_needed(self.replica.network.clock.start_of(round, slot))
     }
@@ -112,8 +112,8 @@ impl Node {
         self.replica.blocks.mempool().waiting_tx(id)
     }
 
-    /// Proves that the block of a height holds a message. Nothing when it does not, or when no seal
-    /// covers it yet.
+    /// Proves that the block at `height` holds a message. `None` if it does not, or if no seal
+    /// covers the block yet.
     pub fn prove(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
         proofs::prove(db, &self.replica.network, self.replica.chain().adopted(), (height, id))
     }
@@ -155,7 +155,7 @@ impl Node {
         self.storage.backfill().status() != (None, None)
     }
 
-    /// The connected members that say they have all blocks from a height on, as people call them.
+    /// The display names of the connected members that claim to have all blocks from `height` on.
     pub fn holders(&self, height: Height) -> impl Iterator<Item = String> {
         let has = move |peer: &&Peer| {
             peer.masternode && peer.floor.is_none_or(|floor| !pruned::is_above(floor, height))
@@ -178,9 +178,9 @@ impl Node {
         self.replica.chain().listing(round, seen_since, settings, db)
     }
 
-    /// The checkpoint with which all members but these go on, when these are gone for good. Every
-    /// node computes the same one, whenever it is asked: it seals the first round with blocks after
-    /// the last seal. Nothing until that round is over.
+    /// A checkpoint with which the network continues without the members in `gone`. Every node
+    /// computes the same one, whenever it is asked: it seals the first round with blocks after the
+    /// last seal. `None` until that round is over.
     pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
         let height = self.replica.chain().sealed().checkpoint.height.next();
         let first = tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })?;
@@ -240,8 +240,8 @@ impl Node {
             .collect()
     }
 
-    /// The present IP addresses of a member. The one at which it is connected replaces what it says
-    /// for that family.
+    /// The present IP addresses of a member. If it is connected directly, that connection's address
+    /// replaces the published ones of the same IP version.
     pub fn ips_of(&self, member: &Registered) -> Vec<IpAddr> {
         let mut ips = self.connections.address_book().ips_of(member);
         let peer = self.replica.peers.ready().find(|peer| peer.address == Some(member.address));
@@ -262,8 +262,8 @@ impl Node {
         self.monitoring.watchers()
     }
 
-    /// What the driver sends to all peers before the node ends, so that nobody takes it for a
-    /// failure. Nothing if we are no member.
+    /// The message that the driver sends to all peers before a clean stop, so that nobody takes the
+    /// stop for a failure. `None` if we are not a member.
     pub fn farewell(&self, now: Now) -> Option<Message> {
         let sign = || self.monitoring.presence().farewell(now, self.replica.identity());
         self.replica
@@ -313,8 +313,9 @@ impl Node {
         self.members.cold_key_of(member)
     }
 
-    /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or
-    /// if a PoW ledger says who is one.
+    /// Signs a voucher that invites whoever has the secret half of this one-time key. `None` if we
+    /// are not a member, if a PoW ledger decides membership, or if the network's definition is too
+    /// long to send.
     pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
         let until = now.wall.plus(INVITATION_MS);
         let may_invite = self.replica.members_decide()
@@ -346,12 +347,13 @@ impl Node {
         self.members.admission_vote(&self.replica, key).is_some()
     }
 
-    /// Where our own admission stands. Nothing for a member, or if a PoW ledger says who is one.
+    /// The progress of our own request to join. `None` if we are a member, or if a PoW ledger
+    /// decides membership.
     pub fn own_admission(&self) -> Option<Admission> {
         self.joining.own_admission(&self.replica)
     }
 
-    /// Where the admissions of these keys stand, as we would tell their owners.
+    /// The progress of these keys' requests to join, as we would report it to their owners.
     pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<Admission> {
         let Node { replica, signing, monitoring, members, .. } = self;
         let title = |it: &Address| title(replica.names().at(it), &it.to_string());

@@ -12,12 +12,12 @@ use crate::types::key::PublicKey;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Reach {
-    /// Connected directly.
+    /// The members that are connected without a relay.
     pub direct: Vec<String>,
     pub relayed: Vec<RelayedMember>,
-    /// They do not answer, and this node cannot tell whether they run.
+    /// The members that do not answer, and of which this node cannot tell whether they run.
     pub unknown: Vec<String>,
-    /// Those among this node and the connected members whose ports are known to be open.
+    /// The members whose ports are known to be open, among this node and those connected to it.
     pub open_ports: Vec<String>,
 }
 
@@ -27,7 +27,7 @@ pub struct Reach {
 pub struct RelayedMember {
     pub member: String,
     pub through: String,
-    /// The number of the connection.
+    /// The id of the relayed connection.
     pub peer: u64,
 }
 
@@ -52,8 +52,8 @@ impl Node {
         reach
     }
 
-    /// Adds to a verdict what the owner should know about the open ports of the network. A status
-    /// cannot express that.
+    /// Adds hints about the network's open ports to a health verdict. The `Status` from which the
+    /// verdict was made lacks these facts.
     pub fn explain_reach(&self, verdict: &mut Verdict) {
         let hint =
             |code: &str, text| Reason { code: code.to_owned(), health: Health::Healthy, text };
@@ -71,7 +71,8 @@ impl Node {
                 .reasons
                 .extend(self.single_port_hint().map(|text| hint("one_port", text)));
         };
-        // The usual text would send the owner to a line and a firewall that may be in order.
+        // The usual text would make the owner check an internet connection and a firewall that may
+        // be fine.
         for reason in verdict.reasons.iter_mut().filter(|it| it.code == "no_peers") {
             reason.text = "no other member is connected: either the only open port has failed, or this node's line has. If you \
                            reach the internet from here, tell the owner of that port"
@@ -80,7 +81,8 @@ impl Node {
         verdict.reasons.push(hint("port_lost", text));
     }
 
-    /// Says why members are silent whom we reached through an open port that is gone.
+    /// A hint for the owner if members are unreachable because the member with the open port is
+    /// gone.
     fn lost_port_hint(&self) -> Option<String> {
         let stranded = self.names_where(|key| self.monitoring.presence().is_stranded(key));
         let presence = self.monitoring.presence();
@@ -96,11 +98,11 @@ impl Node {
         })
     }
 
-    /// Warns while at most one port is open. Two members need no more: when one of them is gone,
-    /// there is nobody left to reach.
+    /// A warning for the owner if at most one member has an open port. Two members get no warning:
+    /// when one of them is gone, there is nobody left to reach.
     fn single_port_hint(&self) -> Option<String> {
         let ports: Vec<_> = self.ports().collect();
-        // A node that is too old to speak of its port is not waited for.
+        // Wait until each member has reported on its port, except those whose version cannot do so.
         let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
         let is_untested = self.replica.peers.is_port_open().is_none()
             || self.replica.peers.ready().any(|peer| peer.masternode && is_coming(peer));

@@ -56,7 +56,7 @@ impl Records {
         self.has_caught_up
     }
 
-    /// When this part has work again.
+    /// When there are next records to send, or a fresh read or a snapshot request needs attention.
     pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
         let sending = self.has_records_to_send(replica, signing, now).then_some(now.mono);
         [sending, self.reads.due(), self.parts.due()].into_iter().flatten().min()
@@ -71,14 +71,15 @@ impl Records {
         signing: &Signing,
         orders: Vec<WriteOrder>,
     ) -> Result<Vec<u64>, WriteRefusal> {
-        // If the first order of a list is unknown to the chain, so are the others.
+        // Recover the writes of a retried list from the chain. Once one write turns out to be new,
+        // so are those after it.
         for order in &orders {
             self.recover_from_chain(ctx, replica, order);
             if self.own_records.answer_for_retry(order).is_none() {
                 break;
             }
         }
-        // What was accepted stays accepted, whatever has happened to the node since.
+        // A retry gets the original answer, even if the node could not accept new writes now.
         let repeated: Option<_> =
             orders.iter().map(|it| self.own_records.answer_for_retry(it)).collect();
         if let Some(answer) = repeated {
@@ -88,7 +89,7 @@ impl Records {
         if replica.blocks.is_shut_out() || !replica.may_send() && !is_catching_up {
             return Err(WriteRefusal::NoMember);
         }
-        // A record that has not been fetched yet may have been written for this very order.
+        // This write may be a retry of one whose record we have not fetched yet.
         let lacks_own = storage.backfill().missing_after(&replica.key.public()).is_some();
         if is_catching_up || lacks_own || !self.knows_own_numbers(replica, signing, ctx.now) {
             return Err(WriteRefusal::NotReady);
@@ -154,15 +155,15 @@ impl Records {
                 None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
             };
             if replica.blocks.accept_message(ctx, &replica.peers, tx.id(), &tx).is_err() {
-                // Our share is used up, or the mempool is full. There is room when blocks have
-                // taken something.
+                // Our quota is used up, or the mempool is full. We try again when blocks have taken
+                // some messages.
                 break;
             }
         }
         self.own_records.sent(round, last);
     }
 
-    /// Whether there is more to send than one event may sign.
+    /// Whether records of clients wait to be signed, and we may sign them now.
     fn has_records_to_send(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
         let round = replica.network.clock.at(now.wall).map(|(round, _)| round);
         let is_due =
@@ -184,8 +185,8 @@ impl Records {
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
             self.own_records.scan_block(ctx, &own, block.point.height, at, &block.body.messages);
-            // A quick seal writes nothing. So what it has made final is forgotten with the next
-            // block.
+            // Adopting a quick seal writes nothing to disk. So the records that it has made final
+            // are removed from our queue with the next block.
             if replica.chain().adopted().is_quick()
                 && block.point.height <= replica.sealed_height().next()
             {

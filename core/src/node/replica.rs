@@ -88,7 +88,8 @@ impl Replica {
         self.network.source == Source::Members
     }
 
-    /// Whether this version knows all parameters that a round has. If not, it signs nothing for it.
+    /// Whether this version knows all parameters that apply to a round. If not, the node signs
+    /// nothing for that round.
     pub(super) fn knows_rules_of(&self, round: Round) -> bool {
         let anchor = self.blocks.chain().anchor_of(round);
         anchor.state.unknown_parameter(&self.network).is_none()

@@ -54,7 +54,7 @@ impl Reserve {
         self.level = level;
     }
 
-    /// What this node refuses because of its own disk.
+    /// Whose records this node refuses because its own disk is nearly full.
     fn own_refusal(&self) -> Refused {
         let largest = self.stored.as_ref().and_then(StoredBytes::largest_writer);
         match self.level {
@@ -64,7 +64,8 @@ impl Reserve {
         }
     }
 
-    /// Adds a reason if this node refuses records, for its own disk or for those of others.
+    /// Adds a reason to a health verdict if records are refused because this node or other members
+    /// lack disk space.
     pub(super) fn explain(&self, replica: &Replica, verdict: &mut Verdict) {
         let (own, binding) = (self.own_refusal(), &self.binding);
         let is_stopped = binding.contains_key(&Refused::Everybody);
@@ -91,7 +92,7 @@ impl Reserve {
             );
             add("disk_reserve", text);
         }
-        // `Everybody` sorts last, and includes the others.
+        // `Everybody` sorts last, and includes all other refusals.
         if let Some(refused) = binding.keys().next_back().filter(|it| **it != own) {
             let voters =
                 self.refusals(replica).into_iter().filter(|(_, it)| *it != Refused::Nobody);
@@ -110,7 +111,7 @@ impl Reserve {
         self.binding.keys().any(|it| it.covers(&replica.key.public()))
     }
 
-    /// A peer says whose records it refuses.
+    /// Notes whose records a peer says that it refuses.
     pub(super) fn on_refusal(&mut self, from: PeerId, refused: Refused) {
         match refused {
             Refused::Nobody => self.heard.remove(&from),
@@ -118,12 +119,13 @@ impl Reserve {
         };
     }
 
-    /// When this part has work again: at once, while it is counting what each member has stored.
+    /// Returns `now` while the bytes that each member has stored are still being counted, and
+    /// otherwise `None`.
     pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
         self.stored.as_ref()?.has_work(replica.sealed_height()).then_some(now)
     }
 
-    /// Tells the peers, the mempool and the chain what is refused now.
+    /// Works out whose records are refused now, and tells the peers, the mempool and the chain.
     pub(super) fn settle(
         &mut self,
         ctx: &mut EventContext,
@@ -148,7 +150,8 @@ impl Reserve {
         self.binding = self.binding_refusals(replica, own).into_iter().map(since).collect();
         let binding = &self.binding;
         let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
-        // Without the late views of rules 2, voters on different chains would never seal again.
+        // Blocks are declined only under rules 2. Without its late views, voters on different
+        // chains would never seal again.
         let has_waited = |since: &Monotonic| {
             replica.blocks.chain().rule_set().has_late_views()
                 && now.since(*since) >= replica.network.clock.slot_ms
@@ -170,7 +173,7 @@ impl Reserve {
         ctx.out.send_extension(peers, Extension::Reserve(own));
     }
 
-    /// What we and each connected voter refuse.
+    /// Whose records each voter refuses, among this node and its peers.
     fn refusals(&self, replica: &Replica) -> BTreeMap<PublicKey, Refused> {
         let heard = |peer| self.heard.get(peer).copied().unwrap_or_default();
         let peers = replica.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
@@ -187,7 +190,8 @@ impl Reserve {
         let (voters, refusals) =
             (replica.blocks.certificates().electorate(), self.refusals(replica));
         let weight = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
-        // In a large network we are connected with only some voters, who stand for all.
+        // In a large network we are connected with only some voters, and treat them as a sample of
+        // all.
         let total = match voters.voters().len() <= MESH_MAX {
             true => voters.total(),
             false => refusals.keys().map(weight).sum(),

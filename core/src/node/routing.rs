@@ -198,7 +198,7 @@ impl Node {
             Message::Addresses(message) => {
                 connections.on_address_message(ctx, replica, from, message)
             }
-            // Only the command `join` asks for these.
+            // These answers are meant for the command `join`. A running node never asks for them.
             Message::Recoveries(_) | Message::Joined { .. } => {}
             Message::Revoked(list) => {
                 self.joining.on_revocations(ctx, replica, connections.address_book(), from, list)
@@ -218,7 +218,7 @@ impl Node {
     /// Lets a peer's request wait for its turn.
     fn queue_request(&mut self, from: PeerId, request: &Message) {
         let Some(peer) = self.replica.peers.get(from) else { return };
-        // Only members get votes, the forks that those are about, and snapshots.
+        // Only members may request votes, the forks that are voted on, and snapshots.
         let is_for_members = matches!(
             request,
             Message::WantVotes { .. } | Message::WantAncestors { .. } | Message::Space(_)
@@ -333,7 +333,8 @@ impl Node {
     }
 }
 
-/// The answer to a stranger on a private network, if the request is for what members write.
+/// The refusal that a non-member gets on a private network. `None` if anybody may make this
+/// request.
 fn refusal_of(request: &Message) -> Option<Message> {
     if let Message::WantBodies { request, .. }
     | Message::WantState { request, .. }

@@ -19,14 +19,14 @@ use crate::types::sign::SignState;
 pub struct Setup {
     pub network: Rc<Network>,
     pub key: SecretKey,
-    /// For all random choices, such as how long to wait before dialling again.
+    /// The seed of all random choices, such as how long to wait before dialling again.
     pub seed: Hash,
-    /// A clock before this date is wrong.
+    /// When the program was built. A clock that shows an earlier time is wrong.
     pub built: Timestamp,
     /// What our key has signed before, from the file of the sign state.
     pub signed: SignState,
-    /// The same, as it was when the database was last written. If this is newer than the file, the
-    /// file is an old copy.
+    /// The sign state as it was when the database was last written. If this is newer than `signed`,
+    /// the sign state's file is an old copy.
     pub seen: SignState,
     /// Verifies signatures and remembers the valid ones; shared by the nodes of a simulation.
     pub verifier: Verifier,
@@ -53,7 +53,7 @@ pub enum OpenError {
 }
 
 impl Setup {
-    /// The connections of a node that has just been opened: none yet.
+    /// Makes the empty set of peers with which a node starts.
     pub(super) fn peers(&self) -> Peers {
         let (network, key) = (self.network.clone(), self.key.clone());
         let rng = Rng::new(&self.seed).fork("peers");

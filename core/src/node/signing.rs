@@ -30,7 +30,7 @@ use crate::validator::duty::{self, DutyKeeper, Forged};
 use crate::validator::timekeeper::Timekeeper;
 use crate::validator::waking::WakeHeartbeats;
 
-/// How many masternodes this one can serve at once. Its heartbeat says so.
+/// How many masternodes this node can serve at once, as announced in its heartbeat.
 const CAPACITY: u16 = 96;
 
 /// Owns forging, voting, heartbeats, and the protection against signing twice.
@@ -100,12 +100,12 @@ impl Signing {
         &self.waking
     }
 
-    /// When this part has work again.
+    /// When voting, forging or the heartbeat next has work.
     pub(super) fn due(&self, now: Now) -> Monotonic {
         self.consensus.due().min(now.mono.plus(self.duty.due_in_ms(now.wall)))
     }
 
-    /// Decides whether the wall clock can be trusted. Returns true if there is no news about it.
+    /// Decides whether the wall clock can be trusted. Returns true if there is no change to report.
     pub(super) fn check_clock(&mut self, ctx: &mut EventContext, replica: &Replica) -> bool {
         let is_ahead = replica.peers.is_clock_ahead(ctx.now);
         let notes =
@@ -124,8 +124,8 @@ impl Signing {
         matches!(distrust, Some(ClockDistrust::Stepped | ClockDistrust::AheadOfPeers))
     }
 
-    /// Whether nothing may be signed, in this event and the next ones: the node has halted, or its
-    /// sign state is not proven.
+    /// Whether all signing is blocked, because the node has halted or its sign state is not proven
+    /// to be up to date.
     pub(super) fn is_blocked(&self, replica: &Replica) -> bool {
         replica.blocks.halt().is_halted() || self.signed.protection != ProtectionState::Proven
     }
@@ -156,7 +156,7 @@ impl Signing {
         self.forges_alone_after = Some(replica.chain().sealed().seal.index);
     }
 
-    /// Forges a block if the present slot is ours and nothing speaks against it.
+    /// Forges a block if the present slot is ours and nothing forbids it.
     pub(super) fn forge(&mut self, ctx: &mut EventContext, replica: &Replica) -> Option<Forged> {
         let chain = replica.chain();
         let inputs = duty::ForgeInputs {
@@ -281,8 +281,8 @@ impl Signing {
         self.consensus.serve_votes(ctx, to, *index, *view, prepares, commits);
     }
 
-    /// A peer has sent a vote, a proposal or a prepare quorum. Only masternodes vote and pass votes
-    /// on, so others are ignored.
+    /// Passes a peer's votes, proposal or prepare quorum to consensus. Only masternodes vote and
+    /// forward votes, so other peers are ignored.
     pub(super) fn on_votes(
         &mut self,
         replica: &Replica,
@@ -302,8 +302,7 @@ impl Signing {
         }
     }
 
-    /// Lets the voting do what has become possible, and carries out what it reports. Runs after
-    /// each event.
+    /// Advances the voting on seals, and handles the decisions and offences that it reports.
     pub(super) fn vote(
         &mut self,
         ctx: &mut EventContext,
@@ -376,8 +375,8 @@ impl Signing {
         }
     }
 
-    /// Lets double-sign protection decide, after everything in an event was looked at and before
-    /// anything is signed.
+    /// Lets double-sign protection decide whether we may sign. Call it after the event's input was
+    /// scanned, and before anything is signed.
     pub(super) fn run_double_sign_protection(&mut self, ctx: &mut EventContext, replica: &Replica) {
         if self.double_sign.take_first_event() {
             self.scan_database(ctx, replica);

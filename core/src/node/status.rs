@@ -21,7 +21,7 @@ use crate::validator::duty;
 const EVIDENCE_SHOWN_MAX: usize = 64;
 /// How many leaving members a status names.
 const LEAVING_SHOWN_MAX: usize = 16;
-/// For this long after a start, connections are still being made.
+/// For this long after a start, missing voters are assumed to be still connecting.
 const CONNECTING_MS: u64 = 20_000;
 /// For this long after its connection has ended, a voter may be down without being reported as away
 /// yet.
@@ -100,8 +100,8 @@ impl Node {
         }
     }
 
-    /// Which rules hold. Nothing if this node is a stranger that is not served, and so has only an
-    /// old state.
+    /// Which version of the rules holds. `None` if peers do not serve this non-member, so that its
+    /// state is out of date.
     pub fn rules_status(&self, now: Now) -> Option<RulesStatus> {
         self.members.rules_status(&self.replica, &self.storage, now)
     }
@@ -111,7 +111,8 @@ impl Node {
         self.members.switch_status(&self.replica, now)
     }
 
-    /// Adds a reason if this node refuses records, for its own disk or for those of others.
+    /// Adds a reason to a health verdict if records are refused because this node or other members
+    /// lack disk space.
     pub fn explain_reserve(&self, verdict: &mut Verdict) {
         self.reserve.explain(&self.replica, verdict)
     }
@@ -131,7 +132,7 @@ impl Node {
         if self.status(now).beats.is_some_and(|beats| beats.lacks_voters) {
             return FreshReadFailure::VotersAway;
         }
-        // These end connections between nodes that both go on running.
+        // A connection that ended for one of these reasons does not suggest that the peer is down.
         let routine = [ByeReason::Rotation.code(), ByeReason::Full.code()];
         let is_lost = |it: &EndedPeer| it.ended_ms < UNDECIDED_MS && !routine.contains(&&*it.code);
         let lost: BTreeSet<PublicKey> =

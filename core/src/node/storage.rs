@@ -57,7 +57,7 @@ impl Storage {
         &self.record_index
     }
 
-    /// When this part has work again.
+    /// When pruning, a jump, the fetching of older blocks or the index next has work.
     pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
         let older = self.older_seals.as_ref().map(|it| if it.has_work() { now } else { it.due() });
         let index = self.record_index.due(replica.chain().sealed());
@@ -208,7 +208,7 @@ impl Storage {
         }
     }
 
-    /// Answers a peer's question about the past.
+    /// Answers a peer's `WantPast`, with which it jumps ahead or fetches older blocks.
     pub(super) fn answer_past(
         &self,
         ctx: &mut EventContext,

@@ -25,13 +25,13 @@ use crate::contract::event::Effect;
 use crate::contract::event::step::Output;
 use crate::types::clock::Monotonic;
 
-/// Pause before a node is opened again. It doubles with each failure, and begins anew when
-/// something was written to the database.
+/// The first pause before a failed node is opened again. The pause doubles with each failure, and
+/// is reset by a successful write to the database.
 const RETRY_MS: u64 = 30_000;
-/// The longest pause.
+/// The longest pause before a failed node is opened again.
 const RETRY_MS_MAX: u64 = 300_000;
 
-/// A node and its effects that are not carried out yet, or why there is none.
+/// Holds a running node and its pending effects, or the error that has stopped it.
 pub struct Supervisor<E> {
     node: Result<Box<Node>, E>,
     effects: VecDeque<Output>,
@@ -44,7 +44,7 @@ pub struct Supervisor<E> {
 }
 
 impl<E> Supervisor<E> {
-    /// Runs a node that was just opened.
+    /// Starts to supervise a node that was just opened.
     pub fn new(node: Node) -> Supervisor<E> {
         Supervisor {
             node: Ok(Box::new(node)),
@@ -56,17 +56,17 @@ impl<E> Supervisor<E> {
         }
     }
 
-    /// Goes on with a node that was just opened, in place of the one before.
+    /// Replaces the previous node with one that was just opened.
     pub fn run(&mut self, node: Node) {
         self.node = Ok(Box::new(node));
     }
 
-    /// The node, or why there is none.
+    /// The running node, or the error that has stopped it.
     pub fn node(&self) -> Result<&Node, &E> {
         self.node.as_deref()
     }
 
-    /// The node, to give it an event.
+    /// The running node, for handling an event. `None` while it is stopped.
     pub fn node_mut(&mut self) -> Option<&mut Node> {
         self.node.as_deref_mut().ok()
     }
@@ -86,14 +86,14 @@ impl<E> Supervisor<E> {
         std::iter::from_fn(|| self.next_output()).find_map(Output::into_effect)
     }
 
-    /// Takes the outputs of a step. Call it only when `next_output` has nothing more from the step
-    /// before.
+    /// Queues the outputs of a step. Call it only when `next_output` has returned all outputs of
+    /// the previous step.
     pub fn queue(&mut self, outputs: Vec<Output>) {
         self.effects = outputs.into();
     }
 
-    /// The output to carry out now. To ask for it says that the one before has happened, unless it
-    /// was reported as failed.
+    /// Returns the next output to carry out. Calling this confirms that the previous output has
+    /// succeeded, unless it was reported as failed.
     pub fn next_output(&mut self) -> Option<Output> {
         if self.is_persisting {
             self.retry_ms = RETRY_MS;
@@ -103,15 +103,16 @@ impl<E> Supervisor<E> {
         effect
     }
 
-    /// A write has failed. A new node is opened after a pause.
+    /// Drops the node and its pending effects after a failed write. A new node is to be opened
+    /// after a pause.
     pub fn failed(&mut self, now: Monotonic, cause: E) {
         self.stop(cause, now.plus(self.retry_ms));
         self.retry_ms = (2 * self.retry_ms).min(RETRY_MS_MAX);
     }
 
-    /// The sign state has refused a signature, because it holds another one that the node did not
-    /// know. A new node reads the sign state when it is opened, so this is done at once. If a
-    /// signature is refused again soon, that did not help, and there is a pause.
+    /// Drops the node after the sign state has refused a signature, because it holds another one
+    /// that the node did not know. A new node reads the sign state again, so it is to be opened at
+    /// once. If refusals repeat quickly, there is a pause.
     pub fn refused(&mut self, now: Monotonic, cause: E) {
         let last = self.refused_at.replace(now);
         match last.is_some_and(|last| now.since(last) < RETRY_MS) {

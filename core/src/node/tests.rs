@@ -1,5 +1,5 @@
-//! Two nodes and a map for a disk: the whole core in a few hundred events. Faults are the
-//! simulator's business, but for one, of which every case is tried: see `crash_while_forging`.
+//! Tests the whole core with one or two nodes on in-memory disks. Random faults are left to the
+//! simulator. Crashes while signing are tried here, at every possible point.
 
 mod budget;
 mod catchup;
@@ -45,21 +45,21 @@ struct World {
     disks: Vec<Disk>,
     verifier: Verifier,
     now_ms: u64,
-    /// This node hears nothing.
+    /// The index of the node that is down, and so gets no events.
     down: Option<usize>,
-    /// Blocks that any node has shown to the other.
+    /// The blocks that either node has sent, by round and slot.
     shown: BTreeMap<(Round, Slot), BTreeSet<BlockHash>>,
-    /// When node 0 is to die.
+    /// The point at which node 0 will crash.
     death: Option<Death>,
-    /// Votes that any node has shown, by voter and place.
+    /// The values of the votes that either node has sent, by voter, seal index, view and step.
     voted: BTreeMap<(PublicKey, u64, u32, Step), BTreeSet<Option<Hash>>>,
-    /// Blocks that node 1 has said it holds.
+    /// The blocks that node 1 has reported as stored.
     stored: Vec<BlockHash>,
-    /// Views after the first that node 0 has said it enters, with their indices.
+    /// The seal index and view of each `ViewEntered` that node 0 has reported.
     entered: Vec<(u64, u32)>,
 }
 
-/// In the event of its so manieth vote from now on, after so many of the effects.
+/// A planned crash: in the event of the node's `vote`-th vote from now, after `effects` effects.
 struct Death {
     vote: usize,
     effects: usize,
@@ -70,7 +70,7 @@ impl World {
         World::of(network(count), count)
     }
 
-    /// The first founders run, one or two of them.
+    /// Starts the nodes of the first `count` founders, which must be one or two.
     fn of(network: Rc<Network>, count: u8) -> World {
         let mut world = World {
             nodes: Vec::new(),
@@ -116,11 +116,11 @@ impl World {
         Node::open(setup, self.now(), &self.disks[index]).expect("the disk is whole")
     }
 
-    /// Whether node 0 is to die in the event with these effects.
+    /// Whether node 0 should crash in the event that has these effects.
     fn dies(&mut self, index: usize, effects: &[Effect]) -> bool {
         let votes = matches!(effects.first(), Some(Effect::Guard(SignRecord::Vote(_))));
         let Some(death) = self.death.as_mut().filter(|_| index == 0 && votes) else { return false };
-        // Once that vote is over, no other is it.
+        // The counter wraps after the chosen vote, so no later vote matches.
         death.vote = death.vote.wrapping_sub(1);
         death.vote == 0 && effects.len() >= death.effects
     }
@@ -145,7 +145,8 @@ impl World {
         }
     }
 
-    /// Does what a node wants done; what comes of it, and for whom.
+    /// Carries out a node's effect. Returns the resulting events, each with the index of the node
+    /// that gets it.
     fn perform(&mut self, index: usize, effect: Effect) -> Vec<(usize, Event)> {
         match effect {
             Effect::Guard(record) => {
@@ -158,7 +159,7 @@ impl World {
                 let bytes = u32::try_from(message.to_frame().len()).expect("short");
                 return vec![(1 - index, Event::Received { peer: PeerId(1), message, bytes })];
             }
-            // One connection is enough, and this world has but one.
+            // The fixture has only one connection, which node 0 dials.
             Effect::Dial { .. } if index == 1 => {}
             Effect::Resolve { .. } => {}
             Effect::Dial { endpoint }

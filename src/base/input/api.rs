@@ -1,5 +1,5 @@
-//! Asking a running node, over its Unix socket or its HTTP port: which one, and what its answers
-//! mean for a command.
+//! The client with which commands and services call a running node, over its Unix socket or its
+//! HTTP port. It chooses the node, and turns error answers into failures with exit codes.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,14 +30,15 @@ pub(crate) const TOKEN: &str = "HYPERNODE_TOKEN";
 /// A command's client for the API of one node.
 #[derive(Debug)]
 pub(crate) struct Api {
-    /// The path of the node's socket. For a remote node it holds the URL, which only messages use.
+    /// The path of the node's socket. For a remote node it holds the URL, for use in error
+    /// messages.
     socket: PathBuf,
     remote: Option<Remote>,
     /// The time limit of a whole request.
     time: Duration,
 }
 
-/// The body of a refusal.
+/// The JSON body of an error answer from the API.
 #[derive(Deserialize)]
 struct Refusal {
     error: Reason,
@@ -51,7 +52,8 @@ struct Reason {
 }
 
 impl Api {
-    /// The node of `--api SOCKET`, of `--config FILE`, or the installed one.
+    /// Makes a client for the node that `--api` or `--config` names, or else for the installed
+    /// node.
     pub(crate) fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Api, Failure> {
         if let (Some(url), None) =
             (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
@@ -81,7 +83,7 @@ impl Api {
         self.ask(path, None, None)
     }
 
-    /// Sends a body as JSON. The result is the JSON text of the answer, without a line end.
+    /// Sends a POST with a JSON body, and returns the JSON text of the answer without a line end.
     pub(crate) fn post<T: Serialize>(&self, path: &str, body: &T) -> Result<String, Failure> {
         self.post_once(path, None, body)
     }
@@ -130,7 +132,8 @@ impl Api {
         health::why_no_seal(&verdict).map(str::to_owned)
     }
 
-    /// Refuses a node on another machine, for a command that changes the node's files.
+    /// Fails if the node was named by a URL. Commands that change the node's files need its local
+    /// socket.
     pub(crate) fn require_local(&self) -> Result<(), Failure> {
         self.remote.as_ref().map_or(Ok(()), |_| {
             Err(Failure::usage("this command works on the files of the node")
@@ -138,7 +141,7 @@ impl Api {
         })
     }
 
-    /// Has the node read its configuration and its network file again.
+    /// Sends the node SIGHUP, so that it reads its configuration and its network file again.
     pub(crate) fn reload(&self) -> Result<(), Failure> {
         let process = client::server_pid(&self.socket).map_err(|error| self.unreachable(&error))?;
         kill_process(process, Signal::HUP).map_err(|error| {
@@ -157,7 +160,7 @@ impl Api {
         self.value("/v1/status").map(|StatusDocument { version, .. }| version)
     }
 
-    /// The block of the best chain at a height; nothing above its tip.
+    /// The height and hash of the best chain's block at `height`. `None` above the tip.
     pub(crate) fn point_at(&self, height: Height) -> Result<Option<Point>, Failure> {
         let path = format!("/v1/headers?start={height}&count=1");
         let answer: HeadersDocument = self.value(&path)?;
@@ -165,7 +168,7 @@ impl Api {
         Ok(hash.map(|hash| Point { height, hash }))
     }
 
-    /// Prints the answer as it is, which is the JSON form of most commands.
+    /// Sends a GET and prints the answer unchanged, which is the `--json` output of most commands.
     pub(crate) fn print(&self, path: &str, out: &mut Output) -> Outcome {
         out.line(self.text(path)?)?;
         Ok(Exit::Done)
@@ -174,7 +177,7 @@ impl Api {
     fn unreachable(&self, error: &ClientError) -> Failure {
         let message = format!("no answer from the node at {}", self.socket.display());
         match error {
-            // Somebody has named a file or a directory of the node.
+            // The user has named an ordinary file or a directory instead of the socket.
             ClientError::NotRunning if self.socket.is_file() || self.socket.is_dir() => {
                 let message = format!("{} is no socket", self.socket.display());
                 Failure::new(Exit::Usage, "no_socket", message).action(
@@ -276,7 +279,8 @@ fn failure_from_answer(answer: &Answer) -> Failure {
             let exit = match code.as_str() {
                 "storage_failed" => Exit::Storage,
                 "fetching_records" | "rules_1" | "unavailable" => Exit::Later,
-                // The request was built from the user's arguments, so they are at fault.
+                // The request was built from the user's arguments, so a bad request is a usage
+                // error.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
                 _ if DENIED.contains(&answer.status) => Exit::Permission,
                 _ => Exit::Failed,

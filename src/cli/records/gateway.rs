@@ -1,4 +1,4 @@
-//! `gateway`: the key-value store for programs on a machine that is no member.
+//! `gateway`: serves the key-value store to programs on a machine that is not a member.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -49,7 +49,7 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    /// Runs the gateway until it fails or is killed. Neither loses a write that it has accepted.
+    /// Runs the gateway until it fails or is killed. No accepted write is lost in either case.
     pub(crate) fn run(self) -> Outcome {
         let at = value::etcd(&self.listen).ok().flatten();
         let at =
@@ -94,7 +94,8 @@ impl Gateway {
         }
         let guard = move |client: IpAddr, token: Option<&str>| match token {
             Some(token) if Some(Tokens::digest(token)) == secret => Access::Write,
-            // `hypernode kv` sends whatever token the environment has.
+            // A local client may write even with a wrong token, because `hypernode kv` sends
+            // whatever token the environment has.
             _ if client.is_loopback() => Access::Write,
             Some(_) | None => Access::None,
         };

@@ -101,7 +101,7 @@ impl RequestQueue {
             .any(|request| matches!(request, Message::Want(_)))
     }
 
-    /// The request to be answered now; `pay` must follow.
+    /// The request to be answered now; `charge` must follow.
     pub(crate) fn next(&mut self, now: Monotonic) -> Option<(PeerId, Message)> {
         self.groups.iter_mut().find_map(|group| group.next(now))
     }

@@ -3,7 +3,7 @@
 //! When the tip of a peer shows a newer seal than ours, we ask for the seals after ours: one
 //! request at a time, a page in each answer. A newcomer goes from genesis to the newest seal in
 //! this way, before it has a block. Each page is asked from a peer drawn by lot
-//! (`peers/reliability.rs`), and a page is verified over several events (`check`).
+//! (`peers/reliability.rs`), and a page is verified over several events (`verify_page`).
 //!
 //! A network can split into two halves that seal different blocks. Nobody would notice if each only
 //! asked the other for newer seals. So each request begins with our own newest seal, and a peer
@@ -85,7 +85,7 @@ struct Page {
     took_ms: u64,
 }
 
-/// What `check` has found out about a page.
+/// What `verify_page` has found out about a page.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Checked {
     pub blamed: Option<(PeerId, ByeReason)>,
@@ -153,7 +153,7 @@ impl Certificates {
         self.fetch.due
     }
 
-    /// Whether `check` has something to do.
+    /// Whether `verify_page` has something to do.
     pub(crate) fn has_work(&self) -> bool {
         self.fetch.page.is_some()
     }
@@ -223,8 +223,8 @@ impl Certificates {
         }
     }
 
-    /// A peer sends seals: they are kept for `check`. Returns whether they were asked for. An error
-    /// is the peer's fault.
+    /// A peer sends seals: they are kept for `verify_page`. Returns whether they were asked for. An
+    /// error is the peer's fault.
     pub(crate) fn receive(
         &mut self,
         ctx: &EventContext,

@@ -13,7 +13,7 @@ use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
 use crate::types::point::Point;
 
-/// How many blocks may wait. They are unchecked, so only a few are kept.
+/// How many early blocks may wait. They are unchecked, so only a few are kept.
 const BLOCKS_MAX: usize = 16;
 /// How many waiting blocks may be from one peer, so that no peer can crowd out the others.
 const BLOCKS_PER_PEER_MAX: usize = 2;
@@ -35,7 +35,7 @@ pub(super) struct AnnouncedBlock {
 /// The announced blocks that cannot be checked yet.
 pub(super) struct EarlyBlocks {
     clock: Clock,
-    /// Invariant: at most `BLOCKS_MAX`.
+    /// The waiting blocks. Invariant: there are at most `BLOCKS_MAX`.
     blocks: VecDeque<AnnouncedBlock>,
 }
 
@@ -89,7 +89,7 @@ impl EarlyBlocks {
         ready
     }
 
-    /// Takes back a block from `take_ready` that the event had no budget to check.
+    /// Queues a block from `take_ready` again, because the event had no budget left to check it.
     pub(super) fn put_back(&mut self, block: AnnouncedBlock) {
         self.blocks.push_back(block);
         debug_assert!(self.blocks.len() <= BLOCKS_MAX);

@@ -14,11 +14,12 @@ use crate::types::message::ByeReason;
 use crate::types::network::RuleSet;
 use crate::types::tx::{Body, Tx};
 
-/// Submitted messages that are kept on disk. One masternode can send far fewer in two rounds.
+/// How many submitted messages are kept on disk at most. One masternode can send far fewer in two
+/// rounds.
 const SUBMITTED_MAX: usize = 4_096;
 
 impl Blocks {
-    /// A peer announces messages that it holds. We ask for those that we lack.
+    /// Requests those of the messages that a member has announced which we lack.
     pub(in crate::node) fn on_messages_announced(
         &mut self,
         ctx: &mut EventContext,
@@ -31,8 +32,8 @@ impl Blocks {
         }
     }
 
-    /// A peer delivers messages that we have asked for. Those that this event may not verify any
-    /// more are asked for again.
+    /// Verifies the messages that a peer has delivered, and adds them to the mempool. Those that
+    /// exceed this event's budget of signature checks are requested again.
     pub(in crate::node) fn on_messages_delivered(
         &mut self,
         ctx: &mut EventContext,
@@ -55,7 +56,8 @@ impl Blocks {
             match self.accept_message(ctx, peers, id, tx) {
                 Ok(()) => self.relay.on_accepted_from(id, from),
                 Err(why) => {
-                    // We may be behind the switch to rules 2.
+                    // A record that is valid under rules 2 is not the peer's fault, since our chain
+                    // may not have reached those rules yet.
                     let is_of_rules_2 = why == Refusal::Record
                         && matches!(&tx.body, Body::Record(it) if it.is_valid_under(RuleSet::V2));
                     let is_provable = why.is_provable() && !is_of_rules_2;
@@ -89,7 +91,8 @@ impl Blocks {
         self.relay.answer(ctx, to, ids, &self.mempool);
     }
 
-    /// A client submits a message. It is refused, or it is written to disk and passed on to peers.
+    /// Adds a client's message to the mempool, writes it to disk and announces it to peers, or
+    /// returns why it is refused.
     pub(in crate::node) fn submit(
         &mut self,
         ctx: &mut EventContext,

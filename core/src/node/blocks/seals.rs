@@ -108,16 +108,16 @@ impl Blocks {
         self.membership.read_registry(&self.network, self.certificates.last(), db);
     }
 
-    /// Two checkpoints are certified for one index, or one is certified against the network file.
-    /// Keeps the certificate and the evidence against those who signed both, and halts if it is
-    /// about our newest seal. Peers show the same conflict again and again: it is reported only
-    /// once.
+    /// Handles a certificate that contradicts another one of the same index, or the network file.
+    /// Stores it with the evidence against voters who signed both, and halts the node if it
+    /// contradicts our newest seal. Each conflict is reported once, however often peers show it.
     pub(in crate::node) fn on_conflict(&mut self, ctx: &mut EventContext, conflict: &Conflict) {
         let Conflict { held, ref other, mut ruling } = *conflict;
         let other = &other.certificate;
         let index = other.checkpoint.index;
         if ruling == Ruling::Halts && self.chain.is_unconfirmed(index) {
-            // Only one of the two can lead to the listed checkpoint.
+            // Only one of the two seals can lead to the checkpoint in the network file, so there is
+            // no need to halt.
             ruling = Ruling::Older;
         }
         let record =
@@ -159,8 +159,8 @@ impl Blocks {
         }
         let contradiction = self.certificates.find_contradiction(&ctx.db);
         if contradiction.is_some_and(|(_, held)| held.index > self.chain.adopted().index) {
-            // Nothing rests on the seal that we hold: its block may even be lost for good. So the
-            // network file decides, and we go on.
+            // We have not adopted the contradicted seal, and its block may even be lost for good.
+            // So we follow the network file instead of halting.
             self.chain.discard(false);
             self.drop_discarded(ctx, peers);
             return;

@@ -1,4 +1,4 @@
-//! Whether our own key is a member, or was one.
+//! Tracks whether our own key is a member, or was one.
 //!
 //! The sealed state says so, but a private network sends a former member no blocks, so its state
 //! may be from before it was dropped. It still gets certificates, which bring the registry and the

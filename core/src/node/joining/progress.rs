@@ -28,21 +28,21 @@ use crate::validator::duty::UNTIL_PERCENT;
 /// Reports are computed at most this often, however many events strangers cause.
 const REVIEW_MS: u64 = 1_000;
 
-/// The reports that go to peers and come from them. Both maps hold only connected peers.
+/// The reports on admissions that we exchange with peers. Both maps hold only connected peers.
 #[derive(Default)]
 pub(super) struct JoinReports {
-    /// The peers that have asked us, and what we have told each last.
+    /// The peers that have asked about their admission, each with the last report that we sent it.
     sent: BTreeMap<PeerId, Option<JoinReport>>,
-    /// The peers that we have asked, and what each has told us last.
+    /// The peers that we have asked about our admission, each with its last report.
     received: BTreeMap<PeerId, Option<JoinReport>>,
-    /// No report is worked out before this.
+    /// The earliest time at which the reports are computed again.
     next_review: Monotonic,
     /// Whether something may have changed since the last review.
     is_stale: bool,
 }
 
 impl Joining {
-    /// When this part has work again: at the next review of the reports, if one had to wait.
+    /// When the reports must be computed again, if that had to be postponed.
     pub(in crate::node) fn due(&self) -> Option<Monotonic> {
         self.join_reports.is_stale.then_some(self.join_reports.next_review)
     }
@@ -113,8 +113,8 @@ impl Joining {
         }
     }
 
-    /// If our operator has declined a request, tells these members, so that they can tell its
-    /// sender.
+    /// If our operator has declined a request to join, tells the members in `to`, so that they can
+    /// inform the applicant.
     pub(super) fn send_decline(
         &self,
         ctx: &mut EventContext,
@@ -152,7 +152,7 @@ impl Joining {
             (!(is_told && peer.masternode)).then_some((*id, peer.key?))
         });
         let (peers, keys): (Vec<PeerId>, Vec<PublicKey>) = waiting.unzip();
-        // While we lack sealed blocks, we would tell old news.
+        // While we lack sealed blocks, our reports would be out of date.
         if peers.is_empty() || replica.chain().is_behind() {
             return;
         }
@@ -222,8 +222,8 @@ impl Joining {
         if signing.is_blocked(replica) {
             return coming;
         }
-        // Blocks take one ballot of ours in a round, so what is not on that one follows in the
-        // next.
+        // The chain accepts one ballot of ours per round, so votes that are not on this round's
+        // ballot follow in the next round.
         if find(own, round).is_none() {
             let decisions = members.ballot().full_ballot(sealed, round, &replica.network);
             coming.push(PendingBallot { round: next_block, member: own, decisions });

@@ -21,7 +21,7 @@ use crate::types::key::PublicKey;
 use crate::types::network::Source;
 use crate::types::tx::Body;
 
-/// How many blocks one event reads at most.
+/// How many blocks one event searches for orders of cold keys at most.
 const STEP_BLOCKS: usize = 8;
 
 /// The cold keys that sealed records name, and how far those records have been read.
@@ -65,7 +65,8 @@ impl Members {
         record_index: &RecordIndex,
     ) {
         if self.cold_keys.read > record_index.end() {
-            // A checkpoint in the network file has taken seals back.
+            // A checkpoint in the network file has rolled back blocks that we had read, so we start
+            // over.
             self.cold_keys = ColdKeyReader::default();
         }
         for _ in 0..STEP_BLOCKS {
@@ -89,9 +90,9 @@ impl Members {
         reader.of_members = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
-    /// Lets our votes about a member follow its seat to a new key. Otherwise a member could shake
-    /// off the first votes against it with its cold key, again and again. Returns false while we
-    /// cannot tell yet, because orders are still being read.
+    /// Moves our votes about a member to its new key when its cold key has replaced the old one.
+    /// Otherwise a member could escape votes against it by changing keys. Returns false while
+    /// orders of cold keys are still being read.
     pub(super) fn follow_seats(
         &mut self,
         ctx: &mut EventContext,

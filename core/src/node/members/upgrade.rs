@@ -18,14 +18,15 @@ use crate::types::clock::{DAY_MS, Height, Monotonic, Now, Round};
 use crate::types::name::title;
 use crate::types::version::{FIRST_WITH_RULES_2, FIRST_WITH_SWITCH};
 
-/// How many of the members that have not updated yet a status names.
+/// A status names at most this many members that have not updated yet.
 const WAITED_FOR_SHOWN_MAX: usize = 16;
 
-/// How far a network of rules 2 is on its way to the switch.
+/// How far a network of rules 2 is on its way to the switch, which turns on the rules of release
+/// 0.3.0 (§22).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SwitchStatus {
-    /// Calls in blocks above this one run by the new rules. Null before the switch.
+    /// Calls in blocks above this height run by the new rules. Null before the switch.
     pub height: Option<Height>,
     /// Members that are not known to run a version with the switch: their names or addresses, at
     /// most 16.
@@ -36,7 +37,7 @@ pub struct SwitchStatus {
 }
 
 impl SwitchStatus {
-    /// Those who are waited for, as a list in a sentence.
+    /// The members that have not updated yet, formatted for use in a sentence.
     pub fn waited_for(&self) -> String {
         let SwitchStatus { waits_for, waits_for_count, voted, .. } = self.clone();
         UpgradeStatus { waits_for, waits_for_count, offered: false, voted }.waited_for()
@@ -44,7 +45,7 @@ impl SwitchStatus {
 }
 
 impl Members {
-    /// Our operator votes on rules 2, or on the switch if those hold already.
+    /// Records our operator's vote on rules 2, or on the switch (§22) if rules 2 hold already.
     pub(in crate::node) fn vote_on_upgrade(
         &mut self,
         ctx: &mut EventContext,
@@ -64,9 +65,9 @@ impl Members {
         Ok(())
     }
 
-    /// Finds out, once in a round, whether we vote for the switch by ourselves. A running network
-    /// waits until every member has had a day to roll its update back. A new one has nothing to go
-    /// back to, unless a friend with an older version is joining.
+    /// Decides, once in a round, whether this node votes for the switch without being told to. An
+    /// established network waits until every member has had a day to roll its update back. A newly
+    /// founded one does not wait, unless a node of an older version has connected.
     pub(super) fn check_switch_readiness(&mut self, replica: &Replica, now: Now, round: Round) {
         let sealed = replica.chain().sealed();
         let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);

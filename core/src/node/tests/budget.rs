@@ -12,11 +12,12 @@ use crate::types::hash::TxId;
 use crate::types::message::ByeReason;
 use crate::types::tx::{Body, Tx};
 
-/// The round in which the node runs: before it lie enough rounds for evidence of each.
+/// The round in which the node runs. It leaves enough earlier rounds to make many different pieces
+/// of evidence.
 const ROUND: u64 = 30;
 const PEER: PeerId = PeerId(9);
 
-/// A masternode that has remembered no signature, and what a peer sends it.
+/// A masternode with an empty signature cache, connected to one peer that the test plays.
 struct Fixture {
     builder: ChainBuilder,
     node: Node,
@@ -114,7 +115,8 @@ fn messages_with_many_signatures_are_taken_in_over_several_events() {
     assert!(test.most <= SIGNATURES_PER_EVENT_MAX as u64, "{}", test.most);
 }
 
-/// Each has another commitment and a good signature, and a block has room for one.
+/// Each variant of the heartbeat has a different commitment and a valid signature, but a block can
+/// take only one.
 #[test]
 fn masternode_that_delivers_endless_variants_of_its_heartbeat_is_closed() {
     let mut test = Fixture::new();
@@ -134,7 +136,8 @@ fn masternode_that_delivers_endless_variants_of_its_heartbeat_is_closed() {
     assert_eq!(test.closed, Some(ByeReason::Budget));
 }
 
-/// The same large message, as often as a question may name it: 45 KB for 2.
+/// Each request names one large message as often as it may, so 2 KB of request cause 45 KB of
+/// answer.
 #[test]
 fn masternode_that_asks_for_much_more_than_it_sends_is_closed() {
     let mut test = Fixture::new();

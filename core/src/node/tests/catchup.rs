@@ -1,4 +1,4 @@
-//! A node catches up through seals, with peers that serve, forge, lag, lack or leave.
+//! Tests that a node catches up through seals, also if peers lie, lag behind, lack blocks or leave.
 
 mod halt;
 mod liars;
@@ -24,7 +24,7 @@ use crate::types::network::Network;
 use crate::types::point::Point;
 
 const ALL: [u8; 5] = [1, 2, 3, 4, 5];
-/// From a question to its answer.
+/// The round-trip time between the node and a peer.
 const TRIP_MS: u64 = 50;
 
 fn network() -> Rc<Network> {
@@ -39,7 +39,7 @@ fn network() -> Rc<Network> {
     )
 }
 
-/// A chain whose rounds are sealed, but for the last ones.
+/// Builds a chain of `sealed` sealed rounds, followed by `unsealed` rounds without a seal.
 fn single_node(sealed: u64, unsealed: u64) -> SingleNode {
     let mut single_node = SingleNode::new(network());
     for round in 1..=sealed {
@@ -52,10 +52,11 @@ fn single_node(sealed: u64, unsealed: u64) -> SingleNode {
     single_node
 }
 
-/// A peer, and what it does.
+/// A scripted peer that answers the node's sync requests.
 struct Server {
     single_node: SingleNode,
-    /// Its headers and bodies come from here instead.
+    /// If set, the peer serves headers and bodies from this chain instead of the one that it
+    /// announces.
     forged: Option<SingleNode>,
     tip: Option<Tip>,
     gone: bool,
@@ -115,16 +116,16 @@ struct World {
     closed: Vec<(PeerId, ByeReason)>,
     bodies: BTreeMap<Point, u32>,
     headers_wanted: u32,
-    /// Messages that it has told of.
+    /// The ids of the messages that the node has announced to peers.
     announced: BTreeSet<TxId>,
-    /// Second certificates that it has told of.
+    /// The conflicting certificates that the node has reported, by seal index.
     conflicts: Vec<(u64, Ruling)>,
 }
 
 fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
     let setup = Setup {
         network: builder.network.clone(),
-        // Nobody who is registered.
+        // This key is not registered, so the node is an observer.
         key: key(30),
         seed: Hash([1; 32]),
         built: Timestamp(0),
@@ -169,7 +170,7 @@ impl World {
         }
     }
 
-    /// Stops and starts again; the peers come back.
+    /// Restarts the node, and reconnects its peers.
     fn restart(&mut self) {
         self.builder.verifier = Verifier::default();
         self.node = open(&self.builder, &self.disk, at(&self.builder.network, self.ms));
@@ -235,7 +236,7 @@ impl World {
         }
     }
 
-    /// A founder connects and shows its tip.
+    /// Connects `server` with the key of founder `number`, and sends its tip.
     fn join(&mut self, number: u8, server: Server) -> PeerId {
         let peer = PeerId(u64::from(number));
         self.servers.insert(peer, server);
@@ -263,7 +264,7 @@ impl World {
         self.handle(Event::Disconnected { peer, fault: Fault::None });
     }
 
-    /// Lets time pass until something holds; whether it came to that.
+    /// Runs until `until` holds, for at most `most_ms`. Returns whether it holds.
     fn run(&mut self, most_ms: u64, until: impl Fn(&World) -> bool) -> bool {
         let end = self.ms + most_ms;
         while self.ms < end {
@@ -289,7 +290,7 @@ impl World {
         chain.tip().point == tip.point && chain.sealed().seal == tip.seal
     }
 
-    /// Why peers were closed, but for being late with a ping.
+    /// The peers that the node has disconnected and why, apart from time-outs.
     fn blamed(&self) -> Vec<(PeerId, ByeReason)> {
         let closed = self.closed.iter().copied();
         closed.filter(|(_, reason)| *reason != ByeReason::Timeout).collect()
@@ -315,7 +316,7 @@ fn newcomer_catches_up_through_thirty_seals() {
     assert!(world.bodies.values().all(|times| *times == 1), "nothing is fetched twice");
     assert_eq!(world.bodies.len(), 96);
     assert!(world.headers_wanted <= 3, "{} questions", world.headers_wanted);
-    // Below the seal hashes were enough; above it everything was looked at.
+    // Signatures of messages were verified only above the last seal. Below it, hashes were enough.
     let verifier = &world.builder.verifier;
     assert!(!check(&third, 88, verifier) && check(&third, 91, verifier));
     assert!(world.disk.entries == third.disk.entries, "the same records");
@@ -338,7 +339,7 @@ fn node_restarted_while_catching_up_continues_where_it_was() {
     assert_eq!((restarts, world.blamed()), (6, vec![]));
 }
 
-/// A chain with one seal far above genesis.
+/// Builds a chain whose only seal comes after `rounds` rounds.
 fn stalled(rounds: u64) -> SingleNode {
     let mut single_node = SingleNode::new(network());
     for round in 1..=rounds {
@@ -356,18 +357,18 @@ fn segment_longer_than_the_window_is_proven_from_its_end() {
     let server = Server::honest(stalled(800));
     let tip = server.tip();
     world.join(1, server);
-    // On the way the peer goes, and another takes its place.
+    // In the middle of the sync the peer leaves, and another one connects.
     assert!(world.run(20_000, |world| fixture::headers_ahead(world.node.replica.chain()) > 600));
     world.leave(PeerId(1));
     world.join(2, Server::honest(stalled(800)));
     assert!(world.run(60_000, |world| world.is_at(&tip)));
     assert_eq!(world.blamed(), []);
     assert_eq!(world.bodies.len(), 2_400);
-    // 2,400 headers are five batches, twice.
+    // The 2,400 headers make five batches, and each is fetched twice.
     assert!(world.headers_wanted <= 14, "{} questions", world.headers_wanted);
 }
 
-/// A chain that leaves the sealed one in its 20th round and is longer.
+/// Builds a longer, unsealed chain that forks from the sealed one in round 20.
 fn fork() -> SingleNode {
     let mut single_node = single_node(19, 0);
     for round in 20..60 {
@@ -381,7 +382,7 @@ fn peers_on_a_chain_that_conflicts_with_a_seal_are_ignored_and_not_banned() {
     let honest = single_node(30, 0);
     let mut world = World::new(honest.disk.clone());
     let tip = Server::honest(honest).tip();
-    // Longer ones, of peers that have not heard of the seals since the 19th round.
+    // Two peers have longer chains, and know no seal after round 19.
     let late = world.join(1, Server::honest(fork()));
     let mut heavier = Server::honest(fork());
     heavier.tip = Some(Tip { weight: 10_000, ..heavier.tip() });
@@ -390,7 +391,7 @@ fn peers_on_a_chain_that_conflicts_with_a_seal_are_ignored_and_not_banned() {
     world.run(30_000, |_| false);
     assert!(world.is_at(&tip));
     assert_eq!(world.blamed(), []);
-    // Their blocks as they come are ignored too.
+    // New blocks that these peers announce are ignored, too.
     let fork = fork();
     let now = at(&world.builder.network, world.ms);
     let (round, _) = world.builder.network.clock.at(now.wall).expect("after the origin");
@@ -402,8 +403,8 @@ fn peers_on_a_chain_that_conflicts_with_a_seal_are_ignored_and_not_banned() {
     assert_eq!(world.blamed(), []);
 }
 
-/// Two nodes that share five sealed rounds: in the round before this one the first sealed its own
-/// blocks, the other forged one with messages of two.
+/// Builds two nodes that share five sealed rounds and then fork. The first has sealed two more
+/// blocks, which are returned as well. The second has one unsealed block with two other messages.
 fn parted() -> (SingleNode, SingleNode, Vec<Block>) {
     let (mut one, mut other) = (single_node(5, 0), single_node(5, 0));
     let blocks = one.round(99_999, &[0, 1], &[1, 2]);
@@ -425,6 +426,6 @@ fn messages_of_a_fork_that_a_seal_ends_return_to_the_mempool_and_are_announced()
     assert_eq!(world.node.replica.chain().tip_count(), 1);
     let waiting: BTreeSet<TxId> = world.node.mempool(10).iter().map(|entry| entry.id).collect();
     assert_eq!(waiting.len(), 2, "{waiting:?}");
-    // Who was never on that fork may not know them.
+    // The messages are announced, because peers that were never on the fork may lack them.
     assert!(world.run(20_000, |world| world.announced == waiting));
 }

@@ -1,6 +1,6 @@
-//! A node that dies after each effect of the event in which it forges, and comes back in the same
-//! slot with other messages: it never shows a second block for that slot. The simulator tries this
-//! at random, here is each case.
+//! Crashes a node after each effect of the event in which it forges, and restarts it in the same
+//! slot with other messages. It must never send a second block for that slot. The simulator tries
+//! this at random, and this test tries every case.
 
 use super::*;
 use crate::contract::event::{Fault, Request, RequestId};
@@ -9,28 +9,28 @@ use crate::contract::tables::Table;
 use crate::types::sign::{BlockRecord, SignRecord};
 use crate::types::tx::{Body, Tx};
 
-/// What is on the disk of a node that comes back.
+/// Which database a node has when it restarts after the crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Database {
-    /// What it had written.
+    /// The database has all that the node wrote before the crash.
     Kept,
-    /// A copy from before the event. Who is there has not seen the block either: only the sign
-    /// state knows better.
+    /// Both nodes get their databases from before the event, so only the sign state knows of the
+    /// block.
     Restored,
 }
 
-/// How the slot ended.
+/// What the node did in its slot after the restart.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
-    /// Nothing was signed before the death: another block was forged.
+    /// No signature was recorded before the crash, so the node forged a different block.
     Another,
-    /// A block was signed and is gone: none was forged.
+    /// The signed block was lost, so the node refused to forge another.
     Refused,
-    /// The block was stored: it is shown again.
+    /// The block was stored before the crash, so the node sent that same block.
     Same,
 }
 
-/// Founders that do not run: their messages make the mempools.
+/// Founders without a node, whose heartbeats are in the mempool before and after the crash.
 const BEFORE: u8 = 3;
 const AFTER: u8 = 4;
 
@@ -53,7 +53,7 @@ impl World {
         self.deliver(index, Event::Request { id: RequestId(1), request });
     }
 
-    /// Whose messages wait at node 0.
+    /// The senders of the messages in the mempool of node 0.
     fn senders(&self) -> Vec<String> {
         self.nodes[0].mempool(100).into_iter().map(|entry| entry.sender).collect()
     }
@@ -62,8 +62,8 @@ impl World {
         self.network.address_of(&fixture::key(founder).public()).to_string()
     }
 
-    /// Node 0 forges, and is gone after so many effects of that event. What it signed, and how many
-    /// they are.
+    /// Lets node 0 forge, and crashes it after `count` effects. Returns the signed block, and how
+    /// many effects the event had in all.
     fn die_after(&mut self, count: usize) -> (BlockRecord, usize) {
         self.now_ms += 100;
         let now = self.now();
@@ -81,7 +81,7 @@ impl World {
         (signed, all)
     }
 
-    /// Node 0 starts again in the same slot, and a client gives it another message to forge with.
+    /// Restarts node 0 in the same slot, and submits a different message for its block.
     fn come_back(&mut self, round: Round) {
         self.now_ms += 300;
         self.down = None;
@@ -97,7 +97,8 @@ impl World {
     }
 }
 
-/// One death and what comes of it; nothing when the event has fewer effects.
+/// Runs one crash after `count` effects, and returns the outcome. `None` if the event has fewer
+/// effects.
 fn case(database: Database, count: usize) -> Option<Outcome> {
     let mut world = World::of(network(4), 2);
     let (round, slot) = world.own_slot();

@@ -1,5 +1,5 @@
-//! A node that may not sign, or has halted, or whose key is used elsewhere: it follows, and signs
-//! nothing.
+//! Tests that a node follows the chain but signs nothing if its sign state is unproven, if it has
+//! halted, or if its key is used elsewhere.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ use crate::types::tx::Tx;
 
 const ROUND_MS: u64 = 6 * SLOT_MS;
 
-/// Two nodes, the first with a sign state of this kind.
+/// Starts two nodes, of which node 0 has this protection state.
 fn world(protection: ProtectionState) -> World {
     let mut world = World::of(network(2), 2);
     world.disks[0].signed = SignState { protection, ..SignState::default() };
@@ -35,7 +35,7 @@ fn world(protection: ProtectionState) -> World {
     world
 }
 
-/// Who has signed what is on a disk: blocks, and messages in them.
+/// The keys that have signed the blocks and messages on a disk.
 fn signers(disk: &Disk) -> BTreeSet<PublicKey> {
     let values = |of| disk.entries.iter().filter(move |((table, _), _)| *table == of);
     let headers = values(Table::Headers).map(|(_, value)| {
@@ -89,14 +89,14 @@ fn node_signs_after_listening_and_does_not_listen_again_after_a_restart() {
         assert_eq!(signers(&world.disks[1]), both.into(), "{protection:?}");
         world.nodes[0] = world.open(0);
         assert!(world.nodes[0].status(world.now()).sign_state.proven);
-        // Without its vote there is no quorum.
+        // A quorum needs node 0, so a seal shows that it has voted.
         assert!(world.disks[0].signed.vote.is_some(), "it votes in the instance that was open");
         assert!(world.nodes[1].status(world.now()).seal.index > 0, "{protection:?}");
     }
 }
 
 impl World {
-    /// Node 0 starts again, and node 1 notices.
+    /// Restarts node 0, and tells node 1 that the connection has ended.
     fn restart(&mut self) {
         self.nodes[0] = self.open(0);
         self.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
@@ -131,12 +131,12 @@ fn sign_state_older_than_own_vote_in_the_newest_seal_is_noticed_at_start() {
 fn node_goes_on_after_waiting_though_a_second_node_had_contradicted_it() {
     let mut world = World::new(2);
     world.run_until(3 * ROUND_MS);
-    // The last block and vote on both disks now count as those of a second node: ours has signed
-    // others at their places.
+    // Change the sign state, so that the last block and vote on both disks seem to come from a
+    // second node with the same key.
     let signed = &mut world.disks[0].signed;
     signed.block.as_mut().expect("it forged").hash = BlockHash(Hash([9; 32]));
     signed.vote.as_mut().expect("it voted").value = Some(Hash([9; 32]));
-    // That node has ended, and the operator lets this one listen.
+    // The second node has stopped, and the operator tells node 0 to listen and then sign again.
     *signed = signed.waiting();
     world.restart();
     world.run_until(4 * ROUND_MS);
@@ -196,7 +196,7 @@ fn node_whose_key_signs_elsewhere_stops_after_all_is_on_disk() {
     assert_eq!(state.protection, ProtectionState::Unproven(UnprovenReason::Elsewhere));
     assert!(matches!(effects.last(), Some(Effect::Stop(StopReason::KeyElsewhere))), "{effects:?}");
     assert!(!world.nodes[0].status(world.now()).sign_state.proven);
-    // Should the shell go on all the same: there is no block of the slots to come.
+    // Even if the driver ignores `Stop`, the node signs nothing in the following slots.
     let forged = world.nodes[0].status(world.now()).duties.forged;
     for _ in 0..30 {
         world.now_ms += SLOT_MS / 2;
@@ -215,13 +215,14 @@ fn node_whose_key_signs_elsewhere_stops_after_all_is_on_disk() {
     assert_eq!(world.nodes[0].status(world.now()).duties.forged, forged);
 }
 
-/// What node 0 does that hears of a block from somebody who has just connected.
+/// Connects a new peer that announces this block, and returns the effects of node 0.
 fn hear(world: &mut World, header: SignedHeader) -> Vec<Effect> {
     greet(world, 9, 3);
     say(world, 9, Message::NewBlock { header, ids: vec![] })
 }
 
-/// Somebody connects to node 0: a founder, or an observer with any other number.
+/// Connects a peer with the fixture's key `number` to node 0. A key that is no founder's makes it
+/// an observer.
 fn greet(world: &mut World, peer: u64, number: u8) {
     let (peer, dialled, channel) = (PeerId(peer), false, Hash([7; 32]));
     let endpoint = Endpoint { port: 9, ..fixture::endpoint(2) };
@@ -233,7 +234,7 @@ fn greet(world: &mut World, peer: u64, number: u8) {
     let _ = say(world, peer.0, Message::Hello(hello));
 }
 
-/// What node 0 does about a message.
+/// Delivers a peer's message to node 0, and returns the effects.
 fn say(world: &mut World, peer: u64, message: Message) -> Vec<Effect> {
     let bytes = u32::try_from(message.to_frame().len()).expect("short");
     let event = Event::Received { peer: PeerId(peer), message: Rc::new(message), bytes };
@@ -241,7 +242,7 @@ fn say(world: &mut World, peer: u64, message: Message) -> Vec<Effect> {
     world.nodes[0].handle(now, event, &world.disks[0])
 }
 
-/// Who is closed, and why.
+/// The connections that these effects close, each with the reason.
 fn closed(effects: &[Effect]) -> Vec<(PeerId, ByeReason)> {
     let closed = effects.iter().filter_map(|effect| {
         if let Effect::Close { peer, reason } = effect { Some((*peer, *reason)) } else { None }
@@ -264,13 +265,15 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
     };
     let mut forged = sign(90, Some(hash), &key);
     forged.signature.0[5] ^= 1;
-    // An observer and a masternode, whom nobody else of the node would listen to, or would.
+    // Both an observer and a masternode are banned, although votes of observers are otherwise
+    // ignored.
     for (peer, number) in [(9, 77), (10, 2)] {
         greet(&mut world, peer, number);
         let effects = say(&mut world, peer, Message::Votes(vec![forged; 256]));
         assert_eq!(closed(&effects), [(PeerId(peer), ByeReason::Invalid)]);
     }
-    // Of a quorum nobody knows by whose voters it is one.
+    // A bad signature in a quorum is not punished, because the peer may have a different list of
+    // voters.
     greet(&mut world, 11, 78);
     let electorate = world.nodes[0].replica.blocks.certificates().electorate().clone();
     let prepared = |world: &mut World, view: u32, is_good: bool| {
@@ -297,7 +300,7 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
     assert!(!seen(&world).proven, "from others it would be heard");
 }
 
-/// Node 0 halts, for a reason made up.
+/// Halts node 0 with a made-up reason.
 fn halt_first(world: &mut World) {
     let checkpoint = Checkpoint { round: Round(0), ..fixture::checkpoint(1, 1) };
     let certificate = Box::new(Quorum::new(checkpoint, 0, &[]));
@@ -332,7 +335,7 @@ fn halted_node_does_not_vote() {
     assert_eq!(status.seal.index, 1, "without it there is no quorum");
     let open = status.seal.open.expect("the other one waits");
     assert_eq!((open.index, open.late, open.missing_count), (2, true, 1));
-    // When it is cleared it goes on where it was.
+    // Once the halt is cleared, the node votes again.
     world.disks[0].write(halt::clear());
     world.restart();
     world.run_until(5 * ROUND_MS);
@@ -367,7 +370,7 @@ fn halted_node_does_not_forge_until_the_halt_is_cleared() {
     assert!(world.nodes[0].status(world.now()).tip.point.height > height);
 }
 
-/// Node 0 alone, with a clock of its own.
+/// Runs node 0 alone, with a wall clock that the test can set.
 struct Clocked {
     world: World,
     wall: Timestamp,
@@ -390,7 +393,7 @@ impl Clocked {
         effects
     }
 
-    /// Until a moment before a round.
+    /// Runs the node until just before `round` begins.
     fn run_until(&mut self, round: u64) {
         let end = self.world.network.clock.start_of(Round(round), Slot(0));
         while self.wall.plus(200) < end {
@@ -403,7 +406,7 @@ impl Clocked {
 #[test]
 fn heartbeat_that_we_sent_with_the_clock_ahead_is_not_taken_for_that_of_a_second_node() {
     for (restarts, loses_database) in [(false, false), (true, false), (true, true)] {
-        // It forges nothing without peers: its sign state says nothing of the rounds to come.
+        // Without peers the node forges nothing, so its sign state gets no block of a future round.
         let (slot, slots) =
             (("slot_seconds = 180", "slot_seconds = 2"), ("slots = 19", "slots = 5"));
         let alone = ("forge_peers_min = 0", "forge_peers_min = 4");
@@ -413,7 +416,7 @@ fn heartbeat_that_we_sent_with_the_clock_ahead_is_not_taken_for_that_of_a_second
         world.nodes[0] = world.open(0);
         let (wall, mono) = (world.now().wall, world.now().mono);
         let mut it = Clocked { world, wall, mono };
-        // Three rounds by a clock that is ahead, then it is set right.
+        // Run with a clock that is ahead, and then set it back by about three rounds.
         it.run_until(14);
         let sent: Vec<Tx> =
             it.world.nodes[0].replica.blocks.mempool().candidates().map(|it| it.tx).collect();

@@ -1,6 +1,6 @@
-//! A member that contradicts itself: three nodes in a line, and a fourth founder, who talks to the
-//! one in the middle. What it has signed twice must become known to all, and must not hold anybody
-//! up.
+//! Tests with a member that signs twice. Three nodes are connected in a line, and the offender, a
+//! fourth founder, talks to the middle one. All must learn of the offence, and none may be held up
+//! by it.
 
 use super::*;
 use crate::contract::discovery::DialFailure;
@@ -28,7 +28,7 @@ struct Line {
     nodes: Vec<Node>,
     disks: Vec<Disk>,
     now_ms: u64,
-    /// What the middle has sent to the end.
+    /// The messages that the middle node has sent to the end node.
     sent: Vec<Message>,
 }
 
@@ -71,7 +71,8 @@ impl Line {
         self.say_to(index, Message::Hello(hello));
     }
 
-    /// Runs into the offender's first slot. Returns so many blocks for it, the best first.
+    /// Runs until a slot of the offender has begun, and returns `count` different blocks for it,
+    /// the best first.
     fn blocks_of_offender(&mut self, count: u64) -> Vec<SignedHeader> {
         let offender = self.network.address_of(&fixture::key(OFFENDER).public());
         let slots = (0..3).flat_map(|round| (1..5).map(move |slot| (Round(round), Slot(slot))));
@@ -93,7 +94,7 @@ impl Line {
         Now { wall: Timestamp(self.now_ms), mono, synchronised: true }
     }
 
-    /// The offender says something to the middle.
+    /// Delivers a message from the offender to the middle node.
     fn say(&mut self, message: Message) {
         self.say_to(MIDDLE, message);
     }
@@ -114,7 +115,8 @@ impl Line {
         }
     }
 
-    /// Does what a node wants done. Each calls its neighbours by their places, from 1.
+    /// Carries out a node's effect, and returns the resulting events. A neighbour's peer id is its
+    /// index plus one.
     fn perform(&mut self, index: usize, effect: Effect) -> Vec<(usize, Event)> {
         let name = |index: usize| PeerId(index as u64 + 1);
         match effect {
@@ -153,7 +155,7 @@ impl Line {
                     (index + 1, connected(index, far, false)),
                 ];
             }
-            // It answers no ping.
+            // The offender answers no ping, so its connection may be closed.
             Effect::Close { peer: STRANGER, .. } => {}
             Effect::Close { .. } | Effect::Stop(_) => panic!("no reason to close: {effect:?}"),
             Effect::Resolve { .. } | Effect::Reply { .. } | Effect::Note(_) => {}
@@ -182,7 +184,8 @@ impl Line {
         evidence.into_iter().map(|it| (it.kind, it.in_chain)).collect()
     }
 
-    /// The end knows of it at once, then the chain, and then it is in a seal.
+    /// Asserts that all nodes have the evidence now, and that within three rounds it is in the
+    /// chain and a penalty is sealed.
     fn ends_in_a_penalty(&mut self, kind: OffenceKind) {
         for index in [0, MIDDLE, END] {
             assert_eq!(self.evidence(index), [(kind, false)], "node {index}");
@@ -200,7 +203,7 @@ impl Line {
     }
 }
 
-/// Announces a block without messages.
+/// The message that announces an empty block.
 fn announcement(header: &SignedHeader) -> Message {
     Message::NewBlock { header: header.clone(), ids: Vec::new() }
 }
@@ -244,8 +247,8 @@ fn second_block_of_a_slot_reaches_a_node_that_saw_only_the_first() {
     line.ends_in_a_penalty(OffenceKind::Blocks { round });
 }
 
-/// The ends are given two headers whose messages never come, and so have no room for the real
-/// block, which the middle follows.
+/// The outer nodes get two headers whose messages never come. So they have no room for the real
+/// block of that slot, which the middle node follows.
 #[test]
 fn juror_cannot_stop_the_network_by_giving_nodes_different_blocks_for_its_slot() {
     let mut line = Line::new();
@@ -265,7 +268,7 @@ fn juror_cannot_stop_the_network_by_giving_nodes_different_blocks_for_its_slot()
     line.ends_in_a_penalty(OffenceKind::Blocks { round: real.header.round });
 }
 
-/// Otherwise one slot would be enough to fill a disk.
+/// If surplus blocks were stored, a juror could fill a disk with blocks for one slot.
 #[test]
 fn surplus_block_is_not_stored_just_because_sync_has_taken_its_header() {
     let mut line = Line::new();
@@ -284,7 +287,7 @@ fn surplus_block_is_not_stored_just_because_sync_has_taken_its_header() {
     assert_eq!(blocks.iter().map(stored).collect::<Vec<_>>(), [true, true, false].map(Some));
 }
 
-/// A member that says ever new things of itself must not make honest nodes close each other for
+/// A member that keeps sending new life signs must not make honest nodes disconnect each other for
 /// flooding.
 #[test]
 fn few_of_many_backdated_life_signs_are_passed_on() {

@@ -1,4 +1,4 @@
-//! Whether a node that runs gives `monitor/health.rs` the right facts.
+//! Tests that a running node gives `monitor/health.rs` the right facts.
 
 use super::{SLOT_MS, World};
 use crate::monitor::health::{Health, judge, why_unsigned};

@@ -28,7 +28,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Founder 1 in the first slot, connected to founder 4.
+    /// Starts the node of founder 1 in the first slot, connected to founder 4.
     fn new() -> Fixture {
         let builder = ChainBuilder::new(network(4));
         let wall = builder.network.clock.origin.plus(SLOT_MS / 2);
@@ -55,7 +55,7 @@ impl Fixture {
         test
     }
 
-    /// What a founder hears upon what it says.
+    /// Delivers a founder's message to the node, and returns what the node sends to that founder.
     fn say(&mut self, founder: u8, message: Message) -> Vec<Message> {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         let (peer, message) = (PeerId(founder.into()), Rc::new(message));
@@ -94,7 +94,7 @@ impl Fixture {
         self.say(founder, Message::Hello(hello));
     }
 
-    /// More than two thirds have prepared this block for the first seal, in its first view.
+    /// Makes a prepare quorum for this block, in the first view of the first seal.
     fn prepared(&self, block: &Block) -> Quorum {
         let header = &block.header.header;
         let checkpoint = Checkpoint {
@@ -151,7 +151,7 @@ impl Fixture {
         }
     }
 
-    /// Makes a fork of so many blocks that the node has never seen, and lets the node follow a
+    /// Returns a fork of `length` blocks that the node has never seen, and lets the node follow a
     /// better chain.
     fn miss_a_fork(&mut self, length: usize) -> Vec<Block> {
         let slots = self.slots(length + 10);
@@ -215,8 +215,8 @@ fn answer(fork: &[Block], question: &Message) -> Option<Message> {
     Some(Message::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
 }
 
-/// Two voters are locked on the last block of a long fork. Suppose that the third never got that
-/// block, and sealing would stop.
+/// If two voters are locked on the last block of a long fork, sealing stops unless the third can
+/// fetch that block.
 #[test]
 fn prepared_block_is_fetched_with_a_fork_of_any_length() {
     for length in [1, ANCESTORS_MAX, 2 * ANCESTORS_MAX + 5] {
@@ -261,8 +261,8 @@ fn prepared_block_is_asked_for_again_after_silence_and_after_gone() {
     assert_eq!(answers, 3);
 }
 
-/// The limit of two blocks for a slot does not apply to these answers. If we took any header in
-/// them, a hostile juror could fill our disk with its blocks.
+/// The limit of two blocks for a slot does not apply to answers to `WantAncestors`. If we accepted
+/// any header in them, a hostile juror could fill our disk with its blocks.
 #[test]
 fn headers_that_do_not_lead_to_the_prepared_block_are_refused() {
     for lie in 0..4 {

@@ -1,4 +1,4 @@
-//! Seals by whole nodes.
+//! Tests how whole nodes seal rounds, also when a voter is absent or crashes.
 
 use super::*;
 use crate::contract::event::Fault;
@@ -89,15 +89,15 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     let entered = &world.entered;
     assert!(entered.iter().any(|(index, view)| *index > 1 && *view == 1), "{entered:?}");
     assert!(entered.iter().all(|(_, view)| *view > 0), "the first is no news: {entered:?}");
-    // One after the other, and none twice.
+    // The views are reported in order, and none twice.
     assert!(entered.is_sorted_by(|a, b| a < b), "{entered:?}");
     for (index, view) in entered.iter().filter(|(_, view)| *view > 1) {
         assert!(entered.contains(&(*index, view - 1)), "{entered:?}");
     }
 }
 
-/// Node 0 dies in the event of a vote of its in round 0, after so many of its effects, and comes
-/// back later. Whether it came to that.
+/// Crashes node 0 after `effects` effects of its `vote`-th vote, restarts it, and checks that it
+/// never votes twice. Returns false if that crash point was never reached.
 fn dies_voting(vote: usize, effects: usize, away_ms: u64) -> bool {
     let mut world = World::new(2);
     world.run_until(5 * SLOT_MS - 100);
@@ -125,7 +125,7 @@ fn dies_voting(vote: usize, effects: usize, away_ms: u64) -> bool {
 
 #[test]
 fn crash_after_any_effect_of_voting_leads_to_no_second_vote() {
-    // Back within the view, after some views, and when there is more to be sealed than before.
+    // The node returns within the same view, after some views, or a whole round later.
     for away_ms in [500, 1_500, 6 * SLOT_MS] {
         let mut votes = 0;
         while dies_voting(votes + 1, 0, away_ms) {

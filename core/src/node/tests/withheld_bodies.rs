@@ -11,7 +11,8 @@ use crate::fixture::{self, ChainBuilder};
 use crate::types::sign::ProtectionState;
 
 const OUTAGE_MS: u64 = 600 * SLOT_MS;
-/// So many headers outweigh all that the honest nodes forge during the attack.
+/// How many headers the attacker starts with. They outweigh all that the honest nodes forge during
+/// the attack.
 const HEAD_START: usize = 200;
 const ATTACK_SECONDS: usize = 90;
 

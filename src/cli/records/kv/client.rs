@@ -1,4 +1,4 @@
-//! Asks the routes below `/v1/kv`, of a node or a gateway.
+//! The client with which the `kv` commands call the routes below `/v1/kv` of a node or a gateway.
 
 use std::path::Path;
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl Client {
         Ok(Client { api: Api::choose(api, config)?.waiting(TIMEOUT), space })
     }
 
-    /// Sends a GET whose query has those options that have a value.
+    /// Sends a GET with `options` as its query, leaving out those that are `None`.
     pub(crate) fn get(
         &self,
         route: &str,
@@ -66,7 +66,7 @@ fn add_token_advice(failure: Failure) -> Failure {
     }
 }
 
-/// The bytes in the field `name` of an answer, or else decoded from `name_base64`.
+/// The bytes of a JSON object's field `name`, or else those decoded from its field `{name}_base64`.
 pub(crate) fn field_bytes(object: &Value, name: &str) -> Vec<u8> {
     let coded = || Base64::decode_to_vec(object[format!("{name}_base64")].as_str()?, None).ok();
     object[name].as_str().map(Vec::from).or_else(coded).unwrap_or_default()

@@ -1,4 +1,5 @@
-//! `kv serve`: runs a key space of the store. A node runs this as its child for the default one.
+//! `kv serve`: runs a key space of the store. A node starts this command as a child process for the
+//! default key space.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -42,8 +43,8 @@ pub(crate) struct Serve {
 }
 
 impl Serve {
-    /// Runs the key space until it stops or the process is killed. Neither loses anything: the
-    /// calls are in the chain.
+    /// Runs the key space until it stops or the process is killed. Nothing is lost in either case,
+    /// because the calls are in the chain.
     pub(crate) fn run(self) -> Outcome {
         let at =
             value::etcd(&self.listen).map_err(|why| Failure::usage(format!("--listen: {why}")))?;
@@ -51,7 +52,7 @@ impl Serve {
         parent::exit_with_parent(&layers)?;
         let config = layers.validate()?;
         start_log(config.log)?;
-        // Where memory runs out, the kernel shall end this process and not the node.
+        // If memory runs out, the kernel should kill this process rather than the node.
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
         let status = Api::choose(Some(&config.api_socket), None)?.status();
         let status = status.map_err(|it| {
@@ -103,8 +104,8 @@ impl Serve {
     }
 }
 
-/// Ends at SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was closed
-/// and has not crashed.
+/// Waits for SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was
+/// closed and has not crashed.
 async fn asked_to_stop() -> Outcome {
     match Signals::new([Signal::Term, Signal::Int]) {
         Ok(mut signals) => _ = signals.next().await,
@@ -136,7 +137,7 @@ fn access(tokens: &Tokens, client: IpAddr, token: Option<&str>) -> Access {
     }
 }
 
-/// Hashes a name into a numeric id, as etcd has for clusters and members.
+/// Hashes a name into a numeric id of the kind that etcd uses for clusters and members.
 pub(crate) fn etcd_id(text: &str) -> u64 {
     u64::from_be_bytes(
         *hash("etcd", &[text.as_bytes()]).0.first_chunk().expect("a hash has 32 bytes"),

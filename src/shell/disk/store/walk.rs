@@ -91,7 +91,7 @@ impl<'a> PageWalk<'a> {
         self.walk_tree("tree", self.meta.main, |a, b| a.cmp(b), flaws, visit)
     }
 
-    /// Checks the tree of free pages, and returns how many are free. Call `records` first.
+    /// Checks the tree of free pages, and returns how many are free. Call `visit_records` first.
     pub(super) fn free_pages(&mut self, flaws: &mut Flaws) -> io::Result<usize> {
         const NAME: &str = "free pages";
         let by_number = |a: &[u8], b: &[u8]| pages::transaction(a).cmp(&pages::transaction(b));

@@ -1,5 +1,4 @@
-//! A node that learns what it must not go on from, in each of the ways there are, and of what it
-//! must only keep.
+//! Tests each conflict that must halt a node, and those that it must only record.
 
 use super::*;
 use crate::contract::event_context::EventContext;
@@ -13,7 +12,7 @@ use crate::types::network::Listed;
 use crate::types::seal::Seal;
 
 impl World {
-    /// Something is done to the node, as an event would.
+    /// Runs `act` on the node as if it were an event, and carries out the effects.
     fn act<T>(&mut self, act: impl FnOnce(&mut Node, &mut EventContext) -> T) -> T {
         let before = self.disk.clone();
         let now = at(&self.builder.network, self.ms);
@@ -29,7 +28,8 @@ impl World {
         done
     }
 
-    /// Lets it halt, and looks whether it says so, now and after a restart.
+    /// Runs until the node halts, asserts that it still reports the halt after a restart, and
+    /// returns the reason.
     fn halts(&mut self, code: &str, index: u64) -> HaltReason {
         assert!(self.run(20_000, |world| world.node.halted().is_some()), "{code}");
         assert_eq!(self.blamed(), []);
@@ -45,8 +45,8 @@ impl World {
         record.reason
     }
 
-    /// A second certificate is kept, shown, and told of once, over a restart; and nothing else
-    /// comes of it.
+    /// Asserts that a conflicting certificate was stored and reported once, that the status shows
+    /// it also after a restart, and that the node has not halted.
     fn keeps(&mut self, held: Checkpoint, other: &Seal, ruling: Ruling) {
         let certificate = other.certificate.clone();
         let index = certificate.checkpoint.index;
@@ -75,13 +75,13 @@ fn two_on_one_chain() -> (SingleNode, SingleNode) {
     (one, other)
 }
 
-/// The seal that all voters make of whatever checkpoint.
+/// Makes a seal that all voters have signed, for any checkpoint, valid or not.
 fn sealed(single_node: &SingleNode, checkpoint: Checkpoint) -> Seal {
     let electorate = single_node.certificates.electorate();
     single_node.builder.seal(single_node.certificates.last(), electorate, checkpoint, (&[], &[]))
 }
 
-/// The network with a checkpoint listed.
+/// The test network, with this checkpoint listed in its network file.
 fn listing(checkpoint: Checkpoint) -> Rc<Network> {
     let mut network = Network::clone(&network());
     network.checkpoints = vec![Listed::new(checkpoint)];
@@ -93,7 +93,7 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     let (mut one, mut other, blocks) = parted();
     let theirs = *one.certificates.last();
     let ours = other.seal();
-    // The other half has gone on.
+    // The other side of the split has sealed one more round.
     one.round(100_000, &[0], &ALL);
     one.seal();
     let mut world = World::new(other.disk);
@@ -101,12 +101,12 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     let reason = world.halts("certificates", 6);
     let HaltReason::Certificates { held, other } = reason else { panic!("{reason:?}") };
     assert_eq!((&*held, other.checkpoint), (&ours.certificate, theirs));
-    // The other one does not replace ours.
+    // The conflicting seal does not replace ours.
     assert_eq!(world.node.replica.chain().sealed().checkpoint, ours.certificate.checkpoint);
     assert!(!world.node.replica.chain().knows(&blocks[0].header.point(), &world.disk));
     let mut again = SingleNode::on(network(), world.disk.clone()).expect("whole");
     assert_eq!(again.certify(&ours), AddSealResult::Known);
-    // Who has signed both is known, and that there are two is said once.
+    // The node has evidence against all who signed both seals, and reports the conflict only once.
     world.run(60_000, |_| false);
     let status = world.node.status(at(&network(), world.ms));
     assert!(status.evidence.iter().all(|it| it.kind == OffenceKind::Votes { index: 6 }));
@@ -146,7 +146,7 @@ fn sealed_state_that_differs_from_ours_halts_the_node() {
 #[test]
 fn sealed_block_that_our_rules_refuse_halts_the_node() {
     let (mut one, other) = two_on_one_chain();
-    // A body that repeats what the chain holds already.
+    // The bad block repeats a message that its parent holds already.
     let again = one.heartbeat(&key(1), Round(7));
     let first = one.forge((Round(7), Slot(1)), vec![again.clone()], 1);
     let bad = one.forge((Round(7), Slot(2)), vec![again], 1);
@@ -202,7 +202,7 @@ fn seal_whose_block_is_lost_gives_way_to_a_listed_checkpoint() {
     let (one, mut other, _) = parted();
     let listed = *one.certificates.last();
     other.seal();
-    // An older database, into which somebody has sent the certificate of the lost block.
+    // Take an older database, and add the certificate of the lost block to it.
     let mut disk = single_node(5, 0).disk;
     let lost = (Table::Seals, tables::index_key(listed.index));
     disk.entries.insert(lost.clone(), other.disk.entries[&lost].clone());

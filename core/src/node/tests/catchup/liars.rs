@@ -1,4 +1,4 @@
-//! Peers whose answers are not what their tips have promised.
+//! Tests sync with peers whose answers do not match the tips that they have announced.
 
 use super::*;
 
@@ -10,7 +10,8 @@ fn peer_that_serves_another_chain_than_its_tip_is_banned() {
         let tip = forger.tip();
         let forger = world.join(1, forger);
         if moves {
-            // After it is asked for headers it shows another tip: it may have changed its chain.
+            // The peer announces another tip after the request for headers, so it may honestly have
+            // changed its chain.
             assert!(world.run(20_000, |world| world.headers_wanted > 0));
             let server = world.servers.get_mut(&forger).expect("there");
             server.tip = Some(Tip { point: fork().chain.tip().point, ..tip });
@@ -41,7 +42,7 @@ fn peer_with_unlinked_headers_is_banned_and_peer_without_headers_is_not() {
     };
     headers.remove(40);
     let silent = Tip { forger: None, ..server.tip() };
-    // Somebody who answers by hand.
+    // The test drops this peer's own answers, and sends the broken headers instead.
     world.servers.insert(PeerId(2), Server { gone: true, tip: Some(silent), ..server });
     world.greet(PeerId(2));
     assert!(world.run(20_000, |world| world.headers_wanted == 2));
@@ -69,7 +70,7 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     world.join(2, honest);
     assert!(world.run(60_000, |world| world.is_at(&goal)));
     assert_eq!(world.node.replica.blocks.certificates().last().index, 4);
-    // Whether it is asked for the blocks of the fourth is a matter of lot.
+    // The liar is blamed only if the node happens to ask it for the blocks of the fourth seal.
     let lies = [(PeerId(1), ByeReason::Promise)];
     assert!(world.blamed().iter().all(|blamed| lies.contains(blamed)), "{:?}", world.blamed());
 }

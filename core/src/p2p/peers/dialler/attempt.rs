@@ -53,7 +53,7 @@ pub(crate) struct DialHistory {
     pub dialled_at: Option<Monotonic>,
     /// The key of the node that last answered at this endpoint.
     pub answered_by: Option<PublicKey>,
-    /// How many more times in a row the key in `answered` has answered.
+    /// How many more times in a row the key in `answered_by` has answered.
     repeats: u32,
     /// How often we have dialled since the endpoint was last announced to us.
     pub dials: u32,
