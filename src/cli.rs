@@ -10,9 +10,9 @@ use std::ffi::OsString;
 
 use argh::{ArgsInfo, EarlyExit, FromArgs};
 
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::home;
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use command_line::CommandLine;
 use maintain::migrate;
 
@@ -104,7 +104,7 @@ enum Command {
 pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let arguments: Result<Vec<String>, OsString> = arguments.map(OsString::into_string).collect();
     let Ok(arguments) = arguments else {
-        note("hypernode: arguments are text in UTF-8");
+        print_stderr("hypernode: arguments are text in UTF-8");
         return Exit::Usage;
     };
     let arguments = expand_home(arguments);
@@ -118,7 +118,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     // The words are reordered only if argh does not accept them as typed.
     let parsed = parse(&words).or_else(|early| match early.status {
         Ok(()) if !line.has_help_as_argument() => Err(early),
-        Ok(()) | Err(()) => parse(&line.words()),
+        Ok(()) | Err(()) => parse(&line.words_in_argh_order()),
     });
     let mut out = Output::stdout();
     let (json, outcome) = match parsed {
@@ -140,7 +140,7 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
         return arguments;
     }
     let is_text = matches!(
-        CommandLine::read(Arguments::get_args_info(), &words).command()[..],
+        CommandLine::read(Arguments::get_args_info(), &words).command_words()[..],
         ["write"] | ["kv", _]
     );
     let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
@@ -158,8 +158,12 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
 }
 
 /// Prints the help, or reports a usage error, when argh has not returned a command.
-fn help_or_usage_error(early: &EarlyExit, line: &CommandLine<'_>, out: &mut Output) -> Outcome {
-    let (text, command) = (early.output.trim_end(), line.command());
+fn help_or_usage_error(
+    early: &EarlyExit,
+    line: &CommandLine<'_>,
+    out: &mut Output,
+) -> CommandResult {
+    let (text, command) = (early.output.trim_end(), line.command_words());
     if early.status.is_ok() {
         let text = if command.is_empty() { &tools::help::text() } else { text };
         return out.line(text).map(|()| Exit::Done);
@@ -211,13 +215,13 @@ fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
         let _ = out.line(failure.json()).and_then(|()| out.flush());
     } else {
         let _ = out.flush();
-        note(failure.line());
+        print_stderr(failure.line());
     }
     exit
 }
 
 /// A command that is ready to run.
-type Job = Box<dyn FnOnce(&mut Output) -> Outcome>;
+type Job = Box<dyn FnOnce(&mut Output) -> CommandResult>;
 
 impl Command {
     /// Returns whether the command prints JSON, for errors too, and the function that runs it.

@@ -47,7 +47,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::status::QuickSealStatus;
 use crate::contract::status::{RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Reader, Table};
@@ -55,7 +55,7 @@ use crate::finality::certificates::Certificates;
 use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::Peers;
 use crate::rules::names::Names;
-use crate::rules::pace::LATE_VIEW;
+use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
@@ -68,7 +68,7 @@ use crate::types::sign::{ProtectionState, SignState};
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 
 use open_instance::OpenInstance;
-use verification_queue::{Item, SignatureCheck, VerificationQueue};
+use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
 
 /// The parts of the node that consensus reads during an event.
 pub(crate) struct VoterInputs<'a> {
@@ -86,7 +86,7 @@ pub(crate) struct VoterInputs<'a> {
 
 /// A result of `Consensus::tick` on which the node has to act.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum ConsensusOutcome {
     /// More than two thirds have committed to one checkpoint, and these are their votes. The state
     /// after its block comes with them if we have computed it. This is reported after every event
     /// until the node has made a seal of it.
@@ -108,13 +108,13 @@ pub(crate) struct Consensus {
     verification_queue: VerificationQueue,
     /// Votes and proposals for an instance that is about to open here, and the indices for which
     /// they are kept. Quick seals follow each other faster than lost votes are repeated.
-    upcoming: VerificationQueue,
-    upcoming_indices: Range<u64>,
+    next_instance_queue: VerificationQueue,
+    next_instance_indices: Range<u64>,
     /// The last seal decided here: its index, and the milliseconds from the round's last forging
     /// slot until the decision.
-    last_delay: Option<(u64, u64)>,
+    last_decision_delay_ms: Option<(u64, u64)>,
     /// How many requests for votes we have answered. It rotates the votes of a truncated answer.
-    requests_served: usize,
+    vote_requests_served: usize,
     due: Monotonic,
 }
 
@@ -126,10 +126,10 @@ impl Consensus {
             key,
             open: None,
             verification_queue: VerificationQueue::default(),
-            upcoming: VerificationQueue::default(),
-            upcoming_indices: 0..0,
-            last_delay: None,
-            requests_served: 0,
+            next_instance_queue: VerificationQueue::default(),
+            next_instance_indices: 0..0,
+            last_decision_delay_ms: None,
+            vote_requests_served: 0,
             due: Monotonic(0),
         }
     }
@@ -143,10 +143,10 @@ impl Consensus {
     /// change nothing.
     pub(crate) fn handle_vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
         if self.open.as_ref().is_some_and(|open| open.is_vote_useful(now, vote)) {
-            self.verification_queue.push(from, Item::Vote(*vote));
+            self.verification_queue.push(from, ConsensusItem::Vote(*vote));
             self.wake();
-        } else if self.upcoming_indices.contains(&vote.index) {
-            self.upcoming.push(from, Item::Vote(*vote));
+        } else if self.next_instance_indices.contains(&vote.index) {
+            self.next_instance_queue.push(from, ConsensusItem::Vote(*vote));
         }
     }
 
@@ -154,19 +154,20 @@ impl Consensus {
     pub(crate) fn handle_proposal(&mut self, now: Monotonic, from: PeerId, proposal: &Proposal) {
         let is_useful = |open: &OpenInstance| open.is_proposal_useful(now, proposal, &self.network);
         if self.open.as_ref().is_some_and(is_useful) {
-            self.verification_queue.push(from, Item::Proposal(Box::new(proposal.clone())));
+            self.verification_queue.push(from, ConsensusItem::Proposal(Box::new(proposal.clone())));
             self.wake();
-        } else if self.upcoming_indices.contains(&proposal.vote.index)
+        } else if self.next_instance_indices.contains(&proposal.vote.index)
             && proposal.prepared.is_none()
         {
-            self.upcoming.push(from, Item::Proposal(Box::new(proposal.clone())));
+            self.next_instance_queue
+                .push(from, ConsensusItem::Proposal(Box::new(proposal.clone())));
         }
     }
 
     /// A peer has sent the highest prepare quorum that it knows.
     pub(crate) fn handle_prepare_quorum(&mut self, from: PeerId, quorum: &Quorum) {
         if self.open.as_ref().is_some_and(|open| open.is_quorum_newer(quorum)) {
-            self.verification_queue.push(from, Item::Prepared(Box::new(quorum.clone())));
+            self.verification_queue.push(from, ConsensusItem::Prepared(Box::new(quorum.clone())));
             self.wake();
         }
     }
@@ -184,29 +185,29 @@ impl Consensus {
         commits: &[u8],
     ) {
         let Some(open) = self.open.as_ref().filter(|open| open.index == index) else { return };
-        let mut votes = open.votes_lacking(view, prepares, commits);
+        let mut votes = open.votes_peer_lacks(view, prepares, commits);
         // Too many for one message. Each answer contains other votes than the one before: if
         // everybody got the same ones, these might weigh less than a third of all, which is not
         // enough to follow the others into a later view.
         if votes.len() > VOTES_MAX {
-            let start = self.requests_served.wrapping_mul(VOTES_MAX) % votes.len();
+            let start = self.vote_requests_served.wrapping_mul(VOTES_MAX) % votes.len();
             votes.rotate_left(start);
             votes.truncate(VOTES_MAX);
         }
-        self.requests_served = self.requests_served.wrapping_add(1);
+        self.vote_requests_served = self.vote_requests_served.wrapping_add(1);
         if !votes.is_empty() {
             ctx.out.send(to, Message::Votes(votes));
         }
         if let Some(proposal) = open.proposal().filter(|proposal| proposal.vote.view == view) {
             ctx.out.send(to, Message::Proposal(Box::new(proposal.clone())));
         }
-        if let Some(quorum) = open.prepared().filter(|quorum| quorum.view != view) {
+        if let Some(quorum) = open.highest_prepare_quorum().filter(|quorum| quorum.view != view) {
             ctx.out.send(to, Message::Prepared(Box::new(quorum.clone())));
         }
     }
 
     /// Sends our latest votes in the open instance to a member that has just connected.
-    pub(crate) fn greet(&self, ctx: &mut EventContext, peer: PeerId) {
+    pub(crate) fn send_latest_votes(&self, ctx: &mut EventContext, peer: PeerId) {
         if let Some(open) = &self.open {
             open.resend(ctx, vec![peer]);
         }
@@ -217,18 +218,19 @@ impl Consensus {
     /// quorum, since voters may be locked on it. A step comes with its proposer, who has the block.
     pub(crate) fn wanted_block(&self, chain: &Chain) -> Option<(Point, Option<PublicKey>)> {
         let open = self.open.as_ref()?;
-        let late = open
-            .proposal()
-            .filter(|it| it.vote.view >= LATE_VIEW && chain.rule_set().has_late_views());
-        let step = late.filter(|it| it.checkpoint.height == chain.adopted().height.next());
+        let late = open.proposal().filter(|it| {
+            it.vote.view >= FIRST_SINGLE_BLOCK_VIEW && chain.rule_set().late_views_seal_one_block()
+        });
+        let step =
+            late.filter(|it| it.checkpoint.height == chain.newest_adopted_seal().height.next());
         let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
-        step.or(open.prepared().map(|quorum| (quorum.checkpoint.point(), None)))
+        step.or(open.highest_prepare_quorum().map(|quorum| (quorum.checkpoint.point(), None)))
     }
 
     /// Drops the unverified votes and proposals of a peer that has disconnected.
-    pub(crate) fn disconnected(&mut self, peer: PeerId) {
+    pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
         self.verification_queue.remove_peer(peer);
-        self.upcoming.remove_peer(peer);
+        self.next_instance_queue.remove_peer(peer);
     }
 
     /// Does everything that has become possible in the open instance. Called after each event.
@@ -237,14 +239,14 @@ impl Consensus {
         ctx: &mut EventContext,
         inputs: &VoterInputs,
         signed: &mut SignState,
-    ) -> Vec<Outcome> {
+    ) -> Vec<ConsensusOutcome> {
         let mut outcomes = Vec::new();
-        self.reopen(ctx, inputs, signed);
+        self.open_or_close_instance(ctx, inputs, signed);
         let Some(open) = &mut self.open else {
             self.due = Monotonic(u64::MAX);
             return outcomes;
         };
-        let (most, now) = (ctx.budget.left_for(Consumer::Votes), ctx.now.mono);
+        let (most, now) = (ctx.budget.left_for(SignatureConsumer::Votes), ctx.now.mono);
         let mut left = most;
         loop {
             let is_vote_useful = |vote: &Vote| open.is_vote_useful(now, vote);
@@ -265,7 +267,14 @@ impl Consensus {
         ctx.budget.spend(most - left);
         open.advance(ctx, inputs, &mut outcomes);
         if inputs.may_sign && !ctx.out.writes_sign_state() {
-            open.sign_one(ctx, inputs, &self.key, &self.verifier, signed, &mut outcomes);
+            open.sign_and_send_next_vote(
+                ctx,
+                inputs,
+                &self.key,
+                &self.verifier,
+                signed,
+                &mut outcomes,
+            );
         }
         outcomes.extend(open.decided());
         open.resend_if_stalled(ctx, inputs);
@@ -286,13 +295,13 @@ impl Consensus {
 
     /// Records how long after the last forging slot of its round a seal was decided.
     pub(crate) fn record_decision(&mut self, index: u64, delay_ms: u64) {
-        self.last_delay = Some((index, delay_ms));
+        self.last_decision_delay_ms = Some((index, delay_ms));
         self.wake();
     }
 
     /// How long after its round a seal was decided, if it is the last one that was decided here.
     pub(crate) fn decision_delay_ms(&self, index: u64) -> Option<u64> {
-        self.last_delay.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
+        self.last_decision_delay_ms.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
     }
 
     /// Reports the newest seal and the progress of the voting on the next one.
@@ -311,16 +320,25 @@ impl Consensus {
                 .open
                 .as_ref()
                 .and_then(|open| open.status(now.mono, names, chain.rule_set())),
-            quick: Some(chain.adopted()).filter(|it| it.index > certified.index).map(|it| {
-                QuickSealStatus { index: it.index, height: it.height, time: it.vouched_time() }
-            }),
+            quick: Some(chain.newest_adopted_seal()).filter(|it| it.index > certified.index).map(
+                |it| QuickSealStatus {
+                    index: it.index,
+                    height: it.height,
+                    time: it.vouched_time(),
+                },
+            ),
         }
     }
 
     /// Opens the instance of the next seal when we have adopted the newest one, and closes it when
     /// that is no longer so. What we signed in it before a restart is taken into account.
-    fn reopen(&mut self, ctx: &mut EventContext, inputs: &VoterInputs, signed: &SignState) {
-        let index = inputs.chain.adopted().index + 1;
+    fn open_or_close_instance(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        signed: &SignState,
+    ) {
+        let index = inputs.chain.newest_adopted_seal().index + 1;
         let ready = !inputs.chain.awaits_seal();
         // Two changes of the sign state open the same instance anew. It may have become proven or
         // unproven, and with it we may vote or only look on. Or peers have shown us votes of ours
@@ -345,19 +363,20 @@ impl Consensus {
             OpenInstance::new(inputs.chain, electorate, own, signed.vote, ctx.now, &ctx.db)
         });
         let next = inputs.chain.certified_index() + 1;
-        let kept = if inputs.chain.is_paced() { next + u64::from(ready)..next + 2 } else { 0..0 };
-        if std::mem::replace(&mut self.upcoming_indices, kept.clone()) != kept {
-            self.replay_upcoming(ctx.now.mono);
+        let kept =
+            if inputs.chain.uses_quick_seals() { next + u64::from(ready)..next + 2 } else { 0..0 };
+        if std::mem::replace(&mut self.next_instance_indices, kept.clone()) != kept {
+            self.replay_buffered_messages(ctx.now.mono);
         }
     }
 
     /// Handles the messages that were buffered for later instances as if they had just arrived.
-    fn replay_upcoming(&mut self, now: Monotonic) {
-        for (from, item) in std::mem::take(&mut self.upcoming).into_items() {
+    fn replay_buffered_messages(&mut self, now: Monotonic) {
+        for (from, item) in std::mem::take(&mut self.next_instance_queue).into_items() {
             match item {
-                Item::Vote(vote) => self.handle_vote(now, from, &vote),
-                Item::Proposal(proposal) => self.handle_proposal(now, from, &proposal),
-                Item::Prepared(quorum) => self.handle_prepare_quorum(from, &quorum),
+                ConsensusItem::Vote(vote) => self.handle_vote(now, from, &vote),
+                ConsensusItem::Proposal(proposal) => self.handle_proposal(now, from, &proposal),
+                ConsensusItem::Prepared(quorum) => self.handle_prepare_quorum(from, &quorum),
             }
         }
     }

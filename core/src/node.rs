@@ -76,12 +76,12 @@ use signing::Signing;
 use storage::Storage;
 
 pub use members::SwitchStatus;
-pub use reach::{Reach, RelayedMember};
+pub use reach::{MemberConnectivity, RelayedMember};
 pub use setup::{OpenError, Setup};
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody
 /// has set it (§3).
-const WAKE_MS: u64 = 1_000;
+const CLOCK_CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// The deterministic core of a masternode.
 pub struct Node {
@@ -157,26 +157,27 @@ impl Node {
         let is_clock_steady = self.signing.check_clock(&mut ctx, &self.replica);
         if !is_clock_steady {
             // Our address record may have waited for a clock that we can trust.
-            self.connections.review_at_once();
+            self.connections.expedite_address_review();
         }
         let is_quiet = is_clock_steady && now.mono < self.quiet_until && requests.is_empty();
         if is_quiet && matches!(input, Input::Event(Event::Wake)) {
-            self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
+            self.next_wake = self.quiet_until.min(now.mono.plus(CLOCK_CHECK_INTERVAL_MS));
             return Vec::new();
         }
-        let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_state(now));
+        let before =
+            (is_quiet && self.is_fast_path_input(&input)).then(|| self.fast_path_fingerprint(now));
         let is_stopping = matches!(input, Input::Stopping);
         self.begin_round(&mut ctx);
         self.route(&mut ctx, input);
         for (id, request) in requests {
             self.route_client_request(&mut ctx, id, request);
         }
-        if before.is_some_and(|before| before == self.routine_state(now)) {
-            self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
+        if before.is_some_and(|before| before == self.fast_path_fingerprint(now)) {
+            self.next_wake = self.quiet_until.min(now.mono.plus(CLOCK_CHECK_INTERVAL_MS));
         } else if !is_stopping {
             self.settle(&mut ctx);
             self.quiet_until = self.due(now);
-            self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
+            self.next_wake = self.quiet_until.min(now.mono.plus(CLOCK_CHECK_INTERVAL_MS));
         }
         old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
         ctx.out.take_outputs(ctx.db.into_batch())
@@ -199,7 +200,7 @@ impl Node {
 
     /// Whether an input concerns only its connection, the voting or a fresh read. A vote of our own
     /// key is not routine, because it concerns double-sign protection, too.
-    fn is_routine(&self, input: &Input) -> bool {
+    fn is_fast_path_input(&self, input: &Input) -> bool {
         let Input::Event(Event::Received { message, .. }) = input else { return false };
         let is_vote = matches!(**message, Message::Vote(_) | Message::Proposal(_));
         matches!(**message, Message::Ping { .. } | Message::Pong { .. })
@@ -208,11 +209,11 @@ impl Node {
     }
 
     /// Everything that a routine input can change and that `settle` would have to react to.
-    fn routine_state(&self, now: Now) -> impl PartialEq + use<> {
+    fn fast_path_fingerprint(&self, now: Now) -> impl PartialEq + use<> {
         (
             self.replica.peers.change_marker(now),
             self.signing.consensus().due(),
-            *self.signing.signed(),
+            *self.signing.sign_state(),
             self.records.reads().due(),
         )
     }
@@ -228,14 +229,14 @@ impl Node {
         self.settle_duties(ctx);
         self.storage.settle(ctx, &mut self.replica, self.members.versions());
         self.records.settle_reads(ctx, &self.replica, &self.signing);
-        self.answer_request(ctx);
+        self.answer_next_request(ctx);
         self.settle_peers(ctx);
     }
 
     /// The earliest time at which a part has work.
     fn due(&self, now: Now) -> Monotonic {
         let replica = &self.replica;
-        let seals_wait_until = self.storage.seals_wait_until(replica, now);
+        let seals_wait_until = self.storage.seal_fetch_paused_until(replica, now);
         let parts = [
             Some(replica.blocks.due(now, seals_wait_until)),
             self.storage.due(replica, now.mono),
@@ -254,15 +255,15 @@ impl Node {
     /// Checks the headers and seals that peers have sent, and moves on to the best chain.
     fn settle_blocks(&mut self, ctx: &mut EventContext) {
         self.replica.blocks.check_headers(ctx, &mut self.replica.peers);
-        if self.storage.try_jump(ctx, &mut self.replica) {
-            self.signing.scan_adopted_seal(ctx, &self.replica);
+        if self.storage.try_jump_to_recent_seal(ctx, &mut self.replica) {
+            self.signing.find_own_vote_in_seal(ctx, &self.replica);
             self.on_seal_adopted(ctx);
             self.begin_round(ctx);
-            self.storage.announce_floor(ctx, &self.replica);
+            self.storage.announce_history_floor(ctx, &self.replica);
         }
         self.reserve.settle(ctx, &mut self.replica, self.storage.record_index());
         self.replica.blocks.check_seals(ctx, &mut self.replica.peers);
-        if self.storage.seals_wait_until(&self.replica, ctx.now).is_none() {
+        if self.storage.seal_fetch_paused_until(&self.replica, ctx.now).is_none() {
             self.replica.blocks.fetch_seals(ctx, &mut self.replica.peers);
         }
         self.signing.apply_certificates(ctx, &mut self.replica);
@@ -318,7 +319,7 @@ impl Node {
         }
         members.read_cold_orders(ctx, replica, storage.record_index());
         members.send_ballot(ctx, replica, storage, signing);
-        signing.vote(ctx, replica, monitoring.presence(), members.ledger());
+        signing.advance_consensus(ctx, replica, monitoring.presence(), members.ledger());
     }
 
     /// Sends peers what is new, opens and closes connections, and tells the parts which peers are
@@ -360,7 +361,7 @@ impl Node {
         // Greetings are repeated in each round, because a peer that is still catching up does not
         // know that we are a member, and ignores them.
         for member in self.replica.member_peers() {
-            self.introduce(ctx, member);
+            self.send_addresses_and_joins(ctx, member);
         }
         for member in self.replica.member_peers() {
             self.monitoring.greet(ctx, &self.replica, member.id);
@@ -388,17 +389,17 @@ impl Node {
     /// Tells a peer that has proven its key where our chain begins and ends, and which messages
     /// wait for a block. A member also gets addresses, our votes and a life sign.
     fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
-        ctx.out.send(peer, Message::Floor(self.storage.floor().height));
+        ctx.out.send(peer, Message::Floor(self.storage.history_floor().height));
         self.replica.blocks.greet(ctx, &self.replica.peers, peer);
         if let Some(member) = self.replica.peers.get(peer).filter(|peer| peer.masternode) {
-            self.introduce(ctx, member);
+            self.send_addresses_and_joins(ctx, member);
             self.signing.greet(ctx, peer);
             self.monitoring.greet(ctx, &self.replica, peer);
         }
     }
 
     /// Tells a member where the others listen, and who wants to join.
-    fn introduce(&self, ctx: &mut EventContext, member: &Peer) {
+    fn send_addresses_and_joins(&self, ctx: &mut EventContext, member: &Peer) {
         if self.replica.is_masternode() {
             self.connections.address_book().greet(ctx, member);
             if self.replica.network.source == Source::Members {

@@ -3,18 +3,19 @@
 //!
 //! A member is *up* while its node runs and its line works, and *down* otherwise. The limits:
 //!
-//! 1. No alert calls a member away that has been up for [`STALE_MS`], or back that has been down
-//!    for as long.
+//! 1. No alert calls a member away that has been up for [`DETECTION_DELAY_MS_MAX`], or back that
+//!    has been down for as long.
 //! 2. An outage is reported to the owner within [`ALERT_DEADLINE_MS`], if it lasts that long and
 //!    has a *witness*: a watcher of the member that was connected to it. Member and witness have
-//!    been up for [`SETTLED_MS`] before, and the witness stays up. So does the relay, if their
-//!    connection has one. A member that has said goodbye may be restarting, and gets [`RESTART_MS`]
-//!    more. There is one exception. If no open port stays up, a witness does not hear the earlier
-//!    watchers that it cannot reach directly, and cannot know whether they have sent an alert. If
-//!    one of them fails too, it gets [`UNHEARD_MS`] more for each.
+//!    been up for [`CONNECT_GRACE_MS`] before, and the witness stays up. So does the relay, if
+//!    their connection has one. A member that has said goodbye may be restarting, and gets
+//!    [`RESTART_GRACE_MS`] more. There is one exception. If no open port stays up, a witness does
+//!    not hear the earlier watchers that it cannot reach directly, and cannot know whether they
+//!    have sent an alert. If one of them fails too, it gets [`WAIT_PER_SILENT_WATCHER_MS`] more for
+//!    each.
 //! 3. An outage is reported only once, unless the second sender was down in between and could not
 //!    hear of the first alert.
-//! 4. When all have been up for [`SETTLED_MS`], no node calls itself cut off, every two are
+//! 4. When all have been up for [`CONNECT_GRACE_MS`], no node calls itself cut off, every two are
 //!    connected, and each has its watchers. So no outage escapes the second limit for lack of a
 //!    witness. `world/watch.rs` checks this one, since it looks into nodes.
 
@@ -25,16 +26,16 @@ use hypernode_core::types::watch::Occasion;
 use super::clock::Elapsed;
 
 /// How long the others may take to notice that a member is up again, or down again.
-const STALE_MS: u64 = 90_000;
+const DETECTION_DELAY_MS_MAX: u64 = 90_000;
 /// The longest time from the start of an outage until the member's owner is alerted.
 const ALERT_DEADLINE_MS: u64 = 180_000;
 /// How long members may take to connect and to choose their watchers.
-pub(crate) const SETTLED_MS: u64 = 180_000;
+pub(crate) const CONNECT_GRACE_MS: u64 = 180_000;
 /// How much longer the others wait for a member that has said goodbye.
-const RESTART_MS: u64 = 300_000;
+const RESTART_GRACE_MS: u64 = 300_000;
 /// How long a watcher waits for each earlier watcher that it cannot hear, before it sends the alert
 /// itself.
-const UNHEARD_MS: u64 = 30 * 60_000;
+const WAIT_PER_SILENT_WATCHER_MS: u64 = 30 * 60_000;
 
 /// A message that has reached an owner. Hosts are named by their numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,13 +47,13 @@ pub struct Mail {
     pub by: usize,
     /// The host whose owner received the message. It equals `about` or `by`.
     pub to: usize,
-    pub about: usize,
+    pub subject_host: usize,
     pub occasion: Occasion,
 }
 
 /// A watcher that is connected with the member that it watches.
 #[derive(Debug, Clone)]
-pub(crate) struct Witness {
+pub(crate) struct ConnectedWatcher {
     pub watcher: usize,
     pub relay: Option<usize>,
     /// The watchers that come before this one in the member's list, and that it can reach only
@@ -61,10 +62,10 @@ pub(crate) struct Witness {
 }
 
 /// When each member was really up or down, and the alerts that were sent about it.
-pub(crate) struct Alarms {
+pub(crate) struct AlertChecker {
     /// No alert is checked before this time, because other faults may separate members that are up.
-    checked_from: u64,
-    members: Vec<Member>,
+    checks_begin_at: u64,
+    members: Vec<MemberUptime>,
     pub mails: Vec<Mail>,
     /// The number of outages that were long enough and had a witness, so that an alert was
     /// required.
@@ -72,7 +73,7 @@ pub(crate) struct Alarms {
 }
 
 #[derive(Default)]
-struct Member {
+struct MemberUptime {
     /// When the member last came up. `None` while it is down.
     up_since: Option<u64>,
     /// The member's current outage, or its last one.
@@ -82,64 +83,65 @@ struct Member {
 #[derive(Default)]
 struct Outage {
     began: u64,
-    deadline: u64,
+    alert_deadline: u64,
     /// Empty once the deadline has been checked.
-    witnesses: Vec<Witness>,
+    witnesses: Vec<ConnectedWatcher>,
     /// The last alert about this outage that the member's owner received.
     last_alert: Option<Mail>,
 }
 
 impl fmt::Display for Mail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Mail { at, by, to, about, occasion } = *self;
+        let Mail { at, by, to, subject_host: about, occasion } = *self;
         let (at, says) = (Elapsed(at), occasion.name());
         write!(f, "{at} host {by} to the owner of host {to}: {says} {about}")
     }
 }
 
-impl Alarms {
+impl AlertChecker {
     /// Starts with all members down.
-    pub(crate) fn new(members: usize, checked_from: u64) -> Alarms {
-        let members = (0..members).map(|_| Member::default()).collect();
-        Alarms { checked_from, members, mails: Vec::new(), outages_checked: 0 }
+    pub(crate) fn new(members: usize, checks_begin_at: u64) -> AlertChecker {
+        let members = (0..members).map(|_| MemberUptime::default()).collect();
+        AlertChecker { checks_begin_at, members, mails: Vec::new(), outages_checked: 0 }
     }
 
-    pub(crate) fn came_up(&mut self, host: usize, now: u64) {
+    pub(crate) fn on_member_up(&mut self, host: usize, now: u64) {
         if let Some(member) = self.members.get_mut(host) {
             member.up_since.get_or_insert(now);
         }
     }
 
     /// Starts an outage of a member. If the member is already down, its current outage continues.
-    pub(crate) fn went_down(
+    pub(crate) fn on_member_down(
         &mut self,
         host: usize,
         now: u64,
         is_leaving: bool,
-        witnesses: Vec<Witness>,
+        witnesses: Vec<ConnectedWatcher>,
     ) {
-        let witnesses = if self.is_settled(host, now) { witnesses } else { Vec::new() };
+        let witnesses = if self.is_up_long_enough(host, now) { witnesses } else { Vec::new() };
         let Some(member) = self.members.get_mut(host) else { return };
         if member.up_since.take().is_some() {
-            let deadline = now + ALERT_DEADLINE_MS + if is_leaving { RESTART_MS } else { 0 };
-            member.outage = Outage { began: now, deadline, witnesses, last_alert: None };
+            let alert_deadline =
+                now + ALERT_DEADLINE_MS + if is_leaving { RESTART_GRACE_MS } else { 0 };
+            member.outage = Outage { began: now, alert_deadline, witnesses, last_alert: None };
         }
     }
 
     /// Whether all members have been up for long enough to have found each other.
-    pub(crate) fn are_all_settled(&self, now: u64) -> bool {
-        (0..self.members.len()).all(|host| self.is_settled(host, now))
+    pub(crate) fn are_all_up_long_enough(&self, now: u64) -> bool {
+        (0..self.members.len()).all(|host| self.is_up_long_enough(host, now))
     }
 
     /// Records an alert. Returns a violation if the alert is false or a duplicate.
     pub(crate) fn record_mail(&mut self, mail: Mail) -> Option<String> {
         self.mails.push(mail);
-        let Mail { at, by, to, about, occasion } = mail;
+        let Mail { at, by, to, subject_host: about, occasion } = mail;
         let member = &mut self.members[about];
         let is_alarm = occasion == Occasion::Away && to == about;
         let before = if is_alarm { member.outage.last_alert.replace(mail) } else { None };
         let since = member.up_since.unwrap_or(member.outage.began);
-        let is_stale = at >= since.max(self.checked_from) + STALE_MS;
+        let is_stale = at >= since.max(self.checks_begin_at) + DETECTION_DELAY_MS_MAX;
         let (says, state) = (occasion.name(), member.up_since.map_or("down", |_| "up"));
         if is_stale && (occasion == Occasion::Away) == member.up_since.is_some() {
             let seconds = (at - since) / 1000;
@@ -148,7 +150,7 @@ impl Alarms {
             ));
         }
         let began = member.outage.began;
-        let before = before.filter(|_| began >= self.checked_from)?;
+        let before = before.filter(|_| began >= self.checks_begin_at)?;
         (before.by == by || self.is_up_since(by, began)).then(|| {
             let (first, seconds) = (before.by, (at - before.at) / 1000);
             format!("told twice: tells the owner of host {to} what host {first} has told {seconds} s before")
@@ -163,15 +165,18 @@ impl Alarms {
         open_ports: &[usize],
     ) -> Option<String> {
         let member = &self.members[host];
-        let Outage { began, deadline, last_alert, .. } = member.outage;
-        if member.up_since.is_some() || now < deadline {
+        let Outage { began, alert_deadline, last_alert, .. } = member.outage;
+        if member.up_since.is_some() || now < alert_deadline {
             return None;
         }
-        let has_stayed = |host: &usize| self.is_settled(*host, began);
-        let is_due = |it: &&Witness| {
+        let has_stayed = |host: &usize| self.is_up_long_enough(*host, began);
+        let is_due = |it: &&ConnectedWatcher| {
             let may_wait = !it.unheard.iter().all(has_stayed) && !open_ports.iter().any(has_stayed);
-            let wait_ms = if may_wait { UNHEARD_MS * it.unheard.len() as u64 } else { 0 };
-            has_stayed(&it.watcher) && it.relay.iter().all(has_stayed) && now >= deadline + wait_ms
+            let wait_ms =
+                if may_wait { WAIT_PER_SILENT_WATCHER_MS * it.unheard.len() as u64 } else { 0 };
+            has_stayed(&it.watcher)
+                && it.relay.iter().all(has_stayed)
+                && now >= alert_deadline + wait_ms
         };
         let watcher = member.outage.witnesses.iter().find(is_due)?.watcher;
         self.members[host].outage.witnesses.clear();
@@ -182,9 +187,9 @@ impl Alarms {
         })
     }
 
-    /// Whether a member has been up without a break since at least `SETTLED_MS` before `at`.
-    fn is_settled(&self, host: usize, at: u64) -> bool {
-        let since = at.checked_sub(SETTLED_MS).filter(|since| *since >= self.checked_from);
+    /// Whether a member has been up without a break since at least `CONNECT_GRACE_MS` before `at`.
+    fn is_up_long_enough(&self, host: usize, at: u64) -> bool {
+        let since = at.checked_sub(CONNECT_GRACE_MS).filter(|since| *since >= self.checks_begin_at);
         since.is_some_and(|since| self.is_up_since(host, since))
     }
 
@@ -200,28 +205,30 @@ mod tests {
     const LOST_AT: u64 = 600_000;
 
     /// Host 0 has lost its power. Host 1 watches it, through the relay 2.
-    fn outage() -> Alarms {
-        let mut alarms = Alarms::new(4, 0);
-        (0..4).for_each(|host| alarms.came_up(host, 0));
-        alarms.went_down(
+    fn outage() -> AlertChecker {
+        let mut alarms = AlertChecker::new(4, 0);
+        (0..4).for_each(|host| alarms.on_member_up(host, 0));
+        alarms.on_member_down(
             0,
             LOST_AT,
             false,
-            vec![Witness { watcher: 1, relay: Some(2), unheard: Vec::new() }],
+            vec![ConnectedWatcher { watcher: 1, relay: Some(2), unheard: Vec::new() }],
         );
         alarms
     }
 
     fn mail(by: usize, after_ms: u64, occasion: Occasion) -> Mail {
-        Mail { at: LOST_AT + after_ms, by, to: 0, about: 0, occasion }
+        Mail { at: LOST_AT + after_ms, by, to: 0, subject_host: 0, occasion }
     }
 
     #[test]
     fn message_is_false_when_the_opposite_has_been_true_for_long() {
-        for (after_ms, is_false) in [(STALE_MS - 1, false), (STALE_MS, true)] {
+        for (after_ms, is_false) in
+            [(DETECTION_DELAY_MS_MAX - 1, false), (DETECTION_DELAY_MS_MAX, true)]
+        {
             let mut alarms = outage();
             assert_eq!(alarms.record_mail(mail(1, after_ms, Occasion::Back)).is_some(), is_false);
-            alarms.came_up(0, LOST_AT);
+            alarms.on_member_up(0, LOST_AT);
             assert_eq!(alarms.record_mail(mail(1, after_ms, Occasion::Away)).is_some(), is_false);
         }
     }
@@ -230,8 +237,8 @@ mod tests {
     fn outage_must_be_told_unless_the_witness_or_its_relay_fails_too() {
         for (fails, is_expected) in [(1, false), (2, false), (3, true)] {
             let mut alarms = outage();
-            alarms.went_down(fails, LOST_AT + 1, false, Vec::new());
-            alarms.came_up(fails, LOST_AT + 2);
+            alarms.on_member_down(fails, LOST_AT + 1, false, Vec::new());
+            alarms.on_member_up(fails, LOST_AT + 2);
             assert_eq!(alarms.check_deadline(0, LOST_AT + ALERT_DEADLINE_MS - 1, &[2]), None);
             assert_eq!(
                 alarms.check_deadline(0, LOST_AT + ALERT_DEADLINE_MS, &[2]).is_some(),

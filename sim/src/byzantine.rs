@@ -25,7 +25,7 @@ use hypernode_core::types::sign::SignRecord;
 use hypernode_core::types::tx::Tx;
 
 use super::faults::FaultKind;
-use super::forgery::{self, Forgery};
+use super::forgery::{self, BlockDefect};
 use super::participants::random_bytes;
 use super::script::HostView;
 
@@ -39,8 +39,8 @@ pub(crate) struct Byzantine {
     misbehaviours: BTreeSet<FaultKind>,
     voter: ByzantineVoter,
     /// The bodies of blocks that the wrapper has signed without the node's knowledge.
-    blocks: BTreeMap<Point, Vec<Tx>>,
-    messages: BTreeMap<TxId, Tx>,
+    fabricated_bodies: BTreeMap<Point, Vec<Tx>>,
+    fabricated_txs: BTreeMap<TxId, Tx>,
     /// Bodies that our node has just written.
     written_bodies: BTreeMap<Point, Vec<Tx>>,
     /// How each of the node's own blocks is sent. The choice is made once per block.
@@ -73,8 +73,8 @@ impl Byzantine {
             key,
             rng,
             misbehaviours: BTreeSet::new(),
-            blocks: BTreeMap::new(),
-            messages: BTreeMap::new(),
+            fabricated_bodies: BTreeMap::new(),
+            fabricated_txs: BTreeMap::new(),
             written_bodies: BTreeMap::new(),
             tactics: BTreeMap::new(),
             delayed: Vec::new(),
@@ -96,14 +96,14 @@ impl Byzantine {
 
     /// Handles an event in place of the node, if it concerns something that only the wrapper knows.
     /// Returns `None` if the node should handle it.
-    pub(crate) fn intercept(&mut self, event: &Event) -> Option<Vec<Effect>> {
+    pub(crate) fn intercept_event(&mut self, event: &Event) -> Option<Vec<Effect>> {
         let Event::Received { peer, message, .. } = event else { return None };
-        if self.voter.hides(message) {
+        if self.voter.hides_from_node(message) {
             return Some(Vec::new());
         }
         let answer = if let Message::WantBodies { request, points } = &**message {
-            let shared = |point: &Point| self.voter.coalition.body(point);
-            let mine = |point| self.blocks.get(point).cloned().or_else(|| shared(point));
+            let shared = |point: &Point| self.voter.coalition.hidden_body(point);
+            let mine = |point| self.fabricated_bodies.get(point).cloned().or_else(|| shared(point));
             let bodies: Vec<Vec<Tx>> = points.iter().map_while(mine).collect();
             if bodies.is_empty() {
                 let hidden = points.iter().any(|point| self.is_hidden(&point.hash));
@@ -111,7 +111,7 @@ impl Byzantine {
             }
             Message::Bodies { request: *request, bodies }
         } else if let Message::Want(ids) = &**message {
-            let mine = ids.iter().filter_map(|id| self.messages.get(id));
+            let mine = ids.iter().filter_map(|id| self.fabricated_txs.get(id));
             let mine: Vec<Tx> = mine.cloned().collect();
             if mine.is_empty() {
                 return None;
@@ -120,7 +120,7 @@ impl Byzantine {
         } else if let Message::NewBlock { header, .. } = &**message {
             // If the node saw a block that the wrapper has signed, it would conclude that its key
             // is in use elsewhere.
-            return self.blocks.contains_key(&header.point()).then(Vec::new);
+            return self.fabricated_bodies.contains_key(&header.point()).then(Vec::new);
         } else {
             return None;
         };
@@ -261,10 +261,11 @@ impl Byzantine {
         }
         let tactic = match misbehaviours.get(self.rng.index(misbehaviours.len().max(1))) {
             Some(FaultKind::TwoBlocks) => self
-                .forge_replacement(header, Forgery::SecondBlock, view)
+                .forge_replacement(header, BlockDefect::SecondBlock, view)
                 .map(BlockTactic::SecondBlock),
             Some(FaultKind::BadBlock) => {
-                let forgery = Forgery::OWN_SLOT[self.rng.index(Forgery::OWN_SLOT.len())];
+                let forgery =
+                    BlockDefect::FOR_OWN_SLOT[self.rng.index(BlockDefect::FOR_OWN_SLOT.len())];
                 self.forge_replacement(header, forgery, view).map(BlockTactic::Replaced)
             }
             Some(FaultKind::Withhold) => match self.rng.below(3) {
@@ -274,7 +275,7 @@ impl Byzantine {
                     Some(BlockTactic::Hidden { until: Some(view.time + wait) })
                 }
                 _ => self
-                    .forge_replacement(header, Forgery::MissingBody, view)
+                    .forge_replacement(header, BlockDefect::MissingBody, view)
                     .map(BlockTactic::Replaced),
             },
             _ => None,
@@ -300,7 +301,7 @@ impl Byzantine {
         };
         let ids = messages.iter().map(Tx::id).collect();
         let block = Rc::new(Message::NewBlock { header: header.clone(), ids });
-        self.voter.coalition.hide(block, point, messages);
+        self.voter.coalition.hide_block(block, point, messages);
         true
     }
 
@@ -308,21 +309,22 @@ impl Byzantine {
     fn forge_replacement(
         &mut self,
         header: &SignedHeader,
-        forgery: Forgery,
+        forgery: BlockDefect,
         view: &HostView,
     ) -> Option<Rc<Message>> {
         let point = header.point();
         let written_bodies = self.written_bodies.get(&point).cloned();
         let messages = written_bodies.or_else(|| tables::body(view.disk, &point))?;
         let block = Block { header: header.clone(), messages };
-        let block = forgery::forge(block, forgery, &self.key, view.participants, &mut self.rng);
-        Some(Rc::new(self.announce(block, forgery != Forgery::MissingBody)))
+        let block =
+            forgery::corrupt_block(block, forgery, &self.key, view.participants, &mut self.rng);
+        Some(Rc::new(self.announce(block, forgery != BlockDefect::MissingBody)))
     }
 
     fn announce(&mut self, block: Block, with_body: bool) -> Message {
         let ids = block.messages.iter().map(Tx::id).collect();
         if with_body {
-            self.blocks.insert(block.header.point(), block.messages);
+            self.fabricated_bodies.insert(block.header.point(), block.messages);
         }
         Message::NewBlock { header: block.header, ids }
     }
@@ -351,13 +353,13 @@ impl Byzantine {
         }
         let message = match self.rng.below(4) {
             0 | 1 => {
-                let block = forgery::out_of_turn(tip, &self.key, view);
+                let block = forgery::forge_out_of_turn(tip, &self.key, view);
                 block.map(|block| self.announce(block, true))
             }
             2 => {
-                let message = forgery::stray_message(&self.key, view, &mut self.rng);
+                let message = forgery::inadmissible_tx(&self.key, view, &mut self.rng);
                 let id = message.id();
-                self.messages.insert(id, message);
+                self.fabricated_txs.insert(id, message);
                 Some(Message::Have(vec![id]))
             }
             _ => Some(self.senseless_message()),

@@ -35,7 +35,7 @@ use super::participants::Participants;
 use chain::HeldBlocks;
 use seals::SealTracker;
 pub use votes::ByzantineVotes;
-use votes::Votes;
+use votes::VoteTracker;
 
 /// A run stops after this many violations, since the first ones show what is wrong.
 pub(crate) const VIOLATIONS_MAX: usize = 20;
@@ -67,7 +67,7 @@ pub(crate) struct SentTx {
 }
 
 /// The checks and what they remember.
-pub(crate) struct Checks {
+pub(crate) struct InvariantChecker {
     participants: Rc<Participants>,
     honest: BTreeSet<PublicKey>,
     registered: BTreeSet<PublicKey>,
@@ -75,21 +75,21 @@ pub(crate) struct Checks {
     pub violations: Vec<Violation>,
     /// The blocks of honest forgers that were sent, by forger and slot. Further blocks of a slot
     /// also have their height in the key.
-    signed: BTreeMap<(PublicKey, Round, Slot, Option<Height>), BlockHash>,
+    honest_blocks_by_slot: BTreeMap<(PublicKey, Round, Slot, Option<Height>), BlockHash>,
     /// The announced blocks that have been checked already.
     checked_blocks: BTreeSet<BlockHash>,
     /// Blocks that each host holds whole and may follow.
     held: Vec<HeldBlocks>,
     /// For each host, the stored blocks whose ancestors it does not all have yet.
-    waiting: Vec<BTreeSet<Point>>,
+    blocks_missing_ancestors: Vec<BTreeSet<Point>>,
     /// The end of each host's best chain.
     pub tips: Vec<Point>,
-    votes: Votes,
+    votes: VoteTracker,
     pub seals: SealTracker,
     /// The hosts that a scenario expects to halt.
-    pub may_halt: BTreeSet<usize>,
+    pub hosts_allowed_to_halt: BTreeSet<usize>,
     /// The hosts that a scenario expects to find their sign state unproven.
-    pub may_be_unproven: BTreeSet<usize>,
+    pub unproven_sign_state_hosts: BTreeSet<usize>,
     /// For each slot of each host: `None` if it forged a block, or else why it did not.
     pub duties: BTreeMap<(usize, Round, Slot), Option<MissReason>>,
     /// When each block was really forged. That is before its slot if the forger's clock was ahead.
@@ -99,7 +99,7 @@ pub(crate) struct Checks {
     pub signed_at: BTreeMap<(usize, Round, Slot), u64>,
     pub messages: BTreeMap<TxId, SentTx>,
     /// The sent transactions that hold test reports.
-    pub reports: Vec<Tx>,
+    pub test_report_txs: Vec<Tx>,
     /// How often hosts have refused a block, by the code of the reason.
     pub refused: BTreeMap<&'static str, u64>,
     /// How often a host has seen two blocks for one slot.
@@ -115,29 +115,29 @@ pub(crate) struct Checks {
     pub acked_writes: Vec<(usize, Round, String)>,
 }
 
-impl Checks {
-    pub(crate) fn new(participants: Rc<Participants>, hosts: &[Host]) -> Checks {
+impl InvariantChecker {
+    pub(crate) fn new(participants: Rc<Participants>, hosts: &[Host]) -> InvariantChecker {
         let oracle = Oracle::new(participants.network.clone(), participants.verifier.clone());
         let start = genesis(&participants.network);
-        Checks {
-            honest: hosts.iter().filter(|host| host.honest).map(Host::public).collect(),
+        InvariantChecker {
+            honest: hosts.iter().filter(|host| host.honest).map(Host::public_key).collect(),
             registered: participants.network.founders.iter().map(|it| it.public_key).collect(),
             oracle,
             violations: Vec::new(),
-            signed: BTreeMap::new(),
+            honest_blocks_by_slot: BTreeMap::new(),
             checked_blocks: BTreeSet::new(),
             held: hosts.iter().map(|_| HeldBlocks::new(start)).collect(),
-            waiting: vec![BTreeSet::new(); hosts.len()],
+            blocks_missing_ancestors: vec![BTreeSet::new(); hosts.len()],
             tips: vec![start; hosts.len()],
-            votes: Votes::default(),
+            votes: VoteTracker::default(),
             seals: SealTracker::default(),
-            may_halt: BTreeSet::new(),
-            may_be_unproven: BTreeSet::new(),
+            hosts_allowed_to_halt: BTreeSet::new(),
+            unproven_sign_state_hosts: BTreeSet::new(),
             duties: BTreeMap::new(),
             forged: BTreeMap::new(),
             signed_at: BTreeMap::new(),
             messages: BTreeMap::new(),
-            reports: Vec::new(),
+            test_report_txs: Vec::new(),
             refused: BTreeMap::new(),
             two_blocks: 0,
             jumps: 0,
@@ -150,7 +150,7 @@ impl Checks {
     }
 
     /// Stops treating this key as honest.
-    pub(crate) fn distrust(&mut self, key: &PublicKey) {
+    pub(crate) fn mark_dishonest(&mut self, key: &PublicKey) {
         self.honest.remove(key);
     }
 
@@ -159,7 +159,12 @@ impl Checks {
         self.violations.len() >= VIOLATIONS_MAX
     }
 
-    pub(crate) fn violation(&mut self, time: u64, host: Option<usize>, what: impl Into<String>) {
+    pub(crate) fn report_violation(
+        &mut self,
+        time: u64,
+        host: Option<usize>,
+        what: impl Into<String>,
+    ) {
         if !self.should_stop() {
             self.violations.push(Violation { time, host, what: what.into() });
         }
@@ -169,7 +174,7 @@ impl Checks {
     /// hosts.
     pub(crate) fn on_stopped(&mut self, time: u64, index: usize, host: &Host, reason: StopReason) {
         if host.honest {
-            self.violation(time, Some(index), format!("stops: {reason:?}"));
+            self.report_violation(time, Some(index), format!("stops: {reason:?}"));
         }
     }
 
@@ -192,7 +197,7 @@ impl Checks {
         let seen = SentTx { time, round, first_round, sender: tx.sender, key: tx.key() };
         self.messages.entry(tx.id()).or_insert_with(|| {
             if matches!(tx.body, Body::TestReports(_)) {
-                self.reports.push(tx.clone());
+                self.test_report_txs.push(tx.clone());
             }
             seen
         });
@@ -209,10 +214,15 @@ impl Checks {
         }
         let (round, slot) = (header.round, header.slot);
         let height = header.is_further().then_some(header.height);
-        let other = *self.signed.entry((header.forger, round, slot, height)).or_insert(hash);
+        let other =
+            *self.honest_blocks_by_slot.entry((header.forger, round, slot, height)).or_insert(hash);
         let name = format!("block {hash} of round {round} slot {slot}");
         if other != hash {
-            self.violation(time, Some(index), format!("{name} is the second, after {other}"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("{name} is the second, after {other}"),
+            );
         }
         // The sender may be another host, which fetched the block before its forger crashed.
         let Some(forger) = self.participants.host_of(&header.forger).map(|host| &hosts[host])
@@ -221,19 +231,27 @@ impl Checks {
         };
         let guarded = !forger.disk.signed.is_free(round, slot);
         if !guarded {
-            self.violation(time, Some(index), format!("{name} is sent and was not guarded"));
+            self.report_violation(time, Some(index), format!("{name} is sent and was not guarded"));
         }
         if header.is_further() && !self.seals.is_certified(&header.previous) {
-            self.violation(time, Some(index), format!("{name} is on an unsealed one of its slot"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("{name} is on an unsealed one of its slot"),
+            );
         }
         if tables::header(&hosts[index].disk, &signed.point()).is_none() {
-            self.violation(time, Some(index), format!("{name} is sent before it is on disk"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("{name} is sent before it is on disk"),
+            );
         }
     }
 
     /// Checks that a host signs a block only for the slot that its clock shows, and not right after
     /// the clock was stepped.
-    pub(crate) fn on_block_guarded(
+    pub(crate) fn on_block_sign_recorded(
         &mut self,
         time: u64,
         index: usize,
@@ -246,16 +264,16 @@ impl Checks {
         self.signed_at.entry((index, record.round, record.slot)).or_insert(time);
         let clock = self.participants.network.clock;
         let name = format!("a block of round {} slot {}", record.round, record.slot);
-        // A process that starts after a clock step cannot know of it, so `stepped_at` is reset
-        // then.
-        let recent = host.stepped_at.is_some_and(|at| time < at + clock.slot_ms * 9 / 10);
+        // A process that starts after a clock step cannot know of it, so `clock_jump_seen_at` is
+        // reset then.
+        let recent = host.clock_jump_seen_at.is_some_and(|at| time < at + clock.slot_ms * 9 / 10);
         if recent {
             let what = format!("signs {name} less than a slot after its clock was set");
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
         if clock.at(host.clock.now(time).wall) != Some((record.round, record.slot)) {
             let what = format!("signs {name}, which its clock does not show");
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
     }
 
@@ -273,11 +291,11 @@ impl Checks {
                 self.duties.insert((index, *round, *slot), Some(*why));
             }
             Note::PeerClosed { key, reason, .. } => {
-                self.check_blame(time, index, hosts, *key, *reason)
+                self.check_no_honest_peer_blamed(time, index, hosts, *key, *reason)
             }
             Note::PeerBanned { key, endpoint, reason, .. } => {
-                let at = hosts.iter().find(|host| host.endpoint == *endpoint).map(Host::public);
-                self.check_blame(time, index, hosts, key.or(at), *reason);
+                let at = hosts.iter().find(|host| host.endpoint == *endpoint).map(Host::public_key);
+                self.check_no_honest_peer_blamed(time, index, hosts, key.or(at), *reason);
             }
             Note::MessageAccepted { id } => self.on_tx_accepted(time, index, &hosts[index], id),
             Note::Equivocation(Offence { kind, .. }) => match kind {
@@ -285,8 +303,8 @@ impl Checks {
                 OffenceKind::Votes { .. } => self.byzantine_votes.equivocations += 1,
             },
             Note::SignState { protection: ProtectionState::Unproven(_), .. } => {
-                if hosts[index].honest && !self.may_be_unproven.contains(&index) {
-                    self.violation(time, Some(index), format!("{note:?}"));
+                if hosts[index].honest && !self.unproven_sign_state_hosts.contains(&index) {
+                    self.report_violation(time, Some(index), format!("{note:?}"));
                 }
             }
             Note::SealConflict { ruling: Ruling::Halts, .. } => {
@@ -332,18 +350,18 @@ impl Checks {
         why: &Refusal,
     ) {
         *self.refused.entry(why.code()).or_default() += 1;
-        let forger = self.signed.iter().find(|(_, hash)| **hash == point.hash);
+        let forger = self.honest_blocks_by_slot.iter().find(|(_, hash)| **hash == point.hash);
         // Where agreement is broken, each side refuses what the other builds.
-        let whole = self.seals.conflicts().next().is_none();
+        let whole = self.seals.conflicting_indices().next().is_none();
         let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
-        let parted = conflicting && self.oracle.has_listing();
+        let parted = conflicting && self.oracle.has_listed_checkpoint();
         // A forger that had not heard of the seal yet may have made a block that conflicts with it,
         // or that lies in the sealed round.
         let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
         let closed = closed && self.held[index].conflicts_with_seal(point, &self.oracle);
         if forger.is_some() && hosts[index].honest && whole && !parted && !closed {
             let what = format!("refuses block {} of an honest HN: {why}", point.hash);
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
     }
 
@@ -362,16 +380,20 @@ impl Checks {
         let clock = self.participants.network.clock;
         let now = clock.at(host.clock.now(time).wall).map_or(Round(0), |(round, _)| round);
         if !self.registered.contains(&sender) {
-            self.violation(time, Some(index), format!("takes a message of a stranger: {key:?}"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("takes a message of a stranger: {key:?}"),
+            );
         }
         if round.next() < now || round > now.next() {
             let what = format!("takes a message out of its time: {key:?} in round {now}");
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
     }
 
     /// Checks that an honest host does not disconnect or ban another honest host for misbehaviour.
-    fn check_blame(
+    fn check_no_honest_peer_blamed(
         &mut self,
         time: u64,
         index: usize,
@@ -379,15 +401,16 @@ impl Checks {
         key: Option<PublicKey>,
         reason: ByeReason,
     ) {
-        let other = key.and_then(|key| hosts.iter().position(|host| host.public() == key));
+        let other = key.and_then(|key| hosts.iter().position(|host| host.public_key() == key));
         let Some(other) = other.filter(|other| hosts[*other].honest && hosts[index].honest) else {
             return;
         };
         // A peer that cannot answer because of a fault looks the same as one that refuses to.
-        let disturbed = [index, other].iter().any(|host| time < hosts[*host].excused_until);
+        let disturbed =
+            [index, other].iter().any(|host| time < hosts[*host].lateness_excused_until);
         if is_misbehaviour(reason) && !(disturbed && reason == ByeReason::Promise) {
             let what = format!("blames honest host {other}: {reason}");
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
     }
 
@@ -403,7 +426,11 @@ impl Checks {
         let Answer::Submitted(Ok(id)) = answer else { return };
         let is_pooled = host.disk.get(tables::Table::Pool, &tables::pool_key(round, id)).is_some();
         if !is_pooled && !self.chain_holds(host, id) {
-            self.violation(time, Some(index), format!("answers for {id}, which is not on disk"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("answers for {id}, which is not on disk"),
+            );
         }
     }
 
@@ -417,9 +444,9 @@ impl Checks {
 
     /// Records, when the network heals, the unexpired messages of honest senders that honest hosts
     /// hold in their chains and mempools. The final chain must include them.
-    pub(crate) fn expect_messages(&mut self, hosts: &[Host], round: Round) {
+    pub(crate) fn record_expected_messages(&mut self, hosts: &[Host], round: Round) {
         // A host with a wrong clock may hold messages that are too early for all others.
-        let sound = |host: &Host| host.honest && !host.clock.is_off();
+        let sound = |host: &Host| host.honest && !host.clock.is_wall_clock_wrong();
         for (index, host) in hosts.iter().enumerate().filter(|(_, host)| sound(host)) {
             let Some(node) = host.node() else { continue };
             let chain = self.oracle.chain(&self.tips[index].hash);
@@ -449,7 +476,11 @@ impl Checks {
         ];
         for (what, found, most) in bounds {
             if found > most {
-                self.violation(time, Some(index), format!("{found} {what}, at most {most} may be"));
+                self.report_violation(
+                    time,
+                    Some(index),
+                    format!("{found} {what}, at most {most} may be"),
+                );
             }
         }
     }

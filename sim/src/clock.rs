@@ -8,22 +8,22 @@ use hypernode_core::types::rng::Rng;
 
 /// How far a good wall clock is off, at most.
 pub(crate) const OFFSET_MS_MAX: u64 = 300;
-/// Drift of a good wall clock in parts per million: its daemon keeps it near. Half a second in a
-/// day.
-const WALL_PPM: u64 = 3;
+/// The largest drift of a wall clock that NTP keeps, in parts per million. That is about a quarter
+/// of a second in a day.
+const WALL_DRIFT_PPM_MAX: u64 = 3;
 /// The largest drift of a monotonic clock, in parts per million.
-const MONO_PPM: u64 = 50;
+const MONO_DRIFT_PPM_MAX: u64 = 50;
 const MILLION: i64 = 1_000_000;
 
 /// The wall clock and the monotonic clock of a host.
 #[derive(Debug, Clone)]
 pub(crate) struct HostClock {
     /// Wall time at virtual time 0, on a perfect clock.
-    start: Timestamp,
+    wall_at_time_zero: Timestamp,
     offset_ms: i64,
     wall_ppm: i64,
     mono_ppm: i64,
-    boot: u64,
+    booted_at: u64,
     pub synchronised: bool,
 }
 
@@ -42,31 +42,38 @@ fn apply_drift(time: u64, ppm: i64) -> u64 {
     u64::try_from(time + time * ppm / MILLION).expect("drift is far below the time itself")
 }
 
-fn draw_signed(rng: &mut Rng, most: u64) -> i64 {
+fn random_plus_minus(rng: &mut Rng, most: u64) -> i64 {
     i64::try_from(rng.below(2 * most + 1)).expect("small") - i64::try_from(most).expect("small")
 }
 
 impl HostClock {
     /// Creates a healthy clock with a small random offset and drift.
-    pub(crate) fn new(start: Timestamp, rng: &mut Rng) -> HostClock {
+    pub(crate) fn new(wall_at_time_zero: Timestamp, rng: &mut Rng) -> HostClock {
         HostClock {
-            start,
-            offset_ms: draw_signed(rng, OFFSET_MS_MAX),
-            wall_ppm: draw_signed(rng, WALL_PPM),
-            mono_ppm: draw_signed(rng, MONO_PPM),
-            boot: 0,
+            wall_at_time_zero,
+            offset_ms: random_plus_minus(rng, OFFSET_MS_MAX),
+            wall_ppm: random_plus_minus(rng, WALL_DRIFT_PPM_MAX),
+            mono_ppm: random_plus_minus(rng, MONO_DRIFT_PPM_MAX),
+            booted_at: 0,
             synchronised: true,
         }
     }
 
     /// A clock that is neither off nor drifts.
-    pub(crate) fn exact(start: Timestamp) -> HostClock {
-        HostClock { start, offset_ms: 0, wall_ppm: 0, mono_ppm: 0, boot: 0, synchronised: true }
+    pub(crate) fn exact(wall_at_time_zero: Timestamp) -> HostClock {
+        HostClock {
+            wall_at_time_zero,
+            offset_ms: 0,
+            wall_ppm: 0,
+            mono_ppm: 0,
+            booted_at: 0,
+            synchronised: true,
+        }
     }
 
     /// What the host's clocks show at a virtual time.
     pub(crate) fn now(&self, time: u64) -> Now {
-        let perfect = self.start.0 + apply_drift(time, self.wall_ppm);
+        let perfect = self.wall_at_time_zero.0 + apply_drift(time, self.wall_ppm);
         Now {
             wall: Timestamp(perfect.saturating_add_signed(self.offset_ms)),
             mono: self.mono(time),
@@ -75,11 +82,11 @@ impl HostClock {
     }
 
     /// The virtual time at which the monotonic clock first shows `mono`.
-    pub(crate) fn virtual_at(&self, mono: Monotonic) -> u64 {
+    pub(crate) fn virtual_time_at(&self, mono: Monotonic) -> u64 {
         let Ok(wanted) = i64::try_from(mono.0) else { return u64::MAX };
         let Some(scaled) = wanted.checked_mul(MILLION) else { return u64::MAX };
         let guess = u64::try_from(scaled / (MILLION + self.mono_ppm)).unwrap_or(0);
-        let mut time = self.boot + guess.saturating_sub(1);
+        let mut time = self.booted_at + guess.saturating_sub(1);
         while self.mono(time) < mono {
             time += 1;
         }
@@ -87,32 +94,32 @@ impl HostClock {
     }
 
     fn mono(&self, time: u64) -> Monotonic {
-        Monotonic(apply_drift(time - self.boot, self.mono_ppm))
+        Monotonic(apply_drift(time - self.booted_at, self.mono_ppm))
     }
 
     /// Restarts the monotonic clock at zero, as when the process starts.
-    pub(crate) fn boot(&mut self, time: u64) {
-        self.boot = time;
+    pub(crate) fn reset_monotonic(&mut self, time: u64) {
+        self.booted_at = time;
     }
 
     /// Sets the wall clock forward or back.
-    pub(crate) fn step(&mut self, ms: i64) {
+    pub(crate) fn step_wall_clock(&mut self, ms: i64) {
         self.offset_ms += ms;
     }
 
     /// Whether the wall clock is further off than a good one.
-    pub(crate) fn is_off(&self) -> bool {
+    pub(crate) fn is_wall_clock_wrong(&self) -> bool {
         self.offset_ms.unsigned_abs() > OFFSET_MS_MAX
     }
 
     /// Resets a wall clock that is far off. Returns the size of the step, or `None` if the clock
     /// was right.
     pub(crate) fn correct(&mut self, rng: &mut Rng) -> Option<i64> {
-        if !self.is_off() {
+        if !self.is_wall_clock_wrong() {
             return None;
         }
-        let ms = draw_signed(rng, OFFSET_MS_MAX) - self.offset_ms;
-        self.step(ms);
+        let ms = random_plus_minus(rng, OFFSET_MS_MAX) - self.offset_ms;
+        self.step_wall_clock(ms);
         Some(ms)
     }
 }
@@ -126,11 +133,11 @@ mod tests {
         let mut rng = Rng::from_text("clock");
         for _ in 0..100 {
             let mut clock = HostClock::new(Timestamp(1_000_000_000_000), &mut rng);
-            clock.boot(rng.below(1000));
+            clock.reset_monotonic(rng.below(1000));
             let mono = Monotonic(rng.below(100_000_000));
-            let time = clock.virtual_at(mono);
+            let time = clock.virtual_time_at(mono);
             assert!(clock.now(time).mono >= mono);
-            assert!(time == clock.boot || clock.now(time - 1).mono < mono);
+            assert!(time == clock.booted_at || clock.now(time - 1).mono < mono);
         }
     }
 }

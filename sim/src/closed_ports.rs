@@ -8,20 +8,20 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 
-use super::alarms::{Mail, SETTLED_MS};
+use super::alarms::{CONNECT_GRACE_MS, Mail};
 use super::clock::Elapsed;
 use super::faults::Mix;
-use super::report::{Options, Report, report};
+use super::report::{Options, Report, build_report};
 use super::router::{CLOSED_PORTS_NODES_MAX, Router, draw_routers};
-use super::village::{Cause, Village};
+use super::village::{OutageCause, Village};
 
 /// The default length of a run in rounds. A round takes a minute.
 const ROUNDS: u32 = 40;
 /// Seconds before the first outage, in which a network for friends goes over to rules 2.
-const LEAD_SECONDS: u64 = 6 * 60;
+const WARM_UP_SECONDS: u64 = 6 * 60;
 /// Seconds between two outages, and after the last one. That is long enough to check that all
 /// members have reconnected.
-const GAP_SECONDS: u64 = SETTLED_MS / 1000 + 45;
+const OUTAGE_GAP_SECONDS: u64 = CONNECT_GRACE_MS / 1000 + 45;
 /// Outages last between half and all of one of these numbers of seconds.
 const OUTAGE_SECONDS: [u64; 6] = [20, 120, 360, 400, 500, 1_000];
 
@@ -32,13 +32,13 @@ pub struct ClosedPortsReport {
     /// The general report of the run. Its fault plan is empty.
     pub report: Report,
     /// Whether the network is made `--for friends`. Otherwise it has rules 1.
-    pub is_for_friends: bool,
+    pub uses_friends_preset: bool,
     /// The router of each host.
     pub routers: Vec<Router>,
     pub outages: Vec<Outage>,
     /// The number of outages that required an alert, because they were long enough and had a
     /// witness.
-    pub outages_checked: u64,
+    pub outages_requiring_alert: u64,
     pub mails: Vec<Mail>,
 }
 
@@ -47,7 +47,7 @@ pub struct ClosedPortsReport {
 #[non_exhaustive]
 pub struct Outage {
     pub host: usize,
-    pub cause: Cause,
+    pub cause: OutageCause,
     pub from: u64,
     pub until: u64,
 }
@@ -77,24 +77,24 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
     let nodes = nodes.unwrap_or(drawn[0].min(drawn[1] + 1));
     assert!((2..=CLOSED_PORTS_NODES_MAX).contains(&nodes), "{nodes} members with closed ports");
     let rounds = rounds.unwrap_or(ROUNDS);
-    let is_for_friends = !rng.one_in(4);
+    let uses_friends_preset = !rng.one_in(4);
     let routers = draw_routers(nodes as usize, 0, &mut rng.fork("routers"));
-    let mut village = Village::new(seed, &routers, is_for_friends.then_some(Profile::Friends));
-    let end = village.world.start_of(u64::from(rounds)) / 1000;
+    let mut village = Village::new(seed, &routers, uses_friends_preset.then_some(Profile::Friends));
+    let end = village.world.round_start_time(u64::from(rounds)) / 1000;
     let outages = draw_outages(routers.len(), end, &mut rng.fork("outages"));
     run_outages(&mut village, &outages, end, &mut rng.fork("writes"));
     let mut world = village.world;
     if !world.checks.should_stop() {
-        world.check_records(Round(u64::from(rounds)));
+        world.check_acked_writes(Round(u64::from(rounds)));
         world.check_disks();
     }
     let options = Options { seed: seed.to_owned(), nodes, rounds, faults: Mix::None };
     ClosedPortsReport {
-        report: report(&options, Vec::new(), &world),
-        is_for_friends,
+        report: build_report(&options, Vec::new(), &world),
+        uses_friends_preset,
         routers,
         outages,
-        outages_checked: world.alarms.outages_checked,
+        outages_requiring_alert: world.alarms.outages_checked,
         mails: world.alarms.mails,
     }
 }
@@ -102,16 +102,21 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
 /// Outages until `end`, with calm times between them. A third of them overlap with the outage of
 /// another host.
 fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
-    let last = end.saturating_sub(GAP_SECONDS);
+    let last = end.saturating_sub(OUTAGE_GAP_SECONDS);
     let draw = |host: usize, from: u64, rng: &mut Rng| {
-        let causes =
-            [Cause::PowerCut, Cause::PowerCut, Cause::DeadLine, Cause::DeadLine, Cause::Stop];
+        let causes = [
+            OutageCause::PowerCut,
+            OutageCause::PowerCut,
+            OutageCause::DeadLine,
+            OutageCause::DeadLine,
+            OutageCause::Stop,
+        ];
         let longest = OUTAGE_SECONDS[rng.index(OUTAGE_SECONDS.len())];
         let until = (from + longest - rng.below(longest / 2)).min(last);
         Outage { host, cause: causes[rng.index(causes.len())], from, until }
     };
     let mut outages = Vec::new();
-    let mut from = LEAD_SECONDS + rng.below(60);
+    let mut from = WARM_UP_SECONDS + rng.below(60);
     while from < last {
         // Prefer the founder, because the others depend on its open port.
         let host = if rng.one_in(4) { 0 } else { rng.index(hosts) };
@@ -125,7 +130,7 @@ fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
             outages.push(second);
             until = until.max(second.until);
         }
-        from = until + GAP_SECONDS + rng.below(60);
+        from = until + OUTAGE_GAP_SECONDS + rng.below(60);
     }
     outages
 }
@@ -136,9 +141,9 @@ fn run_outages(village: &mut Village, outages: &[Outage], end: u64, rng: &mut Rn
         let now = village.now();
         for outage in outages {
             if outage.from == now {
-                village.fail(outage.host, outage.cause);
+                village.start_outage(outage.host, outage.cause);
             } else if outage.until == now {
-                village.repair(outage.host);
+                village.end_outage(outage.host);
             }
         }
         if rng.one_in(300) {

@@ -16,8 +16,8 @@ type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 #[derive(Clone)]
 struct Backup {
     tables: [Rows; Table::ALL.len()],
-    signed: SignState,
-    seen: SignState,
+    sign_state: SignState,
+    sign_state_at_last_batch: SignState,
 }
 
 /// What a host keeps over a restart.
@@ -31,11 +31,11 @@ pub(crate) struct Disk {
     /// Whether every write fails now.
     pub full: bool,
     /// How often the database was replaced by a backup or wiped.
-    pub restores: u32,
+    pub restore_count: u32,
     /// What restoring a backup does to the sign state. `None` leaves it alone. `Proven` restores
     /// only the sign state, as if the file were overwritten in place. Any other value restores the
     /// tables too, and becomes the sign state's protection.
-    pub restores_signed: Option<ProtectionState>,
+    pub sign_state_restore_mode: Option<ProtectionState>,
     backup: Option<Box<Backup>>,
 }
 
@@ -66,7 +66,7 @@ impl Disk {
     }
 
     /// Records a signature in the sign state, unless it conflicts with an earlier one.
-    pub(crate) fn guard(&mut self, record: SignRecord) -> Result<(), DiskError> {
+    pub(crate) fn record_signature(&mut self, record: SignRecord) -> Result<(), DiskError> {
         if self.full {
             return Err(DiskError::Full);
         }
@@ -76,23 +76,24 @@ impl Disk {
 
     /// Makes a backup of the tables and the sign state.
     pub(crate) fn back_up(&mut self) {
-        let (tables, signed, seen) = (self.tables.clone(), self.signed, self.seen);
-        self.backup = Some(Box::new(Backup { tables, signed, seen }));
+        let (tables, sign_state, sign_state_at_last_batch) =
+            (self.tables.clone(), self.signed, self.seen);
+        self.backup = Some(Box::new(Backup { tables, sign_state, sign_state_at_last_batch }));
     }
 
     /// Restores the backup, if there is one.
     pub(crate) fn restore(&mut self) {
         if let Some(backup) = self.backup.take() {
-            let Backup { tables, signed, seen } = *backup;
-            self.restores += 1;
-            match self.restores_signed {
+            let Backup { tables, sign_state, sign_state_at_last_batch } = *backup;
+            self.restore_count += 1;
+            match self.sign_state_restore_mode {
                 // Only the sign state's file is overwritten. The tables stay.
-                Some(ProtectionState::Proven) => self.signed = signed,
+                Some(ProtectionState::Proven) => self.signed = sign_state,
                 Some(protection) => {
-                    (self.tables, self.seen) = (tables, seen);
-                    self.signed = SignState { protection, ..signed };
+                    (self.tables, self.seen) = (tables, sign_state_at_last_batch);
+                    self.signed = SignState { protection, ..sign_state };
                 }
-                None => (self.tables, self.seen) = (tables, seen),
+                None => (self.tables, self.seen) = (tables, sign_state_at_last_batch),
             }
         }
     }
@@ -100,13 +101,13 @@ impl Disk {
     /// Deletes the seals from `index` on, as if a backup from just before that seal were restored.
     pub(crate) fn restore_to_before_seal(&mut self, index: u64) {
         self.tables[Table::Seals as usize].retain(|key, _| key[..] < tables::index_key(index)[..]);
-        self.restores += 1;
+        self.restore_count += 1;
     }
 
     /// Empties the database. The sign state stays, since it is stored elsewhere.
     pub(crate) fn wipe(&mut self) {
         (self.tables, self.seen) = Default::default();
-        self.restores += 1;
+        self.restore_count += 1;
     }
 
     /// All rows of a table in order.
@@ -115,7 +116,7 @@ impl Disk {
     }
 
     /// The prepare quorum that is stored for the seal of this index.
-    pub(crate) fn prepared(&self, index: u64) -> Option<Quorum> {
+    pub(crate) fn prepare_quorum(&self, index: u64) -> Option<Quorum> {
         tables::parse(&self.get(Table::Prepared, &tables::index_key(index))?)
     }
 }

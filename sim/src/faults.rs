@@ -9,9 +9,9 @@ use hypernode_core::types::rng::Rng;
 
 /// The most faults of one kind in a plan. With more, the network would do nothing that could be
 /// checked.
-const AMOUNT_MAX: u32 = 1_000;
+const FAULTS_PER_KIND_MAX: u32 = 1_000;
 /// The largest value of `Mix::Percent`.
-const PERCENT_MAX: u32 = 1_000;
+const MIX_PERCENT_MAX: u32 = 1_000;
 
 /// What can go wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -172,7 +172,7 @@ impl FaultKind {
             FaultKind::Slow | FaultKind::Skew | FaultKind::Late => 1 + scope.nodes as u64 / 20,
             FaultKind::Partition => rounds.div_ceil(3),
             FaultKind::VoteCut => rounds.div_ceil(2),
-            // `draw` limits this number to less than a third of the weight.
+            // `draw_fault_plan` limits this number to less than a third of the weight.
             FaultKind::Byzantine => scope.nodes as u64,
             FaultKind::TwoBlocks
             | FaultKind::Withhold
@@ -180,7 +180,7 @@ impl FaultKind {
             | FaultKind::Lie
             | FaultKind::Stranger => 1 + scope.nodes as u64 / 40,
         };
-        u32::try_from(amount).unwrap_or(AMOUNT_MAX).min(AMOUNT_MAX)
+        u32::try_from(amount).unwrap_or(FAULTS_PER_KIND_MAX).min(FAULTS_PER_KIND_MAX)
     }
 }
 
@@ -200,7 +200,7 @@ impl FromStr for Mix {
             _ => {}
         }
         if let Some(percent) = text.strip_suffix('%') {
-            return parse_count(percent, PERCENT_MAX).map(Mix::Percent);
+            return parse_count(percent, MIX_PERCENT_MAX).map(Mix::Percent);
         }
         let mut amounts = BTreeMap::new();
         for part in text.split(',') {
@@ -211,7 +211,7 @@ impl FromStr for Mix {
                 let names = FaultKind::ALL.map(FaultKind::name).join(", ");
                 format!("{name:?} is no fault; there are {names}")
             })?;
-            let count = parse_count(amount, AMOUNT_MAX)?;
+            let count = parse_count(amount, FAULTS_PER_KIND_MAX)?;
             if amounts.insert(kind, count).is_some() {
                 return Err(format!("{name} is there twice"));
             }
@@ -228,7 +228,7 @@ fn parse_count(text: &str, most: u32) -> Result<u32, String> {
 
 impl Mix {
     /// The number of faults of a kind in a plan for `scope`.
-    fn amount(&self, kind: FaultKind, scope: &FaultScope) -> u32 {
+    fn fault_count(&self, kind: FaultKind, scope: &FaultScope) -> u32 {
         match self {
             Mix::None => 0,
             Mix::Default => kind.default_count(scope),
@@ -239,7 +239,7 @@ impl Mix {
 
     /// Whether a third of the weight or more may be Byzantine. Only an explicit number of faults
     /// allows that.
-    fn may_break(&self) -> bool {
+    fn may_break_agreement(&self) -> bool {
         matches!(self, Mix::Of(_))
     }
 }
@@ -260,13 +260,13 @@ impl fmt::Display for Mix {
 }
 
 /// Draws a fault plan. Each `Stranger` fault adds one host, numbered after the members.
-pub(crate) fn draw(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
+pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
     let mut plan = Vec::new();
     let (order, most) = byzantine_order(scope, rng);
     // One draw decides for all Byzantine voters whether they collude, and how.
     let together = rng.below(3);
     for kind in FaultKind::ALL {
-        let amount = mix.amount(kind, scope);
+        let amount = mix.fault_count(kind, scope);
         // Each kind has its own generator, so that adding faults of one kind does not change the
         // others.
         let mut rng = rng.fork(kind.name());
@@ -275,7 +275,8 @@ pub(crate) fn draw(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
                 FaultKind::Stranger => scope.nodes + number,
                 FaultKind::Byzantine => {
                     // Exceed the safe number of Byzantine voters only if the mix asks for that.
-                    let host = order.get(number).filter(|_| mix.may_break() || number < most);
+                    let host =
+                        order.get(number).filter(|_| mix.may_break_agreement() || number < most);
                     let Some(host) = host else { break };
                     *host
                 }
@@ -312,7 +313,7 @@ fn pick(from: &[usize], rng: &mut Rng) -> Option<usize> {
 /// Whether the hosts in `bad` can break agreement, which takes a third of the weight. If absent
 /// members can lose their vote during the run, as little as two thirds of the total weight may
 /// remain (`docs/protocol.md` §6).
-pub(crate) fn may_break(weights: &[u64], voters_go: bool, bad: &BTreeSet<usize>) -> bool {
+pub(crate) fn can_break_agreement(weights: &[u64], voters_go: bool, bad: &BTreeSet<usize>) -> bool {
     let weight: u64 = bad.iter().map(|host| weights[*host]).sum();
     let all: u64 = weights.iter().sum();
     if voters_go { 9 * weight >= 2 * all } else { 3 * weight >= all }
@@ -330,7 +331,7 @@ fn byzantine_order(scope: &FaultScope, rng: &mut Rng) -> (Vec<usize>, usize) {
     let (mut bad, mut rest) = (Vec::new(), Vec::new());
     for host in order {
         chosen.insert(host);
-        if may_break(&scope.weights, scope.voters_go, &chosen) {
+        if can_break_agreement(&scope.weights, scope.voters_go, &chosen) {
             chosen.remove(&host);
             rest.push(host);
         } else {
@@ -410,8 +411,8 @@ mod tests {
             start: 500,
             heal: 80_500,
         };
-        let plan = draw(&Mix::Default, &scope, &mut Rng::from_text("plan"));
-        assert_eq!(plan, draw(&Mix::Default, &scope, &mut Rng::from_text("plan")));
+        let plan = draw_fault_plan(&Mix::Default, &scope, &mut Rng::from_text("plan"));
+        assert_eq!(plan, draw_fault_plan(&Mix::Default, &scope, &mut Rng::from_text("plan")));
         let mut byzantine = BTreeSet::new();
         for fault in &plan {
             assert!(fault.at <= fault.until && fault.until <= scope.heal, "{fault:?}");

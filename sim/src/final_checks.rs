@@ -19,13 +19,13 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::tx::{Statement, Subject, TxKey};
 
 use super::checks::is_recent_statement_by;
-use super::honest_network::adopted;
+use super::honest_network::adopted_seal_index;
 use super::host::Host;
-use super::oracle::{CheckedBlock, Sealed};
+use super::oracle::{CheckedBlock, ValidSeal};
 use super::world::World;
 
 /// How many views are searched for an honest proposer. There is none if all voters are Byzantine.
-const LOST_VIEWS_MAX: u32 = 64;
+const PROPOSER_SEARCH_VIEWS_MAX: u32 = 64;
 
 impl World {
     /// Checks that blocks and seals continue. Clocks that were ahead are an excuse
@@ -33,18 +33,18 @@ impl World {
     /// prepared, seals wait. The hosts must then report why they wait.
     pub(crate) fn check_progress(&mut self, round: Round) {
         if self.newest_sealed_round() > round {
-            return self.check_reason(self.honest_hosts().collect(), "sealed_ahead");
+            return self.check_health_reason(self.honest_hosts().collect(), "sealed_ahead");
         }
         self.check_agreement(round);
         let before = Round(round.0.saturating_sub(1));
         if self.had_time_to_seal(before) {
-            self.check_seals_or_reason(before);
+            self.check_sealed_or_explained(before);
         }
     }
 
     /// As `check_seals`, unless a round that is not over is prepared. Then the hosts that know of
     /// it must say so.
-    pub(crate) fn check_seals_or_reason(&mut self, round: Round) {
+    pub(crate) fn check_sealed_or_explained(&mut self, round: Round) {
         let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
         let is_awaited = |prepared: Round| {
             let is_to_come = Some(prepared) > self.round();
@@ -55,32 +55,33 @@ impl World {
             self.honest_hosts().filter(|it| prepared(*it).is_some_and(is_awaited)).collect();
         match waiting.is_empty() {
             true => self.check_seals(round),
-            false => self.check_reason(waiting, "prepared_ahead"),
+            false => self.check_health_reason(waiting, "prepared_ahead"),
         }
     }
 
     /// Checks that each of these hosts reports the health reason `code`. It may report `clock`
     /// instead, if its own key has signed later slots.
-    fn check_reason(&mut self, hosts: Vec<usize>, code: &str) {
+    fn check_health_reason(&mut self, hosts: Vec<usize>, code: &str) {
         for index in hosts {
             let reasons = self.status(index).map(|status| judge(&status).reasons);
             let says_so = |reason: &Reason| reason.code == code || reason.code == "clock";
             if !reasons.is_some_and(|it| it.iter().any(says_so)) {
                 let what = format!("does not say why it waits ({code})");
-                self.checks.violation(self.now, Some(index), what);
+                self.checks.report_violation(self.now, Some(index), what);
             }
         }
     }
 
     /// The newest seal that any honest host has adopted.
-    pub(crate) fn newest_honest_seal(&self) -> Option<&Sealed> {
-        let adopted = self.honest_hosts().filter_map(|host| self.checks.seals.adopted(host));
-        self.checks.oracle.sealed(&adopted.max_by_key(|checkpoint| checkpoint.index)?.id())
+    pub(crate) fn newest_honest_seal(&self) -> Option<&ValidSeal> {
+        let adopted = self.honest_hosts().filter_map(|host| self.checks.seals.newest_adopted(host));
+        self.checks.oracle.seal_by_id(&adopted.max_by_key(|checkpoint| checkpoint.index)?.id())
     }
 
     /// The round of the newest seal that an honest host has adopted.
     pub(crate) fn newest_sealed_round(&self) -> Round {
-        let adopted = self.honest_hosts().filter_map(|index| self.checks.seals.adopted(index));
+        let adopted =
+            self.honest_hosts().filter_map(|index| self.checks.seals.newest_adopted(index));
         adopted.map(|checkpoint| checkpoint.round).max().unwrap_or_default()
     }
 
@@ -90,7 +91,7 @@ impl World {
         let honest: Vec<usize> = self.honest_hosts().collect();
         for index in &honest {
             if self.hosts[*index].node().is_none() {
-                self.checks.violation(self.now, Some(*index), "does not run after healing");
+                self.checks.report_violation(self.now, Some(*index), "does not run after healing");
             }
         }
         // A host that has signed future slots stays on its own blocks until their time comes.
@@ -107,40 +108,41 @@ impl World {
                 format!("{index}: {}", self.checks.oracle.describe(&tip))
             });
             let what = format!("no agreement: {}", list.collect::<Vec<_>>().join(", "));
-            self.checks.violation(self.now, None, what);
+            self.checks.report_violation(self.now, None, what);
         }
         for index in &honest {
             if let Some(better) = self.checks.find_better_tip(*index, &self.hosts[*index], self.now)
             {
                 let better = self.checks.oracle.describe(&better);
                 let what = format!("holds {better}, which is better than its tip");
-                self.checks.violation(self.now, Some(*index), what);
+                self.checks.report_violation(self.now, Some(*index), what);
             }
         }
         // If all hosts wait for future slots, nobody forges.
         let Some(tip) = tips.first() else { return };
         let is_old = self.checks.oracle.get(tip).is_none_or(|tip| tip.round < round);
-        if is_old && !self.is_silent_round(round) {
-            self.checks.violation(self.now, None, format!("no block in round {round}"));
+        if is_old && !self.may_all_be_silent(round) {
+            self.checks.report_violation(self.now, None, format!("no block in round {round}"));
         }
     }
 
     /// Checks that the chain includes the messages that honest hosts held when the network healed,
     /// and those that they sent since.
-    pub(crate) fn check_messages(&mut self, heal: u64, healed: Round, last: Round) {
+    pub(crate) fn check_messages_included(&mut self, heal: u64, healed: Round, last: Round) {
         let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let chained: BTreeSet<TxKey> =
             chain.iter().flat_map(|block| block.keys.iter().copied()).collect();
         let honest: BTreeSet<_> =
-            self.hosts.iter().filter(|host| host.honest).map(Host::public).collect();
+            self.hosts.iter().filter(|host| host.honest).map(Host::public_key).collect();
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
         // A host whose clock was ahead may have signed a message for a future round, and send it
         // only after the network has healed. The others refuse it as too early. So we do not expect
         // a message that was sent more than a slot before its first round.
         let slot_ms = self.participants.network.clock.slot_ms;
-        let later = later.filter(|seen| seen.time + slot_ms >= self.start_of(seen.first_round.0));
+        let later =
+            later.filter(|seen| seen.time + slot_ms >= self.round_start_time(seen.first_round.0));
         let later = later.map(|seen| seen.key);
         // A message that only one host holds may have been too early for all others, if its clock
         // was ahead.
@@ -165,7 +167,9 @@ impl World {
                 // them afterwards.
                 let round = said.round.next();
                 let host = self.participants.host_of(&said.sender);
-                let sent = host.and_then(|host| self.silent_until(host, self.start_of(round.0)));
+                let sent = host.and_then(|host| {
+                    self.silence_excused_until(host, self.round_start_time(round.0))
+                });
                 let mut of_round = blocks.clone().filter(|block| block.round == round);
                 of_round.any(|block| forged.get(&block.point.hash).copied() >= sent)
             }
@@ -176,7 +180,7 @@ impl World {
         // the present round again, but no older one.
         let is_lost = |said: Statement| {
             said.subject == Subject::Heartbeat
-                && self.all_restarted_at >= Some(self.start_of(said.round.0 + 1))
+                && self.all_restarted_at >= Some(self.round_start_time(said.round.0 + 1))
         };
         due.retain(|key| !key.statement().is_some_and(is_lost));
         // A ballot can be lost when its host starts again. The host sends another one as long as
@@ -192,21 +196,21 @@ impl World {
         // A fork with another anchor plans other tests, and this chain may not include reports on
         // them. All blocks of a round on one chain have the same anchor, so it is enough to ask at
         // the tip.
-        for reports in &self.checks.reports {
-            if self.checks.oracle.is_unplanned(&tip.hash, reports) {
+        for reports in &self.checks.test_report_txs {
+            if self.checks.oracle.reports_unplanned_test(&tip.hash, reports) {
                 due.remove(&reports.key());
             }
         }
         for key in due.into_iter().take(3) {
             let what = format!("a message never came into a block: {key:?}");
-            self.checks.violation(self.now, None, what);
+            self.checks.report_violation(self.now, None, what);
         }
     }
 
     /// Checks that each write acknowledged by an honest host is in the chain exactly once, unless
     /// the host has lost its disk. Writes of the last rounds may still be pending, because a node
     /// accepts them two rounds ahead.
-    pub(crate) fn check_records(&mut self, last: Round) {
+    pub(crate) fn check_acked_writes(&mut self, last: Round) {
         let Some(tip) = self.honest_tip() else { return };
         let chain = self.checks.oracle.chain(&tip.hash);
         let mut times: BTreeMap<&str, u64> = BTreeMap::new();
@@ -215,7 +219,7 @@ impl World {
         }
         let mut wrong = Vec::new();
         for (host, round, text) in &self.checks.acked_writes {
-            let may_be_lost = self.hosts[*host].disk.restores > 0 || round.0 + 4 > last.0;
+            let may_be_lost = self.hosts[*host].disk.restore_count > 0 || round.0 + 4 > last.0;
             match times.get(text.as_str()) {
                 _ if !self.hosts[*host].honest => {}
                 None if may_be_lost => {}
@@ -227,7 +231,7 @@ impl World {
             }
         }
         for (host, what) in wrong.into_iter().take(3) {
-            self.checks.violation(self.now, Some(host), what);
+            self.checks.report_violation(self.now, Some(host), what);
         }
     }
 
@@ -246,7 +250,8 @@ impl World {
             {
                 let slot = Slot(u32::try_from(slot).expect("few slots"));
                 let is_juror = |host: &Host| {
-                    host.honest && self.participants.network.address_of(&host.public()) == *juror
+                    host.honest
+                        && self.participants.network.address_of(&host.public_key()) == *juror
                 };
                 let Some(host) = self.hosts.iter().position(is_juror) else { continue };
                 all += 1;
@@ -258,14 +263,14 @@ impl World {
                     None if self.has_duty(host, round, slot) => {}
                     None => {
                         let what = format!("says nothing of its slot {slot} in round {round}");
-                        self.checks.violation(self.now, Some(host), what);
+                        self.checks.report_violation(self.now, Some(host), what);
                     }
                 }
             }
         }
         if filled * 2 < all {
             let what = format!("{filled} of {all} slots filled in rounds {rounds:?}");
-            self.checks.violation(self.now, None, what);
+            self.checks.report_violation(self.now, None, what);
         }
     }
 
@@ -307,21 +312,21 @@ impl World {
                 Ok(_) if Floor::of(&host.disk) != Floor::default() => {
                     self.check_pruned(index, &self.checks.oracle.chain(&said.point.hash)).err()
                 }
-                Ok(_) => replay(
+                Ok(_) => find_replay_mismatch(
                     host,
                     &self.checks.oracle.chain(&said.point.hash),
                     &self.participants.anchor,
                 ),
             };
             if let Some(what) = what {
-                self.checks.violation(self.now, Some(index), what);
+                self.checks.report_violation(self.now, Some(index), what);
             }
         }
     }
 
     /// Whether every honest host has adopted a seal of this round, or of a later one.
     pub(crate) fn all_have_sealed(&self, round: Round) -> bool {
-        let mut adopted = self.honest_hosts().map(|index| self.checks.seals.adopted(index));
+        let mut adopted = self.honest_hosts().map(|index| self.checks.seals.newest_adopted(index));
         adopted.all(|adopted| adopted.is_some_and(|checkpoint| checkpoint.round >= round))
     }
 
@@ -337,14 +342,14 @@ impl World {
             let host = key.and_then(|key| self.participants.host_of(&key));
             host.is_none_or(|host| self.hosts[host].honest)
         };
-        let lost = (0..LOST_VIEWS_MAX).take_while(|view| !is_honest(*view));
+        let lost = (0..PROPOSER_SEARCH_VIEWS_MAX).take_while(|view| !is_honest(*view));
         lost.map(|view| 2 * timeout_ms(network.clock.slot_ms, view)).sum()
     }
 
     /// Checks that every honest host has adopted a seal of `round` or a later one.
     pub(crate) fn check_seals(&mut self, round: Round) {
         for index in self.honest_hosts().collect::<Vec<_>>() {
-            let adopted = self.checks.seals.adopted(index);
+            let adopted = self.checks.seals.newest_adopted(index);
             if adopted.is_some_and(|checkpoint| checkpoint.round >= round) {
                 continue;
             }
@@ -353,14 +358,14 @@ impl World {
                 |it| format!("seal {} of round {}", it.index, it.round),
             );
             let what = format!("has {newest}, and not one of round {round}");
-            self.checks.violation(self.now, Some(index), what);
+            self.checks.report_violation(self.now, Some(index), what);
         }
     }
 
     /// If agreement is broken, checks that at least one honest host has halted, and so has each
     /// that saw two checkpoints for its last seal.
     pub(crate) fn check_halts_on_conflict(&mut self) {
-        let conflicts: Vec<u64> = self.checks.seals.conflicts().collect();
+        let conflicts: Vec<u64> = self.checks.seals.conflicting_indices().collect();
         let Some(first) = conflicts.first() else { return };
         let is_honest = |host: &usize| self.hosts[*host].honest;
         let (halted, noticed) = (&self.checks.seals.halted, &self.checks.seals.noticed);
@@ -368,17 +373,17 @@ impl World {
         let on: Vec<usize> = noticed.difference(halted).copied().filter(is_honest).collect();
         if nobody {
             let what = format!("two checkpoints are certified for seal {first}, and nobody halts");
-            self.checks.violation(self.now, None, what);
+            self.checks.report_violation(self.now, None, what);
         }
         for host in on {
             let what = "goes on with two checkpoints for its last seal";
-            self.checks.violation(self.now, Some(host), what);
+            self.checks.report_violation(self.now, Some(host), what);
         }
     }
 
     /// The index of the newest seal that every honest host has adopted.
-    pub(crate) fn seals(&self) -> u64 {
-        self.honest_hosts().map(|host| adopted(self, host)).min().unwrap_or(0)
+    pub(crate) fn common_seal_index(&self) -> u64 {
+        self.honest_hosts().map(|host| adopted_seal_index(self, host)).min().unwrap_or(0)
     }
 
     pub(crate) fn honest_tip(&self) -> Option<Point> {
@@ -387,7 +392,7 @@ impl World {
 }
 
 /// Replays a host's best chain from genesis. Returns the first difference from what its disk holds.
-fn replay(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) -> Option<String> {
+fn find_replay_mismatch(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) -> Option<String> {
     let seals = host.disk.rows(Table::Seals);
     let sealed: BTreeSet<BlockHash> = seals
         .filter_map(|(_, row)| tables::parse::<StoredSeal>(row))
@@ -408,11 +413,11 @@ fn replay(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) -> Option<Stri
         // The undo record of the first block above a seal may leave out what the seal has made
         // final.
         let mut header = header.header.header;
-        if let Some(seal) = host.listed_at(&block.point) {
+        if let Some(seal) = host.listed_checkpoint_at(&block.point) {
             // For its descendants, a listed block counts as naming the listed checkpoint.
             header.seal = seal;
         }
-        let undo = state.apply_in(block.beats(), &header, &body);
+        let undo = state.apply_in(block.beat_schedules(), &header, &body);
         if undo != record.undo && !sealed.contains(&block.previous) {
             return Some(format!("would undo the block at height {height} wrongly"));
         }

@@ -16,7 +16,7 @@ use super::script::HostView;
 
 /// What is wrong with a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Forgery {
+pub(crate) enum BlockDefect {
     /// The block is valid, but its forger has signed another one for the slot.
     SecondBlock,
     /// The header is announced, but the body is never served.
@@ -42,24 +42,24 @@ pub(crate) enum Forgery {
     HeaderSignature,
 }
 
-impl Forgery {
+impl BlockDefect {
     /// The forgeries that a forger can send in place of its own block.
-    pub(crate) const OWN_SLOT: [Forgery; 15] = [
-        Forgery::Reveal,
-        Forgery::Seal,
-        Forgery::Timestamp,
-        Forgery::Height,
-        Forgery::Root,
-        Forgery::Order,
-        Forgery::DuplicateKey,
-        Forgery::SecondHeartbeat,
-        Forgery::Expired,
-        Forgery::TooEarly,
-        Forgery::Unregistered,
-        Forgery::RecordGap,
-        Forgery::FirstRecord,
-        Forgery::MessageSignature,
-        Forgery::HeaderSignature,
+    pub(crate) const FOR_OWN_SLOT: [BlockDefect; 15] = [
+        BlockDefect::Reveal,
+        BlockDefect::Seal,
+        BlockDefect::Timestamp,
+        BlockDefect::Height,
+        BlockDefect::Root,
+        BlockDefect::Order,
+        BlockDefect::DuplicateKey,
+        BlockDefect::SecondHeartbeat,
+        BlockDefect::Expired,
+        BlockDefect::TooEarly,
+        BlockDefect::Unregistered,
+        BlockDefect::RecordGap,
+        BlockDefect::FirstRecord,
+        BlockDefect::MessageSignature,
+        BlockDefect::HeaderSignature,
     ];
 }
 
@@ -77,16 +77,16 @@ fn heartbeat(round: u64, capacity: u16, key: &SecretKey, participants: &Particip
     Tx::sign(Round(round), body, key, &participants.network, &participants.verifier)
 }
 
-fn record(round: u64, number: u64, key: &SecretKey, participants: &Participants) -> Tx {
+fn record_tx(round: u64, number: u64, key: &SecretKey, participants: &Participants) -> Tx {
     let record = Record { number, topic: String::new(), content: "forged".to_owned() };
     let (network, verifier) = (&participants.network, &participants.verifier);
     Tx::sign(Round(round), Body::Record(record), key, network, verifier)
 }
 
 /// Turns a good block of `key` into a bad one.
-pub(crate) fn forge(
+pub(crate) fn corrupt_block(
     block: Block,
-    forgery: Forgery,
+    forgery: BlockDefect,
     key: &SecretKey,
     participants: &Participants,
     rng: &mut Rng,
@@ -96,60 +96,60 @@ pub(crate) fn forge(
     let round = header.round.0;
     let any = random_capacity(rng);
     match forgery {
-        Forgery::SecondBlock => {
+        BlockDefect::SecondBlock => {
             if rng.one_in(2) {
                 messages.pop();
             }
             header.timestamp = header.timestamp.plus(1);
         }
-        Forgery::Reveal => header.reveal = Some(Hash([1; 32])),
-        Forgery::Seal => header.seal.index += 1,
-        Forgery::Timestamp => {
+        BlockDefect::Reveal => header.reveal = Some(Hash([1; 32])),
+        BlockDefect::Seal => header.seal.index += 1,
+        BlockDefect::Timestamp => {
             header.timestamp = header.timestamp.plus(participants.network.clock.slot_ms)
         }
-        Forgery::Height => header.height = header.height.next(),
-        Forgery::Root | Forgery::HeaderSignature => {}
-        Forgery::Order | Forgery::DuplicateKey => {
+        BlockDefect::Height => header.height = header.height.next(),
+        BlockDefect::Root | BlockDefect::HeaderSignature => {}
+        BlockDefect::Order | BlockDefect::DuplicateKey => {
             messages.push(heartbeat(round, any, key, participants));
             messages.push(heartbeat(round, any.wrapping_add(1), key, participants));
         }
-        Forgery::SecondHeartbeat | Forgery::MissingBody => {
+        BlockDefect::SecondHeartbeat | BlockDefect::MissingBody => {
             messages.push(heartbeat(round, any, key, participants));
         }
-        Forgery::Expired => {
+        BlockDefect::Expired => {
             let expired = round.saturating_sub(2 + u64::from(any % 2));
             messages.push(heartbeat(expired, any, key, participants));
         }
-        Forgery::TooEarly => messages.push(heartbeat(round + 1, any, key, participants)),
-        Forgery::Unregistered => {
+        BlockDefect::TooEarly => messages.push(heartbeat(round + 1, any, key, participants)),
+        BlockDefect::Unregistered => {
             messages.push(heartbeat(round, any, &unregistered_key(any), participants));
         }
-        Forgery::RecordGap => messages.push(record(round, 1_000_000, key, participants)),
-        Forgery::FirstRecord => messages.push(record(round, 1, key, participants)),
-        Forgery::MessageSignature => {
+        BlockDefect::RecordGap => messages.push(record_tx(round, 1_000_000, key, participants)),
+        BlockDefect::FirstRecord => messages.push(record_tx(round, 1, key, participants)),
+        BlockDefect::MessageSignature => {
             let mut message = heartbeat(round.saturating_sub(1), any, key, participants);
             message.signature = Signature([7; 64]);
             messages.push(message);
         }
     }
     messages.sort_by_key(Tx::id);
-    if forgery == Forgery::Order {
+    if forgery == BlockDefect::Order {
         messages.reverse();
     }
     let ids: Vec<TxId> = messages.iter().map(Tx::id).collect();
     header.messages_root = messages_root(&ids);
-    if forgery == Forgery::Root {
+    if forgery == BlockDefect::Root {
         header.messages_root = Hash([2; 32]);
     }
     let mut header = header.sign(key, &participants.network, &participants.verifier);
-    if forgery == Forgery::HeaderSignature {
+    if forgery == BlockDefect::HeaderSignature {
         header.signature = Signature([3; 64]);
     }
     Block { header, messages }
 }
 
 /// Signs a block on `tip` for the current slot, which most likely belongs to another member.
-pub(crate) fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block> {
+pub(crate) fn forge_out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Option<Block> {
     let Participants { network, anchor, verifier, .. } = view.participants;
     let (round, slot) = network.clock.at(view.now.wall)?;
     let below = tables::header(view.disk, &tip);
@@ -172,7 +172,7 @@ pub(crate) fn out_of_turn(tip: Point, key: &SecretKey, view: &HostView) -> Optio
 }
 
 /// A message that no mempool may take: too old, too early, or of someone not registered.
-pub(crate) fn stray_message(key: &SecretKey, view: &HostView, rng: &mut Rng) -> Tx {
+pub(crate) fn inadmissible_tx(key: &SecretKey, view: &HostView, rng: &mut Rng) -> Tx {
     let participants = view.participants;
     let round = participants.network.clock.at(view.now.wall).map_or(0, |(round, _)| round.0);
     let any = random_capacity(rng);

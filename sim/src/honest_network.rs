@@ -14,9 +14,9 @@ use crate::participants::{NetworkSpec, Participants};
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.
-pub(crate) const LEAD_MS: u64 = 60_000;
+pub(crate) const WARM_UP_MS: u64 = 60_000;
 /// Hosts start within this time.
-pub(crate) const START_MS: u64 = 20_000;
+pub(crate) const START_WINDOW_MS: u64 = 20_000;
 
 /// Creates a world without faults, and schedules the start of all members.
 pub(crate) fn honest_network(seed: &str, spec: &NetworkSpec) -> World {
@@ -26,23 +26,23 @@ pub(crate) fn honest_network(seed: &str, spec: &NetworkSpec) -> World {
 /// Creates a world without faults, and schedules the start of `hosts`.
 pub(crate) fn start_hosts(spec: &NetworkSpec, hosts: Range<usize>, rng: &mut Rng) -> World {
     let participants = Rc::new(Participants::new(spec, &mut rng.fork("cast")));
-    let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
+    let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     for host in hosts {
-        world.start_at(host, rng.below(START_MS));
+        world.start_at(host, rng.below(START_WINDOW_MS));
     }
-    world.add(LEAD_MS, Task::Inspect);
+    world.schedule_task(WARM_UP_MS, Task::Inspect);
     world
 }
 
 /// A smaller network than that of the main parameters: rounds of 7 slots of a minute, and one in
 /// which seals are made.
-pub(crate) fn small(nodes: usize) -> NetworkSpec {
+pub(crate) fn small_spec(nodes: usize) -> NetworkSpec {
     NetworkSpec { slots: 7, slot_seconds: 60, ..NetworkSpec::new(nodes) }
 }
 
 pub(crate) fn round_ms(world: &World) -> u64 {
-    world.start_of(1) - world.start_of(0)
+    world.round_start_time(1) - world.round_start_time(0)
 }
 
 /// Advances time in steps while `goes_on` holds. Returns whether it stopped holding by `until`.
@@ -62,8 +62,8 @@ pub(crate) fn run_while(
 }
 
 /// The index of the newest seal that a host has adopted.
-pub(crate) fn adopted(world: &World, host: usize) -> u64 {
-    world.checks.seals.adopted(host).map_or(0, |checkpoint| checkpoint.index)
+pub(crate) fn adopted_seal_index(world: &World, host: usize) -> u64 {
+    world.checks.seals.newest_adopted(host).map_or(0, |checkpoint| checkpoint.index)
 }
 
 /// Whether all `hosts` have adopted the seal with this index, or a later one.
@@ -72,7 +72,7 @@ pub(crate) fn all_sealed(
     hosts: impl IntoIterator<Item = usize>,
     index: u64,
 ) -> bool {
-    hosts.into_iter().all(|host| adopted(world, host) >= index)
+    hosts.into_iter().all(|host| adopted_seal_index(world, host) >= index)
 }
 
 /// Whether all `hosts` have adopted a seal of this round, or of a later one.
@@ -82,7 +82,7 @@ pub(crate) fn all_sealed_round(
     round: u64,
 ) -> bool {
     hosts.into_iter().all(|host| {
-        let newest = world.checks.seals.adopted(host);
+        let newest = world.checks.seals.newest_adopted(host);
         newest.is_some_and(|seal| seal.index > 0 && seal.round.0 >= round)
     })
 }
@@ -100,7 +100,7 @@ pub(crate) fn state_of(world: &World, host: usize) -> Option<SealedState> {
 
 /// The share of the first `count` hosts among the voters and among the members that are drawn for
 /// slots, in percent, by the newest state on the disk of `host`.
-pub(crate) fn shares(world: &World, host: usize, count: usize) -> Option<[u64; 2]> {
+pub(crate) fn vote_and_slot_percent(world: &World, host: usize, count: usize) -> Option<[u64; 2]> {
     let state = state_of(world, host)?;
     let is_one = |key: &PublicKey| world.participants.host_of(key).is_some_and(|host| host < count);
     let percent = |keys: Vec<&PublicKey>| {

@@ -27,7 +27,7 @@ use super::router::Router;
 use super::script::Script;
 
 /// A node must pause signing when its wall clock jumps by more than this (§3).
-const TOLERATED_STEP_MS: u64 = 500;
+const TOLERATED_CLOCK_STEP_MS: u64 = 500;
 
 /// A simulated machine.
 pub(crate) struct Host {
@@ -37,7 +37,7 @@ pub(crate) struct Host {
     /// The router in front of the host, which decides which incoming dials arrive.
     pub router: Router,
     /// Whether the host's internet connection is down.
-    pub is_line_dead: bool,
+    pub is_internet_down: bool,
     /// The setting `public` of the node's configuration.
     pub public_host: Option<HostPort>,
     pub disk: Disk,
@@ -52,7 +52,7 @@ pub(crate) struct Host {
     /// The script with which a scenario changes what the host receives and sends.
     pub script: Option<Box<dyn Script>>,
     /// Whether the host closes a connection as soon as it has sent block bodies over it.
-    pub drops_after_bodies: bool,
+    pub disconnects_after_bodies: bool,
     /// Whether the host's owner pays for traffic.
     pub is_metered: bool,
     /// How long one flush of the disk takes.
@@ -68,17 +68,17 @@ pub(crate) struct Host {
     /// Grows by one whenever the node ends. Tasks of an earlier incarnation are ignored.
     pub incarnation: u32,
     /// The next scheduled crash.
-    pub crash: Option<Crash>,
-    /// When the running node last saw its wall clock jump by more than `TOLERATED_STEP_MS`.
-    pub stepped_at: Option<u64>,
-    /// The sum of the tolerated clock steps since `stepped_at`. They may cancel out a later, larger
-    /// step.
+    pub crash: Option<ScheduledCrash>,
+    /// When the running node last saw its wall clock jump by more than `TOLERATED_CLOCK_STEP_MS`.
+    pub clock_jump_seen_at: Option<u64>,
+    /// The sum of the tolerated clock steps since `clock_jump_seen_at`. They may cancel out a
+    /// later, larger step.
     tolerated_steps_ms: i64,
     /// The time of the last clock step, and the sum of all steps since the node last read its
     /// clock.
-    unseen_steps: Option<(u64, i64)>,
+    unseen_clock_steps: Option<(u64, i64)>,
     /// Until this time, a fault excuses late or missing answers of this host.
-    pub excused_until: u64,
+    pub lateness_excused_until: u64,
     /// Whether the process should run. It is false before a late start and after the host was
     /// switched off.
     pub should_run: bool,
@@ -86,7 +86,7 @@ pub(crate) struct Host {
 
 /// A scheduled crash, which waits for a trigger.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Crash {
+pub(crate) struct ScheduledCrash {
     pub trigger: CrashTrigger,
     /// How many effects are still carried out after the trigger.
     pub effects_left: u64,
@@ -119,7 +119,7 @@ impl Host {
             key,
             endpoint,
             router: Router::Open,
-            is_line_dead: false,
+            is_internet_down: false,
             public_host: None,
             disk: Disk::default(),
             network: None,
@@ -127,7 +127,7 @@ impl Host {
             rng,
             byzantine: None,
             script: None,
-            drops_after_bodies: false,
+            disconnects_after_bodies: false,
             is_metered: false,
             flush_ms: 0,
             flushed_at: 0,
@@ -136,10 +136,10 @@ impl Host {
             supervisor: None,
             incarnation: 0,
             crash: None,
-            stepped_at: None,
+            clock_jump_seen_at: None,
             tolerated_steps_ms: 0,
-            unseen_steps: None,
-            excused_until: 0,
+            unseen_clock_steps: None,
+            lateness_excused_until: 0,
             should_run: false,
         }
     }
@@ -151,27 +151,30 @@ impl Host {
 
     /// Forgets all clock steps, because a node that has just started cannot know of them.
     pub(crate) fn forget_clock_steps(&mut self) {
-        (self.stepped_at, self.tolerated_steps_ms, self.unseen_steps) = (None, 0, None);
+        (self.clock_jump_seen_at, self.tolerated_steps_ms, self.unseen_clock_steps) =
+            (None, 0, None);
     }
 
     /// Records that the wall clock was stepped by `ms` at `time`.
     pub(crate) fn record_clock_step(&mut self, time: u64, ms: i64) {
-        let before = self.unseen_steps.map_or(0, |(_, before)| before);
-        self.unseen_steps = Some((time, before + ms));
+        let before = self.unseen_clock_steps.map_or(0, |(_, before)| before);
+        self.unseen_clock_steps = Some((time, before + ms));
     }
 
     /// Records that the node reads its clock, and so can notice the steps since its last reading.
     pub(crate) fn on_clock_read(&mut self) {
-        let Some((time, ms)) = self.unseen_steps.take() else { return };
+        let Some((time, ms)) = self.unseen_clock_steps.take() else { return };
         let moved = self.tolerated_steps_ms + ms;
-        if ms.unsigned_abs() > TOLERATED_STEP_MS && moved.unsigned_abs() > TOLERATED_STEP_MS {
-            (self.stepped_at, self.tolerated_steps_ms) = (Some(time), 0);
+        if ms.unsigned_abs() > TOLERATED_CLOCK_STEP_MS
+            && moved.unsigned_abs() > TOLERATED_CLOCK_STEP_MS
+        {
+            (self.clock_jump_seen_at, self.tolerated_steps_ms) = (Some(time), 0);
         } else {
             self.tolerated_steps_ms = moved;
         }
     }
 
-    pub(crate) fn public(&self) -> PublicKey {
+    pub(crate) fn public_key(&self) -> PublicKey {
         self.key.public()
     }
 
@@ -190,12 +193,12 @@ impl Host {
     }
 
     /// Whether the host's network file lists a checkpoint with new voters at this index.
-    pub(crate) fn lists(&self, index: u64) -> bool {
+    pub(crate) fn lists_checkpoint(&self, index: u64) -> bool {
         self.listed_checkpoints().any(|listed| listed.index == index)
     }
 
     /// The listed checkpoint with new voters whose block is `block`, if there is one.
-    pub(crate) fn listed_at(&self, block: &Point) -> Option<SealRef> {
+    pub(crate) fn listed_checkpoint_at(&self, block: &Point) -> Option<SealRef> {
         let mut listed_checkpoints = self.listed_checkpoints();
         listed_checkpoints.find(|listed| listed.point() == *block).map(Checkpoint::seal)
     }
@@ -213,7 +216,7 @@ impl Host {
 
     /// Starts the countdown of the scheduled crash if `outputs` contain its trigger.
     pub(crate) fn trigger_crash(&mut self, outputs: &[Output], time: u64) {
-        let own = self.public();
+        let own = self.public_key();
         let Some(crash) = &mut self.crash else { return };
         if time > crash.until {
             self.crash = None;
@@ -231,7 +234,7 @@ impl Host {
     }
 
     /// Counts down one effect. Returns the crash if it happens before that effect.
-    pub(crate) fn count_down_crash(&mut self) -> Option<Crash> {
+    pub(crate) fn count_down_crash(&mut self) -> Option<ScheduledCrash> {
         let crash = self.crash.as_mut().filter(|crash| crash.trigger == CrashTrigger::Any)?;
         if crash.effects_left > 0 {
             crash.effects_left -= 1;

@@ -49,4 +49,4 @@ pub use closed_ports::{ClosedPortsReport, Outage, run_closed_ports};
 pub use faults::{Fault, FaultKind, FaultScope, Mix};
 pub use report::{NODES_MAX, Options, ROUNDS_MAX, Report, fault_scope, run, run_plan, shrink};
 pub use router::{CLOSED_PORTS_NODES_MAX, Router};
-pub use village::Cause;
+pub use village::OutageCause;

@@ -9,28 +9,28 @@ use hypernode_core::types::rng::Rng;
 use super::world::{Task, World};
 
 /// The most test reports that clients submit in one round.
-const SUBMISSIONS_MAX: usize = 24;
+const REPORTS_PER_ROUND_MAX: usize = 24;
 /// Only runs of at least this many rounds switch to rules 2, because the switch takes several
 /// rounds.
-const SWITCH_ROUNDS: u64 = 10;
+const RULES_SWITCH_ROUNDS_MIN: u64 = 10;
 /// Writes in a burst.
-const BURST: u64 = 12;
+const WRITES_PER_BURST: u64 = 12;
 
 /// The schedule by which a network switches to rules 2.
 pub(crate) struct RulesSwitch {
     /// The settings that the operators vote for, each with the round of the vote.
     votes: Vec<(u64, Setting)>,
     /// Rounds in which no client and no operator does anything.
-    idle: BTreeSet<u64>,
-    healed: u64,
+    idle_rounds: BTreeSet<u64>,
+    first_healed_round: u64,
 }
 
 impl RulesSwitch {
-    /// Draws a switch for half of the runs that are long enough. `healed` is the first round
-    /// without faults.
-    pub(crate) fn draw(healed: u64, rounds: u64, rng: &mut Rng) -> Option<RulesSwitch> {
-        (rounds >= SWITCH_ROUNDS && rng.one_in(2)).then_some(())?;
-        let first = rng.below(healed / 2);
+    /// Draws a switch for half of the runs that are long enough. `first_healed_round` is the first
+    /// round without faults.
+    pub(crate) fn draw(first_healed_round: u64, rounds: u64, rng: &mut Rng) -> Option<RulesSwitch> {
+        (rounds >= RULES_SWITCH_ROUNDS_MIN && rng.one_in(2)).then_some(())?;
+        let first = rng.below(first_healed_round / 2);
         let beats = |value| Setting { parameter: BEAT_ROUNDS, value };
         let pace = |rng: &mut Rng| Setting {
             parameter: PACE_MS,
@@ -44,8 +44,8 @@ impl RulesSwitch {
         ];
         Some(RulesSwitch {
             votes,
-            idle: (first + 2..healed).filter(|_| !rng.one_in(3)).collect(),
-            healed,
+            idle_rounds: (first + 2..first_healed_round).filter(|_| !rng.one_in(3)).collect(),
+            first_healed_round,
         })
     }
 
@@ -55,12 +55,12 @@ impl RulesSwitch {
         for host in 0..world.participants.nodes {
             for (round, setting) in self.votes.iter().copied().filter(|(round, _)| *round < rounds)
             {
-                let at = world.start_of(round) + 1_000;
-                world.add(at, Task::VoteOnSetting { host, round: Round(round), setting });
+                let at = world.round_start_time(round) + 1_000;
+                world.schedule_task(at, Task::VoteOnSetting { host, round: Round(round), setting });
             }
-            for round in self.healed..rounds {
-                let at = world.start_of(round) + 1_000;
-                world.add(at, Task::Write { host, round: Round(round), count: 1 });
+            for round in self.first_healed_round..rounds {
+                let at = world.round_start_time(round) + 1_000;
+                world.schedule_task(at, Task::Write { host, round: Round(round), count: 1 });
             }
         }
     }
@@ -75,25 +75,26 @@ pub(crate) fn schedule_workload(
 ) {
     let clock = world.participants.network.clock;
     switch.into_iter().for_each(|switch| switch.schedule(world, rounds));
-    for round in (0..rounds).filter(|round| switch.is_none_or(|it| !it.idle.contains(round))) {
-        for _ in 0..world.participants.nodes.min(SUBMISSIONS_MAX) {
+    for round in (0..rounds).filter(|round| switch.is_none_or(|it| !it.idle_rounds.contains(round)))
+    {
+        for _ in 0..world.participants.nodes.min(REPORTS_PER_ROUND_MAX) {
             let draw = rng.next_u64();
             // Submit at about the time at which nodes send their own reports.
-            let at = world.start_of(round + 1) + rng.below(clock.slot_ms / 10);
-            world.add(at, Task::Submit { round: Round(round), draw });
+            let at = world.round_start_time(round + 1) + rng.below(clock.slot_ms / 10);
+            world.schedule_task(at, Task::Submit { round: Round(round), draw });
         }
         if switch.is_some() {
             schedule_burst(world, round, rng);
         }
         for host in 0..world.participants.nodes {
             let draw = rng.next_u64();
-            let at = world.start_of(round) + rng.below(clock.round_ms());
-            world.add(at, Task::Vote { host, round: Round(round), draw });
+            let at = world.round_start_time(round) + rng.below(clock.round_ms());
+            world.schedule_task(at, Task::Vote { host, round: Round(round), draw });
             if rng.one_in(2) {
-                let at = world.start_of(round) + rng.below(clock.round_ms());
+                let at = world.round_start_time(round) + rng.below(clock.round_ms());
                 // Twelve records exceed the host's quota for a round.
                 let count = if draw % 8 == 0 { 12 } else { 1 };
-                world.add(at, Task::Write { host, round: Round(round), count });
+                world.schedule_task(at, Task::Write { host, round: Round(round), count });
             }
         }
     }
@@ -105,9 +106,13 @@ fn schedule_burst(world: &mut World, round: u64, rng: &mut Rng) {
     let clock = world.participants.network.clock;
     let apart_ms = [50, 400, 2_000][rng.index(3)];
     let slot_end = clock.slot_ms * (1 + rng.below(u64::from(clock.slots + clock.seal_slots)));
-    let first = world.start_of(round) + slot_end - rng.below(BURST * apart_ms + clock.slot_ms / 20);
-    for number in 0..BURST {
+    let first = world.round_start_time(round) + slot_end
+        - rng.below(WRITES_PER_BURST * apart_ms + clock.slot_ms / 20);
+    for number in 0..WRITES_PER_BURST {
         let host = rng.index(world.participants.nodes);
-        world.add(first + number * apart_ms, Task::Write { host, round: Round(round), count: 1 });
+        world.schedule_task(
+            first + number * apart_ms,
+            Task::Write { host, round: Round(round), count: 1 },
+        );
     }
 }

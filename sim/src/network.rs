@@ -4,8 +4,8 @@
 //! A stream neither drops, reorders nor repeats what is in it. A lost packet is therefore a delay
 //! of everything behind it, and now and then the end of the connection; a cut holds frames back
 //! until it heals or the connection times out; reordering comes from the different ways that news
-//! takes. Only `duplicate` goes beyond TCP: it delivers a frame of gossip twice, as a peer may
-//! always do.
+//! takes. Only `duplicates_per_mille` goes beyond TCP: it delivers a frame of gossip twice, as a
+//! peer may always do.
 //!
 //! A relayed connection has two *hops*, to the relay and from there on, and meets the delays and
 //! the cuts of both.
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 
@@ -23,7 +23,7 @@ const LATENCY_MS: std::ops::RangeInclusive<u64> = 5..=150;
 /// The bandwidth of a healthy connection in bytes per second, in each direction: 10 Mbit/s.
 const BYTES_PER_SECOND: u64 = 1_250_000;
 /// A peer counts as stuck when more than this many bytes are queued for it.
-const BACKLOG_MAX: u64 = 8 * 1024 * 1024;
+const BACKLOG_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// A connection across a cut times out after a random time between this and twice this.
 pub(crate) const CUT_TIMEOUT_MS: u64 = 30_000;
 /// How long an unanswered dial takes to fail.
@@ -42,7 +42,7 @@ pub struct Frame {
 #[derive(Debug, Clone)]
 pub enum Content {
     Message(Rc<Message>),
-    Extension(Rc<Extension>),
+    Extension(Rc<ExtensionMessage>),
 }
 
 impl Content {
@@ -80,11 +80,11 @@ pub(crate) enum Delivery {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Impairment {
     /// How many frames in 1,000 are hit by packet loss.
-    pub loss: u64,
+    pub loss_per_mille: u64,
     /// Extra latency for each frame.
     pub delay_ms: u64,
     /// How many gossip frames in 1,000 arrive twice.
-    pub duplicate: u64,
+    pub duplicates_per_mille: u64,
     /// The bytes per second that the host can send on a connection. 0 means the normal rate.
     pub rate: u64,
 }
@@ -98,7 +98,7 @@ pub(crate) struct Process {
 
 /// One end of a connection.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct End {
+pub(crate) struct LinkEnd {
     pub host: usize,
     /// The incarnation of the node that owns this end.
     pub incarnation: u32,
@@ -106,35 +106,35 @@ pub(crate) struct End {
 }
 
 struct Link {
-    ends: [End; 2],
-    lanes: [Lane; 2],
+    ends: [LinkEnd; 2],
+    lanes: [LinkDirection; 2],
     /// The relaying host and its incarnation, if the connection is relayed.
     relay: Option<Process>,
 }
 
 /// One direction of a connection: from the end of the same index to the other.
 #[derive(Default)]
-struct Lane {
+struct LinkDirection {
     /// When the last byte queued has left.
-    free_at: u64,
+    busy_until: u64,
     last_arrival: u64,
     held: Vec<Frame>,
     /// Whether all frames in this direction are lost, including those in flight.
-    lost: bool,
+    drops_all_frames: bool,
 }
 
 /// All connections.
 pub(crate) struct Net {
-    hosts: usize,
+    host_count: usize,
     latency: Vec<u64>,
     /// For each ordered pair of hosts, how many faults currently cut the path between them.
-    cuts: Vec<u16>,
+    cuts_per_path: Vec<u16>,
     pub impairments: Vec<Impairment>,
     links: Vec<Link>,
     /// For each host, exactly those of its ends whose `End::open` is set.
-    open: Vec<BTreeSet<PeerId>>,
+    open_ends_by_host: Vec<BTreeSet<PeerId>>,
     /// The open ends of relayed connections.
-    relayed: BTreeSet<PeerId>,
+    relayed_ends: BTreeSet<PeerId>,
     rng: Rng,
 }
 
@@ -160,13 +160,13 @@ impl Net {
             }
         }
         Net {
-            hosts,
+            host_count: hosts,
             latency,
-            cuts: vec![0; hosts * hosts],
+            cuts_per_path: vec![0; hosts * hosts],
             impairments: vec![Impairment::default(); hosts],
             links: Vec::new(),
-            open: vec![BTreeSet::new(); hosts],
-            relayed: BTreeSet::new(),
+            open_ends_by_host: vec![BTreeSet::new(); hosts],
+            relayed_ends: BTreeSet::new(),
             rng,
         }
     }
@@ -179,7 +179,8 @@ impl Net {
     /// Creates a connection whose ends are not open yet. Returns the id of the dialling end.
     pub(crate) fn connect(&mut self, ends: [Process; 2], relay: Option<Process>) -> PeerId {
         let number = self.links.len() as u64;
-        let ends = ends.map(|Process { host, incarnation }| End { host, incarnation, open: false });
+        let ends =
+            ends.map(|Process { host, incarnation }| LinkEnd { host, incarnation, open: false });
         self.links.push(Link { ends, lanes: Default::default(), relay });
         PeerId(2 * number)
     }
@@ -190,8 +191,8 @@ impl Net {
         let link = &mut self.links[link];
         link.ends[side].open = true;
         link.lanes[1 - side].last_arrival = link.lanes[1 - side].last_arrival.max(now);
-        self.open[link.ends[side].host].insert(peer);
-        self.relayed.extend(link.relay.map(|_| peer));
+        self.open_ends_by_host[link.ends[side].host].insert(peer);
+        self.relayed_ends.extend(link.relay.map(|_| peer));
     }
 
     /// Makes sure that no frame reaches an end before `time`, at which it will open.
@@ -200,23 +201,27 @@ impl Net {
         self.links[link].lanes[1 - side].last_arrival = time;
     }
 
-    pub(crate) fn end(&self, peer: PeerId) -> End {
+    pub(crate) fn end(&self, peer: PeerId) -> LinkEnd {
         let (link, side) = link_and_side(peer);
         self.links[link].ends[side]
     }
 
     /// The host at the other end.
-    pub(crate) fn host_of(&self, peer: PeerId) -> usize {
+    pub(crate) fn remote_host(&self, peer: PeerId) -> usize {
         self.end(other_end(peer)).host
     }
 
     pub(crate) fn connections(&self, host: usize) -> Vec<PeerId> {
-        self.open[host].iter().copied().collect()
+        self.open_ends_by_host[host].iter().copied().collect()
     }
 
     /// The connections of a host to another one.
-    pub(crate) fn between(&self, from: usize, to: usize) -> Vec<PeerId> {
-        self.open[from].iter().copied().filter(|peer| self.host_of(*peer) == to).collect()
+    pub(crate) fn connections_between(&self, from: usize, to: usize) -> Vec<PeerId> {
+        self.open_ends_by_host[from]
+            .iter()
+            .copied()
+            .filter(|peer| self.remote_host(*peer) == to)
+            .collect()
     }
 
     /// The host that relays a connection, and its incarnation.
@@ -227,45 +232,45 @@ impl Net {
     /// Both ends of the connections that a host relays.
     pub(crate) fn relayed_by(&self, relay: usize) -> Vec<PeerId> {
         let is_its = |peer: &PeerId| self.relay(*peer).is_some_and(|it| it.host == relay);
-        self.relayed.iter().copied().filter(is_its).collect()
+        self.relayed_ends.iter().copied().filter(is_its).collect()
     }
 
     /// The ends whose frames travel from host `from` to host `to`, directly or as one hop.
     pub(crate) fn ends_on_path(&self, from: usize, to: usize) -> Vec<PeerId> {
-        let ends = self.open[from].union(&self.relayed).copied();
+        let ends = self.open_ends_by_host[from].union(&self.relayed_ends).copied();
         ends.filter(|peer| self.hops(*peer).any(|hop| hop == (from, to))).collect()
     }
 
     /// The one or two hops, as pairs of hosts, that the frames of an end take.
     fn hops(&self, peer: PeerId) -> impl Iterator<Item = (usize, usize)> + use<> {
-        let (from, to) = (self.end(peer).host, self.host_of(peer));
+        let (from, to) = (self.end(peer).host, self.remote_host(peer));
         let relay = self.relay(peer).map(|it| it.host);
         std::iter::once((from, relay.unwrap_or(to))).chain(relay.map(|relay| (relay, to)))
     }
 
     /// Draws the latency from this end to the other one, in milliseconds.
-    pub(crate) fn delay(&mut self, peer: PeerId) -> u64 {
+    pub(crate) fn draw_one_way_ms(&mut self, peer: PeerId) -> u64 {
         self.hops(peer).map(|(from, to)| self.draw_latency(from, to)).sum()
     }
 
     /// Draws the round-trip time of a connection, in milliseconds.
-    pub(crate) fn round_trip(&mut self, peer: PeerId) -> u64 {
-        self.delay(peer) + self.delay(other_end(peer))
+    pub(crate) fn draw_round_trip_ms(&mut self, peer: PeerId) -> u64 {
+        self.draw_one_way_ms(peer) + self.draw_one_way_ms(other_end(peer))
     }
 
     /// Whether a cut holds back what this end sends.
-    fn is_held(&self, peer: PeerId) -> bool {
+    fn is_outbound_cut(&self, peer: PeerId) -> bool {
         self.hops(peer).any(|(from, to)| self.is_cut(from, to))
     }
 
     /// Whether a connection is cut in either direction.
-    pub(crate) fn is_broken(&self, peer: PeerId) -> bool {
-        self.is_held(peer) || self.is_held(other_end(peer))
+    pub(crate) fn is_cut_either_way(&self, peer: PeerId) -> bool {
+        self.is_outbound_cut(peer) || self.is_outbound_cut(other_end(peer))
     }
 
     /// Draws the latency from one host to another in milliseconds, including jitter and faults.
     pub(crate) fn draw_latency(&mut self, from: usize, to: usize) -> u64 {
-        let base = self.latency[from * self.hosts + to];
+        let base = self.latency[from * self.host_count + to];
         let impairments = self.impairments[from].delay_ms + self.impairments[to].delay_ms;
         base + self.rng.below(base / 5 + 1) + impairments
     }
@@ -277,15 +282,16 @@ impl Net {
         if !ends[side].open {
             return Delivery::Dropped;
         }
-        let mut delay = self.delay(peer);
-        let loss_of =
-            |(from, to): (usize, usize)| self.impairments[from].loss + self.impairments[to].loss;
+        let mut delay = self.draw_one_way_ms(peer);
+        let loss_of = |(from, to): (usize, usize)| {
+            self.impairments[from].loss_per_mille + self.impairments[to].loss_per_mille
+        };
         let loss: u64 = self.hops(peer).map(loss_of).sum();
         if loss > 0 && self.rng.below(1000) < loss {
             if self.rng.one_in(30) {
                 // TCP delivers in order: behind a frame that is lost for good, no other one
                 // arrives.
-                self.links[link].lanes[side].lost = true;
+                self.links[link].lanes[side].drops_all_frames = true;
                 return Delivery::Reset;
             }
             delay += 200 << self.rng.below(4);
@@ -294,18 +300,18 @@ impl Net {
             frame.content.message().is_some_and(|it| self.draw_duplicate(it, ends[side].host));
         let rates = self.hops(peer).map(|(from, _)| self.impairments[from].rate);
         let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(BYTES_PER_SECOND);
-        let cut = self.is_held(peer);
+        let cut = self.is_outbound_cut(peer);
         let lane = &mut self.links[link].lanes[side];
         if cut || !lane.held.is_empty() {
             lane.held.push(frame.clone());
             return Delivery::Held;
         }
-        let start = lane.free_at.max(now);
-        if (start - now).saturating_mul(rate) / 1000 > BACKLOG_MAX {
+        let start = lane.busy_until.max(now);
+        if (start - now).saturating_mul(rate) / 1000 > BACKLOG_BYTES_MAX {
             return Delivery::Stuck;
         }
-        lane.free_at = start + u64::from(frame.bytes) * 1000 / rate;
-        let arrival = (lane.free_at + delay).max(lane.last_arrival);
+        lane.busy_until = start + u64::from(frame.bytes) * 1000 / rate;
+        let arrival = (lane.busy_until + delay).max(lane.last_arrival);
         if !twice {
             lane.last_arrival = arrival;
             return Delivery::Arrives(arrival);
@@ -315,37 +321,37 @@ impl Net {
     }
 
     fn draw_duplicate(&mut self, message: &Message, from: usize) -> bool {
-        let often = self.impairments[from].duplicate;
+        let often = self.impairments[from].duplicates_per_mille;
         let gossip =
             matches!(message, Message::Tip(_) | Message::Have(_) | Message::NewBlock { .. });
         often > 0 && gossip && self.rng.below(1000) < often
     }
 
     /// Whether what was sent to this end still reaches it.
-    pub(crate) fn reaches(&self, peer: PeerId) -> bool {
+    pub(crate) fn can_receive(&self, peer: PeerId) -> bool {
         let (link, side) = link_and_side(peer);
-        self.links[link].ends[side].open && !self.links[link].lanes[1 - side].lost
+        self.links[link].ends[side].open && !self.links[link].lanes[1 - side].drops_all_frames
     }
 
     /// Closes an end, and returns the time at which the other end learns of that. If `lose` is set,
     /// its frames in flight are lost.
     pub(crate) fn close(&mut self, peer: PeerId, now: u64, lose: bool) -> u64 {
         let (link, side) = link_and_side(peer);
-        let (delay, cut) = (self.delay(peer), self.is_held(peer));
+        let (delay, cut) = (self.draw_one_way_ms(peer), self.is_outbound_cut(peer));
         let link = &mut self.links[link];
         debug_assert!(link.ends[side].open, "only an open end is closed");
         link.ends[side].open = false;
-        self.open[link.ends[side].host].remove(&peer);
-        self.relayed.remove(&peer);
+        self.open_ends_by_host[link.ends[side].host].remove(&peer);
+        self.relayed_ends.remove(&peer);
         let lane = &mut link.lanes[side];
         lane.held = Vec::new();
-        lane.lost |= lose;
+        lane.drops_all_frames |= lose;
         if cut {
             return now + CUT_TIMEOUT_MS;
         }
         // Closing does not wait for the long backlog of a slow sender, so the backlog is lost.
         if lane.last_arrival > now + CUT_TIMEOUT_MS {
-            lane.lost = true;
+            lane.drops_all_frames = true;
             return now + delay;
         }
         lane.last_arrival.max(now + delay)
@@ -354,21 +360,21 @@ impl Net {
     /// Drops all frames that an end has in flight or sends from now on.
     pub(crate) fn drop_frames(&mut self, peer: PeerId) {
         let (link, side) = link_and_side(peer);
-        self.links[link].lanes[side].lost = true;
+        self.links[link].lanes[side].drops_all_frames = true;
     }
 
     /// The connections of a host whose send queue takes more than a second to drain.
-    pub(crate) fn congested(&self, host: usize, now: u64) -> Vec<PeerId> {
+    pub(crate) fn congested_connections(&self, host: usize, now: u64) -> Vec<PeerId> {
         let waits = |peer: &&PeerId| {
             let (link, side) = link_and_side(**peer);
-            self.links[link].lanes[side].free_at > now + 1000
+            self.links[link].lanes[side].busy_until > now + 1000
         };
-        self.open[host].iter().filter(waits).copied().collect()
+        self.open_ends_by_host[host].iter().filter(waits).copied().collect()
     }
 
     /// Whether nothing gets from one host to the other.
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cuts[from * self.hosts + to] > 0
+        self.cuts_per_path[from * self.host_count + to] > 0
     }
 
     /// Whether the path between two hosts is cut in either direction.
@@ -378,13 +384,13 @@ impl Net {
 
     /// Cuts the path from one host to another. Each cut must be healed separately.
     pub(crate) fn cut(&mut self, from: usize, to: usize) {
-        self.cuts[from * self.hosts + to] += 1;
+        self.cuts_per_path[from * self.host_count + to] += 1;
     }
 
     /// Heals one cut. If it was the last one of this path, returns the frames that were held back,
     /// by connection.
     pub(crate) fn heal(&mut self, from: usize, to: usize) -> Vec<(PeerId, Vec<Frame>)> {
-        let cuts = &mut self.cuts[from * self.hosts + to];
+        let cuts = &mut self.cuts_per_path[from * self.host_count + to];
         *cuts -= 1;
         if *cuts > 0 {
             return Vec::new();

@@ -36,11 +36,11 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
-pub(crate) use seals::{Certified, Sealed};
+pub(crate) use seals::{CertificateVerdict, ValidSeal};
 
-use draw::Draw;
-use listed::Listing;
-pub(crate) use records::CALLS;
+use draw::RoundDraw;
+use listed::ListedCheckpoint;
+pub(crate) use records::CALLS_TOPIC;
 use records::{ChainRecord, record_of};
 
 /// What the oracle knows about a block, including whether it is valid.
@@ -61,7 +61,7 @@ pub(crate) struct CheckedBlock {
     /// summed.
     pub weight: u64,
     /// Whether the block's round is a beat.
-    is_beat: bool,
+    is_in_beat_round: bool,
     pub keys: Vec<TxKey>,
     /// The senders of the block's messages.
     pub senders: BTreeSet<PublicKey>,
@@ -74,17 +74,17 @@ pub(crate) struct CheckedBlock {
     /// Reports on the tests of the round before, with their senders.
     reports: Vec<(Address, TestReport)>,
     /// The jurors and tests of the previous round.
-    draw_before: Option<Rc<Draw>>,
+    previous_round_draw: Option<Rc<RoundDraw>>,
     /// The jurors and tests of the block's round. `None` if its anchor is unknown.
-    draw: Option<Rc<Draw>>,
+    draw: Option<Rc<RoundDraw>>,
     /// Why the block, or its first invalid ancestor, is invalid. `None` for a valid block.
     pub fault: Option<&'static str>,
 }
 
 impl CheckedBlock {
     /// The beat schedules of the block's round and the previous one, as the core's type.
-    pub(crate) fn beats(&self) -> BlockBeats {
-        let [present, before] = [&self.draw, &self.draw_before]
+    pub(crate) fn beat_schedules(&self) -> BlockBeats {
+        let [present, before] = [&self.draw, &self.previous_round_draw]
             .map(|it| Beats::every(it.as_ref().map_or(1, |it| it.beat_rounds)));
         BlockBeats { round: self.round, present, before }
     }
@@ -96,24 +96,24 @@ pub(crate) struct Oracle {
     verifier: Verifier,
     genesis: Point,
     /// Seal 0 as blocks name it.
-    seal_0: SealRef,
+    genesis_seal_ref: SealRef,
     blocks: BTreeMap<BlockHash, CheckedBlock>,
     /// The valid seals, including genesis, by checkpoint id.
-    seals: BTreeMap<Hash, Sealed>,
+    seals: BTreeMap<Hash, ValidSeal>,
     /// Certificates that cannot be validated yet, because their block or the previous seal is
     /// unknown.
-    waiting: BTreeMap<Hash, Quorum>,
+    pending_certificates: BTreeMap<Hash, Quorum>,
     /// Waiting certificates that turned out to be invalid, with the reason, until the checks
     /// collect them.
     invalid_certificates: Vec<(Hash, &'static str)>,
     /// A cache of draws, by the anchor's checkpoint id and the round.
-    draws: BTreeMap<(Hash, Round), Rc<Draw>>,
+    draws: BTreeMap<(Hash, Round), Rc<RoundDraw>>,
     /// The checkpoint with new voters that operators last added to network files.
-    listed: Option<Listing>,
+    listed_checkpoint: Option<ListedCheckpoint>,
     /// The registries that the PoW ledger has had, where there is one.
     pub ledger: Vec<Vec<Registered>>,
     /// The descendants of the listed block that were forged with a network file that lists it.
-    follows_listing: BTreeSet<BlockHash>,
+    blocks_on_listed_chain: BTreeSet<BlockHash>,
     /// A cache of computed states, by block and id of the previous seal.
     states: BTreeMap<(BlockHash, Hash), Rc<SealedState>>,
 }
@@ -125,15 +125,15 @@ impl Oracle {
         let sealed = seals::genesis_seal(&network);
         Oracle {
             genesis: genesis(&network),
-            seal_0: sealed.checkpoint.seal(),
+            genesis_seal_ref: sealed.checkpoint.seal(),
             blocks: BTreeMap::new(),
             seals: BTreeMap::from([(sealed.checkpoint.id(), sealed)]),
-            waiting: BTreeMap::new(),
+            pending_certificates: BTreeMap::new(),
             invalid_certificates: Vec::new(),
             draws: BTreeMap::new(),
-            listed: None,
+            listed_checkpoint: None,
             ledger: Vec::new(),
-            follows_listing: BTreeSet::new(),
+            blocks_on_listed_chain: BTreeSet::new(),
             states: BTreeMap::new(),
             network,
             verifier,
@@ -149,7 +149,7 @@ impl Oracle {
     }
 
     /// How many seals follow one that has rules 2.
-    pub(crate) fn seals_of_rules_2(&self) -> u64 {
+    pub(crate) fn count_rules_2_seals(&self) -> u64 {
         let before = self.seals.values().filter_map(|seal| self.seals.get(&seal.before));
         before.filter(|seal| seal.has_rules_2()).count() as u64
     }
@@ -169,21 +169,22 @@ impl Oracle {
                 .iter()
                 .any(|block| block.forger == header.forger);
             if self.is_on_listed_chain(header) {
-                self.follows_listing.insert(point.hash);
+                self.blocks_on_listed_chain.insert(point.hash);
             }
             let below = self.blocks.get(&header.previous).map_or(0, |parent| parent.weight);
             let with_sender = |tx: &Tx| {
                 std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
             };
             let reports = messages.iter().flat_map(with_sender).collect();
-            let [draw, draw_before] = [header.round, header.round.previous()].map(|round| {
-                self.draw_on(&header.previous, round, self.is_on_listed_chain(header))
-            });
+            let [draw, previous_round_draw] =
+                [header.round, header.round.previous()].map(|round| {
+                    self.draw_on(&header.previous, round, self.is_on_listed_chain(header))
+                });
             let beat_rounds = |round: Round| {
-                let draw = if round == header.round { &draw } else { &draw_before };
+                let draw = if round == header.round { &draw } else { &previous_round_draw };
                 draw.as_ref().map_or(1, |draw| draw.beat_rounds)
             };
-            let is_beat = header.round.0 % beat_rounds(header.round) == 0;
+            let is_in_beat_round = header.round.0 % beat_rounds(header.round) == 0;
             let due = |(round, key, commitment)| {
                 Some((beats::reveal_round(round, beat_rounds(round))?, key, commitment))
             };
@@ -193,13 +194,15 @@ impl Oracle {
                 round: header.round,
                 slot: header.slot,
                 timestamp: header.timestamp,
-                is_further: self.is_further(header),
+                is_further: self.shares_parent_slot(header),
                 forger: header.forger,
                 seal: header.seal,
-                reveal: header.reveal.filter(|_| !self.is_further(header)),
+                reveal: header.reveal.filter(|_| !self.shares_parent_slot(header)),
                 weight: below
-                    + u64::from(is_beat && !again && header.slot.0 < self.network.clock.slots),
-                is_beat,
+                    + u64::from(
+                        is_in_beat_round && !again && header.slot.0 < self.network.clock.slots,
+                    ),
+                is_in_beat_round,
                 keys: messages.iter().map(Tx::key).collect(),
                 senders: messages.iter().map(|message| message.sender).collect(),
                 commitments: messages.iter().filter_map(commitment).filter_map(due).collect(),
@@ -207,11 +210,11 @@ impl Oracle {
                 records: messages.iter().filter_map(record_of).collect(),
                 draw,
                 reports,
-                draw_before,
+                previous_round_draw,
                 fault,
             };
             self.blocks.insert(point.hash, checked);
-            self.retry_seals();
+            self.retry_pending_certificates();
         }
         &self.blocks[&point.hash]
     }
@@ -240,7 +243,7 @@ impl Oracle {
     }
 
     /// Whether the chain of `tip` goes through a point.
-    pub(crate) fn goes_through(&self, tip: &BlockHash, point: &Point) -> bool {
+    pub(crate) fn chain_contains(&self, tip: &BlockHash, point: &Point) -> bool {
         let found = self.ancestors(tip).find(|block| block.point.height <= point.height);
         found.map_or(self.genesis.hash, |block| block.point.hash) == point.hash
     }
@@ -259,12 +262,12 @@ impl Oracle {
     }
 
     /// Whether the slot of a block has begun.
-    pub(crate) fn has_begun(&self, block: &CheckedBlock, now: Timestamp) -> bool {
+    pub(crate) fn has_slot_begun(&self, block: &CheckedBlock, now: Timestamp) -> bool {
         self.network.clock.start_of(block.round, block.slot) <= now
     }
 
     /// Which of two chains is better (§9). Genesis is the chain without blocks.
-    pub(crate) fn compare(&self, a: &BlockHash, b: &BlockHash) -> Ordering {
+    pub(crate) fn compare_chains(&self, a: &BlockHash, b: &BlockHash) -> Ordering {
         let weight = |hash: &BlockHash| {
             self.blocks.get(hash).map_or((0, 0), |block| (block.weight, block.point.height.0))
         };
@@ -302,7 +305,7 @@ fn reports(message: &Tx) -> &[TestReport] {
 /// The blocks of `chain` after `seals[at]`, up to and including the block of the next seal.
 fn blocks_after_seal<'a>(
     chain: &[&'a CheckedBlock],
-    seals: &[&Sealed],
+    seals: &[&ValidSeal],
     at: usize,
 ) -> Vec<&'a CheckedBlock> {
     let from = seals[at].checkpoint.height;

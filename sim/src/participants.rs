@@ -16,7 +16,7 @@ use hypernode_core::types::network::{Network, Profile};
 use hypernode_core::types::rng::Rng;
 
 /// Start of round 0 in simulated networks, Unix time in seconds.
-pub(crate) const ORIGIN: u64 = 1_700_000_000;
+pub(crate) const ORIGIN_UNIX_SECONDS: u64 = 1_700_000_000;
 /// Port of all hosts.
 const PORT: u16 = 6969;
 
@@ -44,7 +44,7 @@ pub(crate) struct NetworkSpec {
     pub dial_count: u32,
     pub forge_peers_min: u32,
     /// Whether members have random weights from 1 to 3, instead of 1.
-    pub weighted: bool,
+    pub has_random_weights: bool,
     pub activity_rounds: u32,
     pub voting_rounds: u32,
     /// The most messages in a block.
@@ -70,7 +70,7 @@ impl NetworkSpec {
             seal_slots: 1,
             dial_count: 8,
             forge_peers_min: 0,
-            weighted: false,
+            has_random_weights: false,
             activity_rounds: 3,
             voting_rounds: 168,
             messages_max: 1_000,
@@ -85,7 +85,9 @@ impl NetworkSpec {
     /// Draws the nodes' weights without advancing `rng`.
     pub(crate) fn weights(&self, rng: &Rng) -> Vec<u64> {
         let mut rng = rng.clone().fork("weights");
-        (0..self.nodes).map(|_| if self.weighted { 1 + rng.below(3) } else { 1 }).collect()
+        (0..self.nodes)
+            .map(|_| if self.has_random_weights { 1 + rng.below(3) } else { 1 })
+            .collect()
     }
 }
 
@@ -133,7 +135,7 @@ impl Participants {
     }
 
     /// The plan of a round whose anchor is genesis.
-    pub(crate) fn plan(&self, round: Round) -> Rc<Plan> {
+    pub(crate) fn round_plan_from_genesis(&self, round: Round) -> Rc<Plan> {
         self.plans.of(&self.anchor, round)
     }
 
@@ -165,7 +167,7 @@ fn build_network(
     let source = if *ledger { "ledger" } else { "members" };
     let mut text = format!(
         r#"name = "sim"
-origin = {ORIGIN}
+origin = {ORIGIN_UNIX_SECONDS}
 slot_seconds = {slot_seconds}
 slots = {slots}
 seal_slots = {seal_slots}
@@ -211,7 +213,7 @@ mod tests {
     fn network_lists_founders_in_order_of_hosts() {
         let mut spec = NetworkSpec::new(300);
         spec.strangers = 2;
-        spec.weighted = true;
+        spec.has_random_weights = true;
         let participants = Participants::new(&spec, &mut Rng::from_text("cast"));
         assert_eq!(participants.network.founders.len(), 300);
         for (host, founder) in participants.network.founders.iter().enumerate() {

@@ -18,18 +18,18 @@ use hypernode_core::types::tx::{Body, Tx};
 
 use super::disk::Disk;
 use super::faults::{Fault, FaultKind, FaultScope};
-use super::oracle::{CALLS, CheckedBlock};
+use super::oracle::{CALLS_TOPIC, CheckedBlock};
 use super::world::World;
 
 /// Hosts prune only in runs of at least this many rounds. Shorter runs have nothing to prune, since
 /// the last ten seals always stay.
-pub(crate) const PRUNING_ROUNDS: u32 = 24;
+pub(crate) const PRUNING_RUN_ROUNDS_MIN: u32 = 24;
 /// After an absence of this many rounds, the others have pruned blocks that the returning host
 /// lacks.
-const AWAY_ROUNDS: u64 = 15;
+const LONG_ABSENCE_ROUNDS: u64 = 15;
 
 /// Makes all hosts prune as early as they can. In a third of the runs, one host keeps more.
-pub(crate) fn draw_settings(world: &mut World, rng: &mut Rng) {
+pub(crate) fn draw_pruning_settings(world: &mut World, rng: &mut Rng) {
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     if rng.one_in(3) {
         let host = rng.index(world.hosts.len());
@@ -39,7 +39,7 @@ pub(crate) fn draw_settings(world: &mut World, rng: &mut Rng) {
 
 /// Draws a fault in which a host starts late with an empty database, or is down for long.
 pub(crate) fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
-    let away_ms = AWAY_ROUNDS * scope.round_ms;
+    let away_ms = LONG_ABSENCE_ROUNDS * scope.round_ms;
     let at = scope.start + rng.below((scope.heal - scope.start).saturating_sub(away_ms).max(1));
     let (host, seed) = (rng.index(scope.nodes), rng.next_u64());
     let amount = i64::try_from(away_ms).expect("hours");
@@ -57,7 +57,7 @@ impl World {
     pub(crate) fn check_pruned(&self, index: usize, chain: &[&CheckedBlock]) -> Result<(), String> {
         let host = &self.hosts[index];
         let network = host.network.as_ref().unwrap_or(&self.participants.network);
-        let Some(sealed) = self.checks.seals.adopted(index) else { return Ok(()) };
+        let Some(sealed) = self.checks.seals.newest_adopted(index) else { return Ok(()) };
         if pruned::missing_records(&host.disk).is_some() {
             return Err("still lacks older records".to_owned());
         }
@@ -85,9 +85,11 @@ impl World {
         }
         for block in chain.iter().filter(|it| it.point.height <= sealed.height) {
             let height = block.point.height;
-            let is_gone =
-                height < calls_gone_below(disk, CALLS) && tables::main_hash(disk, height).is_none();
-            if floor.is_above(height) && block.records.iter().all(|it| it.is_call && is_gone) {
+            let is_gone = height < calls_gone_below(disk, CALLS_TOPIC)
+                && tables::main_hash(disk, height).is_none();
+            if floor.is_above(height)
+                && block.records.iter().all(|it| it.is_program_call && is_gone)
+            {
                 continue;
             }
             let is_main = tables::main_hash(disk, height) == Some(block.point.hash);
@@ -102,7 +104,7 @@ impl World {
                 let name = checked
                     .map_err(|why| format!("has a wrong proof for block {height}: {why}"))?
                     .name;
-                let named = self.checks.oracle.sealed(&proof.header.header.seal.checkpoint);
+                let named = self.checks.oracle.seal_by_id(&proof.header.header.seal.checkpoint);
                 let entry =
                     named.and_then(|it| it.state.registered(&record.sender_address(network)));
                 if entry.is_some_and(|entry| entry.name != name) {

@@ -17,7 +17,7 @@ pub(crate) struct Queue<T> {
 }
 
 /// The earliest entry of the queue.
-pub(crate) enum Next<T> {
+pub(crate) enum DueItem<T> {
     Task(T),
     /// The timer of this host has fired.
     Wake(usize),
@@ -61,14 +61,14 @@ impl<T> Queue<T> {
     }
 
     /// Sets the timer of a host.
-    pub(crate) fn arm(&mut self, host: usize, time: u64) {
+    pub(crate) fn set_timer(&mut self, host: usize, time: u64) {
         self.timers.set(host, time);
     }
 
     /// Removes the earliest task or timer, if it is not after `until`. Tasks come before timers of
     /// the same time. A timer fires once each time it is set.
-    pub(crate) fn pop(&mut self, until: u64) -> Option<(u64, Next<T>)> {
-        let (wake, host) = self.timers.first();
+    pub(crate) fn pop(&mut self, until: u64) -> Option<(u64, DueItem<T>)> {
+        let (wake, host) = self.timers.earliest();
         let task = self.tasks.peek().map_or(NEVER, |Reverse(entry)| entry.time);
         let time = task.min(wake);
         if time > until || time == NEVER {
@@ -76,10 +76,10 @@ impl<T> Queue<T> {
         }
         if task <= wake {
             let Reverse(entry) = self.tasks.pop()?;
-            return Some((entry.time, Next::Task(entry.task)));
+            return Some((entry.time, DueItem::Task(entry.task)));
         }
         self.timers.set(host, NEVER);
-        Some((wake, Next::Wake(host)))
+        Some((wake, DueItem::Wake(host)))
     }
 }
 
@@ -112,7 +112,7 @@ impl Timers {
         }
     }
 
-    fn first(&self) -> (u64, usize) {
+    fn earliest(&self) -> (u64, usize) {
         self.tree[1]
     }
 }
@@ -127,20 +127,20 @@ mod tests {
         queue.add(5, "b");
         queue.add(5, "c");
         queue.add(2, "a");
-        queue.arm(2, 5);
-        queue.arm(0, 9);
-        queue.arm(0, 4);
+        queue.set_timer(2, 5);
+        queue.set_timer(0, 9);
+        queue.set_timer(0, 4);
         let mut seen = Vec::new();
         while let Some((time, next)) = queue.pop(7) {
             seen.push(match next {
-                Next::Task(task) => format!("{time}{task}"),
-                Next::Wake(host) => format!("{time}w{host}"),
+                DueItem::Task(task) => format!("{time}{task}"),
+                DueItem::Wake(host) => format!("{time}w{host}"),
             });
         }
         assert_eq!(seen, ["2a", "4w0", "5b", "5c", "5w2"]);
-        queue.arm(1, 8);
+        queue.set_timer(1, 8);
         assert!(queue.pop(7).is_none());
-        assert!(matches!(queue.pop(8), Some((8, Next::Wake(1)))));
+        assert!(matches!(queue.pop(8), Some((8, DueItem::Wake(1)))));
         assert!(queue.pop(NEVER).is_none());
     }
 }

@@ -11,11 +11,11 @@ use hypernode_core::types::rng::Rng;
 
 use super::checks::{ByzantineVotes, Violation};
 use super::clock::Elapsed;
-use super::faults::{Fault, FaultKind, FaultScope, Mix, draw, may_break};
-use super::honest_network::{LEAD_MS, START_MS};
+use super::faults::{Fault, FaultKind, FaultScope, Mix, can_break_agreement, draw_fault_plan};
+use super::honest_network::{START_WINDOW_MS, WARM_UP_MS};
 use super::load::{RulesSwitch, schedule_workload};
 use super::participants::{NetworkSpec, Participants};
-use super::pruning::{self, PRUNING_ROUNDS};
+use super::pruning::{self, PRUNING_RUN_ROUNDS_MIN};
 use super::router::{CLOSED_PORTS_NODES_MAX, draw_routers};
 use super::traffic::Traffic;
 use super::world::{Task, World};
@@ -30,14 +30,14 @@ const DRAWN_ROUNDS_MIN: u32 = 4;
 const DRAWN_ROUNDS_MAX: u32 = 40;
 /// The numbers of nodes and of rounds are each the lowest of this many draws. That favours small
 /// runs, which are fast.
-const NODE_DRAWS: u32 = 4;
-const ROUND_DRAWS: u32 = 3;
+const NODE_COUNT_DRAWS: u32 = 4;
+const ROUND_COUNT_DRAWS: u32 = 3;
 /// The amounts of faults that a seed chooses from, in percent of the default.
-const DRAWN_FAULTS: [u32; 6] = [25, 50, 100, 100, 200, 300];
+const FAULT_PERCENT_CHOICES: [u32; 6] = [25, 50, 100, 100, 200, 300];
 /// With at most this many nodes, a seal may need every one of them.
-const FEW_NODES: usize = 3;
+const ALL_NEEDED_NODES_MAX: usize = 3;
 /// The extra slots that the seal of the last round may take.
-const LAST_SEAL_SLOTS: u64 = 5;
+const LAST_SEAL_GRACE_SLOTS: u64 = 5;
 
 /// What to simulate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,9 +103,9 @@ impl Options {
             let draws = (0..draws).map(|_| least + rng.below_u32(most - least + 1));
             draws.min().expect("there is a draw")
         };
-        let nodes = lowest(NODE_DRAWS, 1, DRAWN_NODES_MAX);
-        let rounds = lowest(ROUND_DRAWS, DRAWN_ROUNDS_MIN, DRAWN_ROUNDS_MAX);
-        let faults = match DRAWN_FAULTS[rng.index(DRAWN_FAULTS.len())] {
+        let nodes = lowest(NODE_COUNT_DRAWS, 1, DRAWN_NODES_MAX);
+        let rounds = lowest(ROUND_COUNT_DRAWS, DRAWN_ROUNDS_MIN, DRAWN_ROUNDS_MAX);
+        let faults = match FAULT_PERCENT_CHOICES[rng.index(FAULT_PERCENT_CHOICES.len())] {
             100 => Mix::Default,
             percent => Mix::Percent(percent),
         };
@@ -124,7 +124,7 @@ impl Options {
     }
 
     /// Rounds at the end in which nothing goes wrong any more: a third, and at least two.
-    fn healed_rounds(&self) -> u64 {
+    fn fault_free_final_rounds(&self) -> u64 {
         u64::from((self.rounds / 3).max(2).min(self.rounds))
     }
 
@@ -164,8 +164,9 @@ impl fmt::Display for Fault {
 /// Runs a network with the faults that its seed determines.
 pub fn run(options: &Options) -> Report {
     let scope = fault_scope(options);
-    let mut plan = draw(&options.faults, &scope, &mut options.rng().fork("plan"));
-    if options.rounds >= PRUNING_ROUNDS && matches!(options.faults, Mix::Default | Mix::Percent(_))
+    let mut plan = draw_fault_plan(&options.faults, &scope, &mut options.rng().fork("plan"));
+    if options.rounds >= PRUNING_RUN_ROUNDS_MIN
+        && matches!(options.faults, Mix::Default | Mix::Percent(_))
     {
         plan.push(pruning::long_absence(&scope, &mut options.rng().fork("absence")));
     }
@@ -183,8 +184,9 @@ pub fn fault_scope(options: &Options) -> FaultScope {
         voters_go: spec.voting_rounds < options.rounds,
         slot_ms: clock_ms,
         round_ms,
-        start: LEAD_MS,
-        heal: LEAD_MS + (u64::from(options.rounds) - options.healed_rounds()) * round_ms,
+        start: WARM_UP_MS,
+        heal: WARM_UP_MS
+            + (u64::from(options.rounds) - options.fault_free_final_rounds()) * round_ms,
     }
 }
 
@@ -217,7 +219,7 @@ fn draw_spec(options: &Options) -> NetworkSpec {
     let mut rng = options.rng().fork("shape");
     let nodes = options.nodes as usize;
     let mut spec = NetworkSpec::new(nodes);
-    spec.weighted = rng.one_in(2);
+    spec.has_random_weights = rng.one_in(2);
     spec.forge_peers_min = if nodes >= 8 { rng.below_u32(3) } else { 0 };
     spec.activity_rounds = 1 + rng.below_u32(3);
     // In half of the networks absent members lose their vote. It can happen only once per run, so
@@ -234,36 +236,37 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let strangers = plan.iter().filter(|fault| fault.kind == FaultKind::Stranger);
     spec.strangers = strangers.map(|fault| fault.host + 1 - spec.nodes).max().unwrap_or(0);
     let rounds = u64::from(options.rounds);
-    let healed = rounds - options.healed_rounds();
+    let healed = rounds - options.fault_free_final_rounds();
     let switch = RulesSwitch::draw(healed, rounds, &mut options.rng().fork("switch"));
     let mut rng = options.rng();
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
-    let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
+    let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
-    if options.rounds >= PRUNING_ROUNDS {
-        pruning::draw_settings(&mut world, &mut options.rng().fork("keep"));
+    if options.rounds >= PRUNING_RUN_ROUNDS_MIN {
+        pruning::draw_pruning_settings(&mut world, &mut options.rng().fork("keep"));
     }
     let mut starts = rng.fork("starts");
     for host in 0..world.hosts.len() {
-        world.start_at(host, starts.below(START_MS));
+        world.start_at(host, starts.below(START_WINDOW_MS));
     }
     let scope = fault_scope(options);
     let bad = plan.iter().filter(|fault| fault.kind.is_byzantine());
     let bad: BTreeSet<usize> = bad.map(|fault| fault.host).collect();
-    world.checks.seals.may_break = may_break(&scope.weights, scope.voters_go, &bad);
-    let heal = world.start_of(healed);
+    world.checks.seals.may_break_agreement =
+        can_break_agreement(&scope.weights, scope.voters_go, &bad);
+    let heal = world.round_start_time(healed);
     close_ports(&mut world, options, heal);
-    world.add(heal, Task::Heal);
-    world.add(LEAD_MS, Task::Inspect);
+    world.schedule_task(heal, Task::Heal);
+    world.schedule_task(WARM_UP_MS, Task::Inspect);
     schedule_workload(&mut world, rounds, switch.as_ref(), &mut rng.fork("load"));
     let ahead = plan.iter().filter(|fault| fault.kind == FaultKind::Ahead);
     let ahead: BTreeSet<usize> = ahead.map(|fault| fault.host).collect();
     // Byzantine hosts may not vote at all.
     let silent = ahead.union(&bad).copied().collect();
-    let are_needed = may_break(&scope.weights, scope.voters_go, &silent);
-    let waits = are_needed || !ahead.is_empty() && scope.nodes <= FEW_NODES;
+    let are_needed = can_break_agreement(&scope.weights, scope.voters_go, &silent);
+    let waits = are_needed || !ahead.is_empty() && scope.nodes <= ALL_NEEDED_NODES_MAX;
     run_and_check(&mut world, healed, rounds, waits);
-    report(options, plan, &world)
+    build_report(options, plan, &world)
 }
 
 /// Closes ports in one of three small networks that have faults of all kinds. These faults keep
@@ -280,7 +283,7 @@ fn close_ports(world: &mut World, options: &Options, heal: u64) {
     for (host, router) in world.hosts.iter_mut().zip(routers) {
         host.router = router;
     }
-    world.watch_members(heal);
+    world.start_watch_clients(heal);
 }
 
 /// Runs the world to its end, and checks that the network has recovered. `waits_for_ahead` says
@@ -291,50 +294,50 @@ fn run_and_check(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: b
     // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
     // the last block has arrived.
     let quiet = |world: &World, round: u64| {
-        world.start_of(round) + clock.slot_ms * (2 * u64::from(clock.slots) + 1) / 2
+        world.round_start_time(round) + clock.slot_ms * (2 * u64::from(clock.slots) + 1) / 2
     };
-    let heal = world.start_of(healed);
+    let heal = world.round_start_time(healed);
     world.run_until(heal);
     // Clocks that were ahead may have sealed rounds that come only after healing.
     let waits = world.newest_sealed_round() >= Round(healed);
     for round in [healed + 1, rounds - 1] {
         world.run_until(quiet(world, round));
-        if !world.checks.should_stop() && !world.checks.seals.may_break {
+        if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
             world.check_progress(Round(round));
         }
     }
-    if !world.checks.should_stop() && !world.checks.seals.may_break {
+    if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
         if !waits {
-            world.check_messages(heal, Round(healed), Round(rounds - 1));
-            world.check_records(Round(rounds - 1));
+            world.check_messages_included(heal, Round(healed), Round(rounds - 1));
+            world.check_acked_writes(Round(rounds - 1));
             world.check_duties(healed + 1..rounds);
         }
         world.check_disks();
     }
     // The seal of the last round comes after its last block.
-    world.run_until(world.start_of(rounds));
+    world.run_until(world.round_start_time(rounds));
     // The first proposers may be formerly Byzantine hosts that cannot sign yet. Each costs a view,
     // and the timeouts grow.
-    let allowed = (LAST_SEAL_SLOTS * clock.slot_ms).max(world.time_to_honest_proposer_ms());
+    let allowed = (LAST_SEAL_GRACE_SLOTS * clock.slot_ms).max(world.time_to_honest_proposer_ms());
     let extra = if waits_for_ahead { clock.round_ms() } else { 0 };
     // A clock that was ahead twice can make the silence longer than a round.
     let mut free = world.now;
     while world.needs_silent_voter(free) {
         free += clock.slot_ms;
     }
-    let late = free.max(world.start_of(rounds) + extra) + allowed;
+    let late = free.max(world.round_start_time(rounds) + extra) + allowed;
     let may_go_on = |world: &World| world.now < late && !world.checks.should_stop();
     while may_go_on(world) && !world.all_have_sealed(Round(rounds - 1)) {
         world.run_until(world.now + clock.slot_ms);
     }
-    if !world.checks.should_stop() && !world.checks.seals.may_break {
-        world.check_seals_or_reason(Round(rounds - 1));
+    if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
+        world.check_sealed_or_explained(Round(rounds - 1));
     }
     world.check_halts_on_conflict();
 }
 
 /// Builds the report of a finished run.
-pub(crate) fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
+pub(crate) fn build_report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
     let mut missed: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut forged = 0;
     for ((host, ..), why) in &world.checks.duties {
@@ -346,7 +349,7 @@ pub(crate) fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Repo
     }
     Report {
         options: options.clone(),
-        events: world.trace.events(),
+        events: world.trace.event_count(),
         blocks: world.honest_tip().map_or(0, |tip| tip.height.0),
         trace_hash: world.trace.finish(),
         violations: world.checks.violations.clone(),
@@ -356,15 +359,15 @@ pub(crate) fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Repo
         refused: world.checks.refused.clone(),
         two_blocks: world.checks.two_blocks,
         byzantine_votes: world.checks.byzantine_votes(),
-        seals: world.seals(),
-        views: world.checks.seals.views(),
-        conflicts: world.checks.seals.conflicts().count() as u64,
+        seals: world.common_seal_index(),
+        views: world.checks.seals.total_views(),
+        conflicts: world.checks.seals.conflicting_indices().count() as u64,
         halted: world.checks.seals.halted.iter().filter(|host| world.hosts[**host].honest).count()
             as u64,
         prunings: world.checks.prunings,
         jumps: world.checks.jumps,
-        seals_of_rules_2: world.checks.oracle.seals_of_rules_2(),
-        quick_seals: world.checks.oracle.quick_counts().0,
+        seals_of_rules_2: world.checks.oracle.count_rules_2_seals(),
+        quick_seals: world.checks.oracle.count_quick_seals_and_blocks().0,
         traffic: Traffic::sum(&world.traffic),
     }
 }

@@ -14,7 +14,7 @@ use hypernode_core::types::rng::Rng;
 pub const CLOSED_PORTS_NODES_MAX: u32 = 9;
 /// How long a router keeps a hole open after a dial. Some real routers let only simultaneous dials
 /// through, which the system tests cover.
-const HOLE_MS: u64 = 120_000;
+const HOLE_LIFETIME_MS: u64 = 120_000;
 
 /// What the router in front of a host does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,25 +46,28 @@ impl Router {
 
 /// The last dial from each listening endpoint to each other one.
 #[derive(Default)]
-pub(crate) struct Holes {
-    dials: BTreeMap<(Endpoint, Endpoint), Hole>,
+pub(crate) struct NatHoles {
+    dials: BTreeMap<(Endpoint, Endpoint), NatHole>,
 }
 
-struct Hole {
+struct NatHole {
     dialled_at: u64,
     /// The incarnation of the node that still waits for the result of this dial.
-    waiting: Option<u32>,
+    waiting_incarnation: Option<u32>,
 }
 
-impl Holes {
+impl NatHoles {
     /// Opens a hole for a dial from the listening port that has not been answered yet.
     pub(crate) fn punch(&mut self, from: Endpoint, to: Endpoint, incarnation: u32, now: u64) {
-        self.dials.insert((from, to), Hole { dialled_at: now, waiting: Some(incarnation) });
+        self.dials.insert(
+            (from, to),
+            NatHole { dialled_at: now, waiting_incarnation: Some(incarnation) },
+        );
     }
 
     /// Whether the router of `at` lets a dial from `from` in.
     pub(crate) fn lets_in(&self, at: Endpoint, from: Endpoint, now: u64) -> bool {
-        self.dials.get(&(at, from)).is_some_and(|hole| now < hole.dialled_at + HOLE_MS)
+        self.dials.get(&(at, from)).is_some_and(|hole| now < hole.dialled_at + HOLE_LIFETIME_MS)
     }
 
     /// Ends a dial, unless it began after `dialled_by`. Returns whether this incarnation was still
@@ -77,11 +80,11 @@ impl Holes {
         dialled_by: u64,
     ) -> bool {
         let hole = self.dials.get_mut(&(from, to)).filter(|hole| hole.dialled_at <= dialled_by);
-        hole.is_some_and(|hole| hole.waiting.take() == Some(incarnation))
+        hole.is_some_and(|hole| hole.waiting_incarnation.take() == Some(incarnation))
     }
 
     /// Closes all holes of the router at this endpoint, as a power cut does.
-    pub(crate) fn forget(&mut self, at: Endpoint) {
+    pub(crate) fn close_all_at(&mut self, at: Endpoint) {
         self.dials.retain(|(from, _), _| *from != at);
     }
 }

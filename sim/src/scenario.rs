@@ -42,7 +42,7 @@ use super::traffic::Traffic;
 use super::world::World;
 use prebuilt_chain::PrebuiltChain;
 
-pub use crate::village::{Cause, Route, Village};
+pub use crate::village::{OutageCause, Route, Village};
 pub use attack::bodyless::{Bait, Bodyless, bodyless};
 pub use attack::late::{LateBlocks, Moment, late_block};
 pub use attack::past::{Newcomer, Past, old_keys};
@@ -98,9 +98,9 @@ pub struct Relay {
 const NEWCOMER: usize = 0;
 const STALLER: usize = 1;
 const LIAR: usize = 2;
-const FORKED: usize = 3;
-const DROPPER: usize = 4;
-const FULL: usize = 5;
+const FORKED_HOST: usize = 3;
+const DISCONNECTING_HOST: usize = 4;
+const FULL_CHAIN_HOST: usize = 5;
 
 /// A newcomer 10,000 blocks behind with five peers: one stalls at one byte a second, one lies about
 /// its tip, one has a valid shorter fork, one drops the connection after each range of bodies, and
@@ -120,23 +120,23 @@ pub fn sync(seed: &str) -> Sync {
     let seal_slot = Slot(participants.network.clock.slots);
     let start = participants.network.clock.start_of(Round(ROUNDS - 1), seal_slot);
     let mut world = World::new(participants.clone(), plan, start, rng.fork("world"));
-    for host in [STALLER, LIAR, DROPPER, FULL] {
-        world.hosts[host].disk = best.disk(&participants);
+    for host in [STALLER, LIAR, DISCONNECTING_HOST, FULL_CHAIN_HOST] {
+        world.hosts[host].disk = best.to_disk(&participants);
     }
-    world.hosts[FORKED].disk = shorter.disk(&participants);
+    world.hosts[FORKED_HOST].disk = shorter.to_disk(&participants);
     for host in &mut world.hosts {
         // The prebuilt chain has blocks of these keys that their sign states do not know.
         host.disk.signed.protection = ProtectionState::Waiting;
     }
     // The jurors of the fork have signed two blocks for their slots, and the newcomer may find that
     // out.
-    participants.keys.iter().for_each(|key| world.checks.distrust(&key.public()));
-    world.hosts[DROPPER].drops_after_bodies = true;
+    participants.keys.iter().for_each(|key| world.checks.mark_dishonest(&key.public()));
+    world.hosts[DISCONNECTING_HOST].disconnects_after_bodies = true;
     // The peers know of nobody but the newcomer, which relays for nobody: each keeps the chain that
     // it has.
     world.hosts[NEWCOMER].is_metered = true;
-    for one in STALLER..=FULL {
-        for other in STALLER..=FULL {
+    for one in STALLER..=FULL_CHAIN_HOST {
+        for other in STALLER..=FULL_CHAIN_HOST {
             world.net.cut(one, other);
         }
         world.start_at(one, 0);
@@ -153,7 +153,7 @@ pub fn sync(seed: &str) -> Sync {
     }
     Sync {
         blocks: tip.height.0,
-        chain_bytes: best.bytes(),
+        chain_bytes: best.encoded_size(),
         reached: world.checks.tips[NEWCOMER] == tip,
         took_ms: world.now - 1_000,
         bytes_received: world.traffic[NEWCOMER].bytes_received(),
@@ -172,7 +172,7 @@ pub fn relay(seed: &str, nodes: usize, rounds: u64) -> Relay {
     for host in 0..nodes {
         world.start_at(host, rng.below(5_000));
     }
-    world.run_until(world.start_of(rounds));
+    world.run_until(world.round_start_time(rounds));
     let total = Traffic::sum(&world.traffic);
     let bytes_of = |kinds: &[u8]| {
         kinds.iter().filter_map(|kind| total.received.get(kind)).map(|count| count.bytes).sum()

@@ -16,47 +16,47 @@ use hypernode_core::types::clock::Round;
 use super::world::World;
 
 /// The slots that voters may need for a seal after a silence, because the first views may fail.
-const SEALING_SLOTS: usize = 5;
+const SEAL_GRACE_SLOTS: usize = 5;
 
 impl World {
     /// If a host has an excuse to sign nothing at `time`, returns when that excuse ends.
-    pub(crate) fn silent_until(&self, host: usize, time: u64) -> Option<u64> {
+    pub(crate) fn silence_excused_until(&self, host: usize, time: u64) -> Option<u64> {
         let clock = self.participants.network.clock;
         let own = self.checks.signed_at.iter().filter(|((signer, ..), _)| *signer == host);
         let early = own.filter_map(|((_, round, slot), signed_at)| {
-            let start = self.start_of(round.0) + clock.slot_ms * u64::from(slot.0);
+            let start = self.round_start_time(round.0) + clock.slot_ms * u64::from(slot.0);
             (signed_at + clock.slot_ms < start).then_some(start)
         });
-        let silences = silences(early, clock.slot_ms, clock.round_ms());
+        let silences = merge_silent_slots(early, clock.slot_ms, clock.round_ms());
         silences.iter().find(|it| it.contains(&time)).map(|it| it.end)
     }
 
     /// Whether all honest hosts may be silent in all forging slots of a round.
-    pub(crate) fn is_silent_round(&self, round: Round) -> bool {
+    pub(crate) fn may_all_be_silent(&self, round: Round) -> bool {
         let clock = self.participants.network.clock;
-        let start = self.start_of(round.0);
+        let start = self.round_start_time(round.0);
         let end = start + clock.slot_ms * u64::from(clock.slots);
-        self.honest_hosts().all(|host| self.silent_until(host, start) >= Some(end))
+        self.honest_hosts().all(|host| self.silence_excused_until(host, start) >= Some(end))
     }
 
     /// Whether a seal needs a host that may be silent at this time.
     pub(crate) fn needs_silent_voter(&self, time: u64) -> bool {
-        self.needs_one_of(|host| self.silent_until(host, time).is_some())
+        self.quorum_needs_any(|host| self.silence_excused_until(host, time).is_some())
     }
 
     /// Whether the voters have had time to seal a round since it was finished. Slots in which they
     /// needed a silent one do not count.
     pub(crate) fn had_time_to_seal(&self, round: Round) -> bool {
         let clock = self.participants.network.clock;
-        let start = self.start_of(round.0);
+        let start = self.round_start_time(round.0);
         let slots = (u64::from(clock.slots)..).map(|slot| start + slot * clock.slot_ms);
         let past = slots.take_while(|time| *time < self.now);
-        past.filter(|time| !self.needs_silent_voter(*time)).count() >= SEALING_SLOTS
+        past.filter(|time| !self.needs_silent_voter(*time)).count() >= SEAL_GRACE_SLOTS
     }
 
     /// Whether the honest voters on the next seal form a quorum with the hosts that `is_one`
     /// selects, but not without them.
-    pub(crate) fn needs_one_of(&self, is_one: impl Fn(usize) -> bool) -> bool {
+    pub(crate) fn quorum_needs_any(&self, is_one: impl Fn(usize) -> bool) -> bool {
         let sealed = self.newest_honest_seal();
         let voters = sealed.map_or(&self.participants.anchor.state.voters, |it| &it.state.voters);
         let (mut total, mut with, mut without) = (0, 0, 0);
@@ -75,7 +75,11 @@ impl World {
 
 /// Joins slots that are less than a round apart. They are given by their starts, in ascending
 /// order.
-fn silences(starts: impl Iterator<Item = u64>, slot_ms: u64, round_ms: u64) -> Vec<Range<u64>> {
+fn merge_silent_slots(
+    starts: impl Iterator<Item = u64>,
+    slot_ms: u64,
+    round_ms: u64,
+) -> Vec<Range<u64>> {
     let mut silences: Vec<Range<u64>> = Vec::new();
     for start in starts {
         let end = start + slot_ms;
@@ -92,17 +96,17 @@ mod tests {
     use hypernode_core::types::clock::Slot;
 
     use super::*;
-    use crate::honest_network::{honest_network, small};
+    use crate::honest_network::{honest_network, small_spec};
 
     #[test]
     fn gap_of_a_whole_round_ends_a_silence() {
-        assert_eq!(silences([0, 70, 140, 220].into_iter(), 10, 80), [0..150, 220..230]);
+        assert_eq!(merge_silent_slots([0, 70, 140, 220].into_iter(), 10, 80), [0..150, 220..230]);
     }
 
     #[test]
     fn silent_voter_excuses_a_missing_seal_only_while_it_is_needed() {
-        let mut world = honest_network("silent", &small(4));
-        let (during, after) = (world.start_of(3), world.start_of(4));
+        let mut world = honest_network("silent", &small_spec(4));
+        let (during, after) = (world.round_start_time(3), world.round_start_time(4));
         world.checks.signed_at.insert((0, Round(3), Slot(0)), 0);
         // This slot was signed on time.
         world.checks.signed_at.insert((0, Round(4), Slot(0)), after);

@@ -18,7 +18,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 pub(crate) struct Trace {
     hasher: Hasher,
     buffer: Vec<u8>,
-    events: u64,
+    event_count: u64,
 }
 
 impl Default for Trace {
@@ -26,29 +26,29 @@ impl Default for Trace {
         Trace {
             hasher: Hasher::new("trace"),
             buffer: Vec::with_capacity(BUFFER_BYTES + 1024),
-            events: 0,
+            event_count: 0,
         }
     }
 }
 
 impl Trace {
     /// Events delivered so far.
-    pub(crate) fn events(&self) -> u64 {
-        self.events
+    pub(crate) fn event_count(&self) -> u64 {
+        self.event_count
     }
 
     /// Adds an input of a node. `frame` is the number of the frame that it delivers, if any.
-    pub(crate) fn input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
-        self.events += 1;
+    pub(crate) fn record_input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
+        self.event_count += 1;
         if let Input::Event(event) = input {
-            return self.event(time, host, event, frame);
+            return self.record_event(time, host, event, frame);
         }
         self.push_header(7, time, host);
-        self.push_number(if let Input::Relayed { peer, .. } = input { peer.0 } else { frame });
+        self.push_varint(if let Input::Relayed { peer, .. } = input { peer.0 } else { frame });
         self.flush();
     }
 
-    fn event(&mut self, time: u64, host: usize, event: &Event, frame: u64) {
+    fn record_event(&mut self, time: u64, host: usize, event: &Event, frame: u64) {
         let (kind, detail) = match event {
             Event::Wake => (0, 0),
             Event::Connected { peer, dialled, .. } => (1, peer.0 << 1 | u64::from(*dialled)),
@@ -67,23 +67,29 @@ impl Trace {
             Event::Ledger(_) | Event::LedgerSummary(_) | Event::Discovery(_) => (6, 0),
         };
         self.push_header(kind, time, host);
-        self.push_number(detail);
+        self.push_varint(detail);
         self.flush();
     }
 
     /// Adds a frame that is about to be sent.
-    pub(crate) fn frame(&mut self, host: usize, peers: &[PeerId], number: u64, bytes: &[u8]) {
+    pub(crate) fn record_frame(
+        &mut self,
+        host: usize,
+        peers: &[PeerId],
+        number: u64,
+        bytes: &[u8],
+    ) {
         self.push_header(18, 0, host);
         for peer in peers {
-            self.push_number(peer.0);
+            self.push_varint(peer.0);
         }
-        self.push_number(number);
+        self.push_varint(number);
         self.push_bytes(bytes);
         self.flush();
     }
 
     /// Adds an effect that is about to be carried out. Sent messages are added by `frame` instead.
-    pub(crate) fn effect(&mut self, host: usize, effect: &Effect) {
+    pub(crate) fn record_effect(&mut self, host: usize, effect: &Effect) {
         match effect {
             Effect::Guard(record) => {
                 self.push_header(16, 0, host);
@@ -128,14 +134,14 @@ impl Trace {
     }
 
     /// Adds the ticket with which a host opens or dials a relay.
-    pub(crate) fn ticket(&mut self, host: usize, ticket: Ticket) {
+    pub(crate) fn record_relay_ticket(&mut self, host: usize, ticket: Ticket) {
         self.push_header(25, 0, host);
         self.push_bytes(&ticket.to_bytes());
     }
 
     /// Adds something that the world does to a host, such as a crash, a restart or the start of a
     /// fault.
-    pub(crate) fn mark(&mut self, time: u64, host: usize, what: &str) {
+    pub(crate) fn record_world_action(&mut self, time: u64, host: usize, what: &str) {
         self.push_header(32, time, host);
         self.push_bytes(what.as_bytes());
     }
@@ -149,12 +155,12 @@ impl Trace {
 
     fn push_header(&mut self, kind: u8, time: u64, host: usize) {
         self.buffer.push(kind);
-        self.push_number(host as u64);
-        self.push_number(time);
+        self.push_varint(host as u64);
+        self.push_varint(time);
     }
 
     /// Appends a number as a varint of seven bits per byte.
-    fn push_number(&mut self, mut value: u64) {
+    fn push_varint(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.buffer.push(value.to_le_bytes()[0] | 0x80);
             value >>= 7;
@@ -163,7 +169,7 @@ impl Trace {
     }
 
     fn push_bytes(&mut self, bytes: &[u8]) {
-        self.push_number(bytes.len() as u64);
+        self.push_varint(bytes.len() as u64);
         self.buffer.extend_from_slice(bytes);
     }
 

@@ -7,11 +7,11 @@ use hypernode_core::types::message::Message;
 use super::network::Frame;
 
 /// The kinds of frames that carry or request votes and proposals (`docs/protocol.md` §11).
-pub(crate) const VOTING_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
+pub(crate) const VOTING_FRAME_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
 
 /// Frames and their bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Count {
+pub struct FrameTotals {
     pub frames: u64,
     pub bytes: u64,
 }
@@ -19,21 +19,21 @@ pub struct Count {
 /// The traffic of a host, by kind of frame.
 #[derive(Debug, Clone, Default)]
 pub struct Traffic {
-    pub sent: BTreeMap<u8, Count>,
-    pub received: BTreeMap<u8, Count>,
+    pub sent: BTreeMap<u8, FrameTotals>,
+    pub received: BTreeMap<u8, FrameTotals>,
     /// Messages received with their bodies, alone or in blocks.
     pub bodies_received: u64,
     /// Votes received, alone or in an answer.
     pub votes_received: u64,
 }
 
-fn add(counts: &mut BTreeMap<u8, Count>, frame: &Frame) {
+fn count_frame(counts: &mut BTreeMap<u8, FrameTotals>, frame: &Frame) {
     let count = counts.entry(frame.content.kind()).or_default();
     count.frames += 1;
     count.bytes += u64::from(frame.bytes);
 }
 
-fn total(counts: &BTreeMap<u8, Count>) -> u64 {
+fn total_bytes(counts: &BTreeMap<u8, FrameTotals>) -> u64 {
     counts.values().map(|count| count.bytes).sum()
 }
 
@@ -58,18 +58,18 @@ impl Traffic {
 
     /// Counts a frame that is sent to one peer.
     pub fn sent(&mut self, frame: &Frame) {
-        add(&mut self.sent, frame);
+        count_frame(&mut self.sent, frame);
     }
 
     /// Counts a frame that this host relays between two others.
-    pub(crate) fn relayed(&mut self, frame: &Frame) {
-        add(&mut self.received, frame);
-        add(&mut self.sent, frame);
+    pub(crate) fn count_relayed(&mut self, frame: &Frame) {
+        count_frame(&mut self.received, frame);
+        count_frame(&mut self.sent, frame);
     }
 
     /// Counts a received frame.
     pub fn received(&mut self, frame: &Frame) {
-        add(&mut self.received, frame);
+        count_frame(&mut self.received, frame);
         let Some(message) = frame.content.message() else { return };
         self.votes_received += message.votes().len() as u64;
         if let Message::Messages(list) = message {
@@ -81,11 +81,11 @@ impl Traffic {
 
     /// Bytes sent, of all kinds.
     pub fn bytes_sent(&self) -> u64 {
-        total(&self.sent)
+        total_bytes(&self.sent)
     }
 
     /// Bytes received, of all kinds.
     pub fn bytes_received(&self) -> u64 {
-        total(&self.received)
+        total_bytes(&self.received)
     }
 }

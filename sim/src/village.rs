@@ -21,7 +21,7 @@ pub struct Village {
 /// Why a member is down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Cause {
+pub enum OutageCause {
     /// The member's board and router have no power.
     PowerCut,
     /// The node runs, but its internet connection is down.
@@ -40,13 +40,13 @@ pub enum Route {
     Relayed(usize),
 }
 
-impl Cause {
+impl OutageCause {
     /// The name used in output.
     pub fn name(self) -> &'static str {
         match self {
-            Cause::PowerCut => "power cut",
-            Cause::DeadLine => "dead line",
-            Cause::Stop => "stop",
+            OutageCause::PowerCut => "power cut",
+            OutageCause::DeadLine => "dead line",
+            OutageCause::Stop => "stop",
         }
     }
 }
@@ -73,7 +73,7 @@ impl Village {
         for (host, router) in world.hosts.iter_mut().zip(routers) {
             host.router = *router;
         }
-        world.watch_members(0);
+        world.start_watch_clients(0);
         Village { world }
     }
 
@@ -88,17 +88,17 @@ impl Village {
     }
 
     /// An outage of a host begins.
-    pub fn fail(&mut self, host: usize, cause: Cause) {
+    pub fn start_outage(&mut self, host: usize, cause: OutageCause) {
         match cause {
-            Cause::PowerCut => self.world.switch_off(host),
-            Cause::DeadLine => self.world.set_line_dead(host, true),
-            Cause::Stop => self.world.stop(host),
+            OutageCause::PowerCut => self.world.switch_off(host),
+            OutageCause::DeadLine => self.world.set_internet_down(host, true),
+            OutageCause::Stop => self.world.stop(host),
         }
     }
 
     /// The outage of a host ends.
-    pub fn repair(&mut self, host: usize) {
-        self.world.set_line_dead(host, false);
+    pub fn end_outage(&mut self, host: usize) {
+        self.world.set_internet_down(host, false);
         self.world.start_at(host, self.world.now);
     }
 
@@ -113,7 +113,7 @@ impl Village {
     }
 
     /// How many records are final at a host that runs.
-    pub fn final_records(&self, host: usize) -> usize {
+    pub fn final_record_count(&self, host: usize) -> usize {
         let height = self.world.hosts[host].node().expect("the host runs").sealed_height();
         let chain = self.world.checks.oracle.ancestors(&self.world.checks.tips[host].hash);
         chain.filter(|block| block.point.height <= height).map(|block| block.records.len()).sum()
@@ -122,7 +122,7 @@ impl Village {
     /// How one host is connected with another.
     pub fn route(&self, from: usize, to: usize) -> Route {
         self.world
-            .route(from, to)
+            .relay_between(from, to)
             .map_or(Route::None, |it| it.map_or(Route::Direct, Route::Relayed))
     }
 
@@ -133,7 +133,7 @@ impl Village {
 
     /// The alerts that the owner of a host has received about that host.
     pub fn told(&self, host: usize) -> Vec<Occasion> {
-        let mails = self.mails().iter().filter(|mail| mail.to == host && mail.about == host);
+        let mails = self.mails().iter().filter(|mail| mail.to == host && mail.subject_host == host);
         mails.map(|mail| mail.occasion).collect()
     }
 

@@ -30,34 +30,34 @@ use hypernode_core::types::network::Setting;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
-use super::alarms::Alarms;
+use super::alarms::AlertChecker;
 use super::byzantine::{Byzantine, Coalition};
-use super::checks::Checks;
+use super::checks::InvariantChecker;
 use super::clock::HostClock;
 use super::faults::{Fault, FaultKind};
 use super::host::Host;
 use super::network::{Frame, Net, Process};
 use super::participants::Participants;
-use super::queue::{Next, Queue};
-use super::router::Holes;
+use super::queue::{DueItem, Queue};
+use super::router::NatHoles;
 use super::script::{EventObserver, HostView, Script, ScriptContext};
 use super::trace::Trace;
 use super::traffic::Traffic;
 use super::watch_client::WatchClient;
 
-pub(crate) use controls::Loss;
-use cut::StepCut;
-use link::Origin;
-use relay::{OpenTicket, TicketHolder};
+pub(crate) use controls::VoteDropRule;
+use cut::VotePartition;
+use link::ConnectionOrigin;
+use relay::{IssuedRelayTicket, TicketHolder};
 
 /// Something that is scheduled to happen at a virtual time.
 pub(crate) enum Task {
     /// A host's process starts, unless it was started or ended since this was scheduled.
     Start(Process),
     /// The dialling end of a connection finishes its handshake.
-    Open { peer: PeerId, origin: Origin },
+    Open { peer: PeerId, origin: ConnectionOrigin },
     /// The accepting end of a connection finishes its handshake.
-    Accept { peer: PeerId, origin: Origin },
+    Accept { peer: PeerId, origin: ConnectionOrigin },
     /// Nothing has answered a dial from the listening port.
     PunchFailed { process: Process, endpoint: Endpoint },
     /// A ticket arrives at a relay.
@@ -106,11 +106,11 @@ pub(crate) struct World {
     pub participants: Rc<Participants>,
     pub hosts: Vec<Host>,
     pub net: Net,
-    holes: Holes,
-    tickets: BTreeMap<Ticket, OpenTicket>,
-    pub checks: Checks,
+    nat_holes: NatHoles,
+    relay_tickets: BTreeMap<Ticket, IssuedRelayTicket>,
+    pub checks: InvariantChecker,
     /// Tracks no member until `watch_members` is called.
-    pub alarms: Alarms,
+    pub alarms: AlertChecker,
     clients: Vec<WatchClient>,
     pub traffic: Vec<Traffic>,
     pub now: u64,
@@ -119,25 +119,25 @@ pub(crate) struct World {
     pub(super) queue: Queue<Task>,
     pub trace: Trace,
     rng: Rng,
-    frames: u64,
+    frame_count: u64,
     request_rounds: Vec<Round>,
     /// The answer to the request of `ask`.
-    answer: Option<Answer>,
+    blocking_answer: Option<Answer>,
     /// The text of each write request.
-    texts: BTreeMap<RequestId, String>,
+    write_request_texts: BTreeMap<RequestId, String>,
     coalition: Rc<Coalition>,
     /// The partitions that wait for a voting step, or were triggered by one and still last.
-    step_cuts: Vec<StepCut>,
+    vote_partitions: Vec<VotePartition>,
     /// The votes that a scenario drops.
-    pub losses: Vec<Loss>,
-    /// The votes that `losses` has dropped, or that were in flight on a lost connection.
+    pub vote_drop_rules: Vec<VoteDropRule>,
+    /// The votes that `vote_drop_rules` has dropped, or that were in flight on a lost connection.
     pub votes_lost: u64,
     /// When the operators have restarted all hosts at once, to list a checkpoint.
     pub all_restarted_at: Option<u64>,
     /// Since when the operators see that a voter has lost the prepare quorum of its lock.
-    quorum_lost_since: Option<u64>,
+    prepare_quorum_lost_since: Option<u64>,
     /// For each host, the start of the current window and the events in it, to detect busy loops.
-    event_counts: Vec<(u64, u32)>,
+    busy_loop_counters: Vec<(u64, u32)>,
     /// A scenario's callback, which sees every event.
     pub event_observer: Option<EventObserver>,
     /// The memory limits of every node.
@@ -181,10 +181,10 @@ impl World {
             .collect();
         let mut world = World {
             net: Net::new(hosts.len(), rng.fork("net")),
-            holes: Holes::default(),
-            tickets: BTreeMap::new(),
-            checks: Checks::new(participants.clone(), &hosts),
-            alarms: Alarms::new(0, 0),
+            nat_holes: NatHoles::default(),
+            relay_tickets: BTreeMap::new(),
+            checks: InvariantChecker::new(participants.clone(), &hosts),
+            alarms: AlertChecker::new(0, 0),
             clients: Vec::new(),
             traffic: hosts.iter().map(|_| Traffic::default()).collect(),
             queue: Queue::new(hosts.len()),
@@ -192,17 +192,17 @@ impl World {
             now: 0,
             start,
             plan,
-            frames: 0,
+            frame_count: 0,
             request_rounds: Vec::new(),
-            answer: None,
-            texts: BTreeMap::new(),
+            blocking_answer: None,
+            write_request_texts: BTreeMap::new(),
             coalition,
-            step_cuts: Vec::new(),
-            losses: Vec::new(),
+            vote_partitions: Vec::new(),
+            vote_drop_rules: Vec::new(),
             votes_lost: 0,
             all_restarted_at: None,
-            quorum_lost_since: None,
-            event_counts: vec![(0, 0); hosts.len()],
+            prepare_quorum_lost_since: None,
+            busy_loop_counters: vec![(0, 0); hosts.len()],
             event_observer: None,
             limits: Limits::default(),
             names: BTreeMap::new(),
@@ -225,19 +225,19 @@ impl World {
 
     /// Makes a host the attacker of a scenario. It follows `script`, and no longer counts as
     /// honest.
-    pub(crate) fn corrupt(&mut self, host: usize, script: Box<dyn Script>) {
+    pub(crate) fn make_attacker(&mut self, host: usize, script: Box<dyn Script>) {
         self.hosts[host].honest = false;
         self.hosts[host].script = Some(script);
-        self.checks.distrust(&self.hosts[host].public());
+        self.checks.mark_dishonest(&self.hosts[host].public_key());
     }
 
     /// Starts a host's process at a time.
     pub(crate) fn start_at(&mut self, host: usize, time: u64) {
         self.hosts[host].should_run = true;
-        self.queue.add(time, Task::Start(self.process(host)));
+        self.queue.add(time, Task::Start(self.current_process(host)));
     }
 
-    pub(crate) fn add(&mut self, time: u64, task: Task) {
+    pub(crate) fn schedule_task(&mut self, time: u64, task: Task) {
         self.queue.add(time, task);
     }
 
@@ -247,8 +247,8 @@ impl World {
             let Some((now, next)) = self.queue.pop(time) else { break };
             self.now = now;
             match next {
-                Next::Wake(host) => self.deliver(host, Event::Wake, 0),
-                Next::Task(task) => self.perform_task(task),
+                DueItem::Wake(host) => self.deliver(host, Event::Wake, 0),
+                DueItem::Task(task) => self.perform_task(task),
             }
         }
         // Advance the time even after stopping early, so that callers that wait for a time do not
@@ -257,14 +257,14 @@ impl World {
     }
 
     /// Virtual time of the start of a round, on a perfect clock.
-    pub(crate) fn start_of(&self, round: u64) -> u64 {
+    pub(crate) fn round_start_time(&self, round: u64) -> u64 {
         self.participants.network.clock.start_of(Round(round), Slot(0)).since(self.start)
     }
 
     /// Virtual time at which the last forging slot of a round is over.
     pub(crate) fn end_of_forging(&self, round: u64) -> u64 {
         let clock = self.participants.network.clock;
-        self.start_of(round) + clock.slot_ms * u64::from(clock.slots)
+        self.round_start_time(round) + clock.slot_ms * u64::from(clock.slots)
     }
 
     /// The status of a host's node, if it is running.
@@ -274,7 +274,7 @@ impl World {
     }
 
     /// What a host's wrapper sees.
-    fn view(&self, host: usize) -> HostView<'_> {
+    fn host_view(&self, host: usize) -> HostView<'_> {
         let now = self.hosts[host].clock.now(self.now);
         let (disk, oracle) = (&self.hosts[host].disk, &self.checks.oracle);
         let participants = &self.participants;
@@ -283,18 +283,22 @@ impl World {
 
     /// What a host's script sees.
     fn context(&self, host: usize) -> ScriptContext<'_> {
-        ScriptContext { view: self.view(host), ready: self.ready_peers(host) }
+        ScriptContext { view: self.host_view(host), ready: self.ready_peers(host) }
     }
 
     fn perform_task(&mut self, task: Task) {
         match task {
-            Task::Start(Process { host, incarnation }) => self.start(host, incarnation),
-            Task::Open { peer, origin } => self.open(peer, origin),
+            Task::Start(Process { host, incarnation }) => self.start_node(host, incarnation),
+            Task::Open { peer, origin } => self.open_dialling_end(peer, origin),
             Task::Accept { peer, origin } => self.accept(peer, origin),
-            Task::PunchFailed { process, endpoint } => self.punch_failed(process, endpoint),
-            Task::ShowTicket { relay, ticket, holder } => self.show_ticket(relay, ticket, holder),
+            Task::PunchFailed { process, endpoint } => {
+                self.on_hole_punch_timeout(process, endpoint)
+            }
+            Task::ShowTicket { relay, ticket, holder } => {
+                self.on_ticket_presented(relay, ticket, holder)
+            }
             Task::DialFailed { process, endpoint, why } => {
-                if self.process(process.host) == process {
+                if self.current_process(process.host) == process {
                     self.deliver(process.host, Event::DialFailed { endpoint, why }, 0);
                 }
             }
@@ -302,23 +306,23 @@ impl World {
                 let ips = self.names.get(&name).cloned().unwrap_or_default();
                 self.deliver(host, Event::Discovery(Discovery::Resolved { name, ips }), 0);
             }
-            Task::Arrive { peer, frame } => self.arrive(peer, frame),
+            Task::Arrive { peer, frame } => self.on_frame_arrived(peer, frame),
             Task::ConnectionLost { peer, fault } => self.on_connection_lost(peer, fault),
             Task::TimeOut { peer } => self.time_out(peer),
             Task::FaultStarts(index) => self.start_fault(index),
             Task::FaultEnds(index) => self.end_fault(index),
-            Task::Heal => self.heal(),
+            Task::Heal => self.end_fault_phase(),
             Task::SendUnsolicited(host) => self.send_unsolicited(host),
             Task::ForkAttack(host) => self.send_fork_attack(host),
-            Task::Submit { round, draw } => self.submit(round, draw),
+            Task::Submit { round, draw } => self.submit_random_reports(round, draw),
             Task::VoteOnSetting { host, round, setting } => {
                 self.vote_on_setting(host, round, setting)
             }
             Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
             Task::Write { host, round, count } => self.write_texts(host, round, count),
-            Task::Watch(host) => self.watch(host),
+            Task::Watch(host) => self.poll_watch_client(host),
             Task::RecoverByOperators => self.recover_by_operators(),
-            Task::Inspect => self.inspect(),
+            Task::Inspect => self.check_limits_and_tips(),
             Task::CheckTipSwitched { process: Process { host, incarnation }, than } => {
                 let stays =
                     self.hosts[host].incarnation == incarnation && self.checks.tips[host] == than;
@@ -328,7 +332,7 @@ impl World {
                     let oracle = &self.checks.oracle;
                     let [worse, better] = [than.hash, better].map(|hash| oracle.describe(&hash));
                     let what = format!("follows {worse} and holds the better {better}");
-                    self.checks.violation(self.now, Some(host), what);
+                    self.checks.report_violation(self.now, Some(host), what);
                 }
             }
         }

@@ -14,11 +14,12 @@ use crate::base::input::config::Layers;
 pub(crate) mod sensors;
 
 pub(crate) const MIB: u64 = 1 << 20;
-/// Free space below `DISK_LOW` is a warning, and below `DISK_OUT` critical.
-const DISK_LOW: u64 = 1024 * MIB;
-const DISK_OUT: u64 = 128 * MIB;
+/// Free space below `DISK_FREE_WARNING_BYTES` is a warning, and below `DISK_FREE_CRITICAL_BYTES`
+/// critical.
+const DISK_FREE_WARNING_BYTES: u64 = 1024 * MIB;
+const DISK_FREE_CRITICAL_BYTES: u64 = 128 * MIB;
 /// Where sysfs is mounted.
-pub(crate) const SYS: &str = "/sys";
+pub(crate) const SYSFS_PATH: &str = "/sys";
 
 /// The severity of a finding, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -73,9 +74,9 @@ impl Finding {
 
 /// The subject and text of each warning about disk, temperature and power supply. `config` is the
 /// node's configuration file.
-pub(crate) fn warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
-    let disk = Layers::read(config).ok().map(|layers| disk(&layers.data_dir()));
-    let findings = disk.into_iter().chain(sensors::check(Path::new(SYS)));
+pub(crate) fn hardware_warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
+    let disk = Layers::read(config).ok().map(|layers| check_disk_space(&layers.data_dir()));
+    let findings = disk.into_iter().chain(sensors::check(Path::new(SYSFS_PATH)));
     let text = |finding: Finding| match finding.action {
         Some(action) => format!("{}: {}; {action}.", finding.subject, finding.message),
         None => format!("{}: {}.", finding.subject, finding.message),
@@ -84,7 +85,7 @@ pub(crate) fn warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
     bad.map(|finding| (finding.subject, text(finding))).collect()
 }
 
-pub(crate) fn disk(path: &Path) -> Finding {
+pub(crate) fn check_disk_space(path: &Path) -> Finding {
     // A directory that does not exist yet will be on the disk of its nearest ancestor.
     let there = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
     let free = match statvfs(there) {
@@ -96,10 +97,12 @@ pub(crate) fn disk(path: &Path) -> Finding {
     };
     let message = format!("{} MiB free at {}", free / MIB, there.display());
     match free {
-        ..DISK_OUT => {
+        ..DISK_FREE_CRITICAL_BYTES => {
             Finding::critical("disk", message, "make room: with a full disk the node signs nothing")
         }
-        DISK_OUT..DISK_LOW => Finding::warning("disk", message, "make room soon"),
+        DISK_FREE_CRITICAL_BYTES..DISK_FREE_WARNING_BYTES => {
+            Finding::warning("disk", message, "make room soon")
+        }
         _ => Finding::good("disk", message),
     }
 }

@@ -26,7 +26,7 @@ pub struct Failure {
 }
 
 /// The result of a command.
-pub(crate) type Outcome = Result<Exit, Failure>;
+pub(crate) type CommandResult = Result<Exit, Failure>;
 
 impl Failure {
     pub(crate) fn new(
@@ -45,7 +45,7 @@ impl Failure {
     /// A failure with the exit code, error code and advice that `error` has when a node runs.
     pub fn from_run_error(message: &str, error: &RunError) -> Failure {
         Failure::new(Exit::from_code(error.exit_code()), error.code(), message)
-            .because(error)
+            .with_cause(error)
             .action(error.action())
     }
 
@@ -55,7 +55,7 @@ impl Failure {
     }
 
     /// Adds an error and the causes below it to the message.
-    pub fn because(mut self, error: &dyn Error) -> Failure {
+    pub fn with_cause(mut self, error: &dyn Error) -> Failure {
         let mut next = Some(error);
         while let Some(error) = next {
             self.message.push_str(": ");
@@ -93,13 +93,13 @@ impl Failure {
     }
 
     /// Whether the failure has this error code.
-    pub fn is(&self, code: &str) -> bool {
+    pub fn has_code(&self, code: &str) -> bool {
         self.code == code
     }
 
     /// Whether the failure is that the node is not running.
     pub fn is_not_running(&self) -> bool {
-        self.is("not_running")
+        self.has_code("not_running")
     }
 
     /// Replaces the exit code.
@@ -119,10 +119,10 @@ impl Failure {
     /// Formats the failure as `{"error": {"code", "message", "action"}}`.
     pub fn json(&self) -> String {
         #[derive(Serialize)]
-        struct Answer<'a> {
+        struct ErrorEnvelope<'a> {
             error: &'a Failure,
         }
-        serde_json::to_string(&Answer { error: self }).expect("a failure is plain data")
+        serde_json::to_string(&ErrorEnvelope { error: self }).expect("a failure is plain data")
     }
 }
 
@@ -141,7 +141,7 @@ mod tests {
     fn failure_is_one_line_with_its_causes_and_what_to_do() {
         let cause = std::io::Error::new(std::io::ErrorKind::NotFound, "no\n  such file\n");
         let failure = Failure::new(Exit::Missing, "key_missing", "cannot read x")
-            .because(&cause)
+            .with_cause(&cause)
             .action("make one");
         assert_eq!(failure.line(), "hypernode: cannot read x: no such file; make one");
         assert_eq!(

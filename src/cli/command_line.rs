@@ -15,24 +15,24 @@ const GLOBAL_OPTIONS: [(&str, bool); 3] = [("--config", true), ("--api", true), 
 /// The words of a command line, by the command that they belong to.
 pub(crate) struct CommandLine<'a> {
     /// The program itself, and each command word after it.
-    levels: Vec<Level<'a>>,
+    levels: Vec<CommandLevel<'a>>,
     /// Whether `--json` is given, also to a command that is mistyped.
     pub wants_json: bool,
 }
 
-struct Level<'a> {
+struct CommandLevel<'a> {
     name: Option<&'a str>,
     info: CommandInfoWithArgs,
     options: Vec<(&'a str, Option<&'a str>)>,
     /// The other words. A `--` is among them, so they come after the options.
-    rest: Vec<&'a str>,
+    other_words: Vec<&'a str>,
 }
 
 impl<'a> CommandLine<'a> {
     /// Splits the words by command. Invalid words are kept, so that argh reports them.
     pub(crate) fn read(program: CommandInfoWithArgs, words: &[&'a str]) -> CommandLine<'a> {
         let mut levels = Vec::new();
-        let mut level = Level::new(None, program);
+        let mut level = CommandLevel::new(None, program);
         let mut movable = Vec::new();
         let mut words = words.iter().copied();
         while let Some(word) = words.next() {
@@ -47,16 +47,16 @@ impl<'a> CommandLine<'a> {
             if let Some(option) = option {
                 if is_movable { &mut movable } else { &mut level.options }.push(option);
             } else if let Some(below) = level.info.commands.iter().find(|it| it.name == word) {
-                let below = Level::new(Some(word), below.command.clone());
+                let below = CommandLevel::new(Some(word), below.command.clone());
                 levels.push(std::mem::replace(&mut level, below));
             } else if word == "-" && levels.last().is_some_and(|it| it.name == Some("db")) {
                 // `-` is dropped: like no file at all it means standard input or output, and argh
                 // would take it for an option.
             } else if word == "--" {
-                level.rest.push(word);
-                level.rest.extend(&mut words);
+                level.other_words.push(word);
+                level.other_words.extend(&mut words);
             } else {
-                level.rest.push(if word == "-h" { "--help" } else { word });
+                level.other_words.push(if word == "-h" { "--help" } else { word });
             }
         }
         levels.push(level);
@@ -72,19 +72,20 @@ impl<'a> CommandLine<'a> {
     }
 
     /// The words in the order in which argh takes them.
-    pub(crate) fn words(&self) -> Vec<&'a str> {
+    pub(crate) fn words_in_argh_order(&self) -> Vec<&'a str> {
         let mut words = Vec::new();
         for level in &self.levels {
             words.extend(level.name);
             // argh refuses options after a request for help.
             let is_argument = level.has_help_as_argument();
-            if is_argument || !level.rest.first().is_some_and(|it| matches!(*it, "--help" | "help"))
+            if is_argument
+                || !level.other_words.first().is_some_and(|it| matches!(*it, "--help" | "help"))
             {
                 let options = level.options.iter();
                 words.extend(options.flat_map(|(name, value)| [Some(*name), *value]).flatten());
             }
             words.extend(is_argument.then_some("--"));
-            words.extend(&level.rest);
+            words.extend(&level.other_words);
         }
         words
     }
@@ -92,11 +93,11 @@ impl<'a> CommandLine<'a> {
     /// Whether the word `help` is an ordinary argument here, which argh would take for a request
     /// for help.
     pub(crate) fn has_help_as_argument(&self) -> bool {
-        self.levels.last().is_some_and(Level::has_help_as_argument)
+        self.levels.last().is_some_and(CommandLevel::has_help_as_argument)
     }
 
     /// The command words, such as `["db", "stat"]`.
-    pub(crate) fn command(&self) -> Vec<&'a str> {
+    pub(crate) fn command_words(&self) -> Vec<&'a str> {
         self.levels.iter().filter_map(|level| level.name).collect()
     }
 
@@ -118,13 +119,13 @@ impl<'a> CommandLine<'a> {
 
     /// The last word that is neither command nor option.
     pub(crate) fn last_argument(&self) -> Option<&'a str> {
-        self.levels.last()?.rest.last().copied()
+        self.levels.last()?.other_words.last().copied()
     }
 }
 
-impl<'a> Level<'a> {
-    fn new(name: Option<&'a str>, info: CommandInfoWithArgs) -> Level<'a> {
-        Level { name, info, options: Vec::new(), rest: Vec::new() }
+impl<'a> CommandLevel<'a> {
+    fn new(name: Option<&'a str>, info: CommandInfoWithArgs) -> CommandLevel<'a> {
+        CommandLevel { name, info, options: Vec::new(), other_words: Vec::new() }
     }
 
     /// Whether `help` is an argument. On its own it asks for help, unless the command takes free
@@ -135,9 +136,9 @@ impl<'a> Level<'a> {
             self.name,
             Some("write" | "get" | "put" | "delete" | "admit" | "decline" | "drop" | "gone")
         );
-        let is_meant = takes_any || self.rest.len() > 1 || Path::new("help").is_file();
-        let has_dash = self.rest.iter().any(|word| word.starts_with('-'));
-        takes_words && self.rest.contains(&"help") && !has_dash && is_meant
+        let is_meant = takes_any || self.other_words.len() > 1 || Path::new("help").is_file();
+        let has_dash = self.other_words.iter().any(|word| word.starts_with('-'));
+        takes_words && self.other_words.contains(&"help") && !has_dash && is_meant
     }
 
     fn declares(&self, option: &str) -> bool {
@@ -162,7 +163,7 @@ mod tests {
 
     fn arranged(line: &str) -> String {
         let words: Vec<&str> = line.split(' ').collect();
-        CommandLine::read(Arguments::get_args_info(), &words).words().join(" ")
+        CommandLine::read(Arguments::get_args_info(), &words).words_in_argh_order().join(" ")
     }
 
     #[test]

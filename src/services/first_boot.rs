@@ -30,7 +30,7 @@ use toml::{Table, Value};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
-use section::{Accounts, ParsedSection, SSH_FILE};
+use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE};
 
 mod change;
 pub(crate) mod join;
@@ -40,23 +40,23 @@ mod ssh_key;
 mod tests;
 mod wlan;
 
-const FILE_MAX: u64 = 64 * 1024;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The report for the owner, which is written beside the preseed file.
-const REPORT: &str = "hypernode-board.txt";
+const REPORT_FILE: &str = "hypernode-board.txt";
 /// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS.
 /// Nothing on our card reads them. The script `light` has this list too.
-const OLD_FILES: [&str; 3] = ["user-data", "network-config", "firstrun.sh"];
+const OLD_IMAGER_FILES: [&str; 3] = ["user-data", "network-config", "firstrun.sh"];
 
 /// The sections of the file, sorted by what became of them.
 #[derive(Debug, Default)]
 struct SectionResults {
-    done: Vec<String>,
+    applied: Vec<String>,
     /// Sections that only Raspberry Pi OS understands.
     ignored: Vec<String>,
     /// One line for each section with a mistake.
     mistakes: Vec<String>,
     /// The sections with a mistake, as they were written.
-    left: Table,
+    failed_sections: Table,
 }
 
 /// The file with the owner's settings for a new board.
@@ -70,11 +70,11 @@ impl Preseed {
     /// Applies the file, and writes the report beside it. Returns the mistakes that were found, or
     /// `None` if the board is already set up and there is nothing to do.
     pub(crate) fn run(&self) -> Result<Option<Vec<String>>, Failure> {
-        let report = self.file.with_file_name(REPORT);
+        let report = self.file.with_file_name(REPORT_FILE);
         // A card without a report is new, and its owner has to be told that the file is missing.
         let is_set_up = !self.is_dry_run && file::exists(&report)?;
         let is_done = is_set_up && !file::exists(&self.file)?;
-        let unread = self.unread_files();
+        let unread = self.ignored_file_warnings();
         if is_done && unread.is_empty() {
             return Ok(None);
         }
@@ -83,13 +83,13 @@ impl Preseed {
         if !self.is_dry_run {
             let reported = file::replace(&report, self.report(&results).as_bytes(), 0o644);
             if results.mistakes.is_empty()
-                || !results.done.is_empty()
+                || !results.applied.is_empty()
                 || !results.ignored.is_empty()
             {
                 // The file is needed to redo the setup after a power cut, so it may be deleted only
                 // when all changes are on disk.
                 rustix::fs::sync();
-                self.retain_sections(&results.left)?;
+                self.retain_sections(&results.failed_sections)?;
             }
             // On FAT, renames reach the disk only with a sync.
             rustix::fs::sync();
@@ -109,7 +109,7 @@ impl Preseed {
 
     /// Reports files with settings that this board does not read, so that the owner does not wait
     /// for their effect.
-    fn unread_files(&self) -> Vec<String> {
+    fn ignored_file_warnings(&self) -> Vec<String> {
         let name = self.file.file_name().unwrap_or_default().to_string_lossy();
         let mut mistakes = Vec::new();
         // The name that Notepad gives the file, and that Windows shows without its ending.
@@ -117,7 +117,7 @@ impl Preseed {
             mistakes.push(format!("{name}.txt was not read: rename it to {name}"));
         }
         let is_there = |old: &&str| self.file.with_file_name(old).exists();
-        let old = OLD_FILES.into_iter().filter(is_there).collect::<Vec<_>>().join(" and ");
+        let old = OLD_IMAGER_FILES.into_iter().filter(is_there).collect::<Vec<_>>().join(" and ");
         if !old.is_empty() {
             mistakes.push(format!(
                 "An older Raspberry Pi Imager has put your answers into {old}, which this board does not read. Write the card \
@@ -130,17 +130,17 @@ impl Preseed {
     /// Reads the file, or says in one line why it cannot be read.
     fn sections(&self) -> Result<Table, String> {
         let text =
-            toml_text::read(&self.file, FILE_MAX, "file").map_err(|failure| {
-                match failure.exit() {
-                    Exit::Missing => format!(
-                        "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
-                        self.file.display()
-                    ),
-                    _ => format!("{}; save it as plain text in UTF-8", failure.message()),
-                }
+            toml_text::read(&self.file, FILE_BYTES_MAX, "file").map_err(|failure| match failure
+                .exit()
+            {
+                Exit::Missing => format!(
+                    "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
+                    self.file.display()
+                ),
+                _ => format!("{}; save it as plain text in UTF-8", failure.message()),
             })?;
-        let text = toml_text::repair(&text);
-        text.parse().map_err(|error| toml_text::describe(&text, &error))
+        let text = toml_text::repair_pasted_text(&text);
+        text.parse().map_err(|error| toml_text::describe_parse_error(&text, &error))
     }
 
     /// The text of the report, which the owner reads when he puts the card into his computer.
@@ -148,7 +148,7 @@ impl Preseed {
         let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let file = self.file.file_name().unwrap_or_default().to_string_lossy();
         let accounts = Accounts::new(&Table::new(), true);
-        let login_user = accounts.login_user().filter(|_| Path::new(SSH_FILE).exists());
+        let login_user = accounts.login_user().filter(|_| Path::new(SSHD_CONFIG_FILE).exists());
         let mut text = match login_user {
             Some(login_user) => format!(
                 "This board is called {name}. From a computer in the same home: ssh {login_user}@{name}.local\n"
@@ -163,7 +163,7 @@ impl Preseed {
                 text += &format!("\n{title}\n  {}\n", names.join("\n  "));
             }
         };
-        list("Taken in:", &results.done);
+        list("Taken in:", &results.applied);
         list("Means nothing on this board:", &results.ignored);
         list(&format!("Correct this in {file}, and start the board again:"), &results.mistakes);
         text
@@ -180,7 +180,7 @@ impl Preseed {
             std::fs::remove_file(&self.file).map_err(failed)?;
         } else {
             let text =
-                format!("# What this board could not take in; {REPORT} says why.\n{sections}");
+                format!("# What this board could not take in; {REPORT_FILE} says why.\n{sections}");
             file::replace(&self.file, text.as_bytes(), 0o600)?;
         }
         // A deleted file stays readable on the card until something else takes its place.
@@ -196,20 +196,20 @@ fn apply_sections(mut sections: Table, changes_system: bool) -> SectionResults {
     // A plain value, which says which version of Imager's format it is. Nothing depends on it.
     sections.remove("config_version");
     let mut sections: Vec<(String, Value)> = sections.into_iter().collect();
-    sections.sort_by_key(|(name, _)| section::order(name));
+    sections.sort_by_key(|(name, _)| section::section_position(name));
     for (name, section) in sections {
         let outcome = section::parse(&name, section.clone(), &accounts).and_then(|parsed| {
             if let (ParsedSection::Changes(changes), true) = (&parsed, changes_system) {
-                changes.iter().try_for_each(change::Change::apply)?;
+                changes.iter().try_for_each(change::SystemChange::apply)?;
             }
             Ok(parsed)
         });
         match outcome {
-            Ok(ParsedSection::Changes(_)) => results.done.push(name),
+            Ok(ParsedSection::Changes(_)) => results.applied.push(name),
             Ok(ParsedSection::Ignored) => results.ignored.push(name),
             Err(why) => {
                 results.mistakes.push(format!("[{name}] {why}"));
-                results.left.insert(name, section);
+                results.failed_sections.insert(name, section);
             }
         }
     }

@@ -23,7 +23,7 @@ use crate::base::failure::Failure;
 use crate::base::input::config::Layers;
 use crate::base::input::config::raw::{Key, Source};
 use crate::base::input::{file, secret};
-use crate::base::text::number::count;
+use crate::base::text::number::format_count;
 use crate::shell::disk::sign_state_file::SignStateFile;
 use chain::{Export, OldDatabase};
 use network::OldNetwork;
@@ -58,7 +58,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Report, Failure> {
         _ => failure,
     })?;
     let key = key.public();
-    let old_sign_state = OldSignState::lock(&layers.sign_dir(), key)?;
+    let old_sign_state = OldSignState::lock(&layers.sign_state_dir(), key)?;
     let is_old = old_network.is_some() || old_sign_state.is_some();
     let old_database = OldDatabase::lock(&layers.data_dir(), is_old)?;
     let mut report = Report {
@@ -72,7 +72,8 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Report, Failure> {
     if let Some(database) = old_database {
         let export = database.export()?;
         if export.damaged > 0 {
-            let (places, file) = (count(export.damaged as u64, "place"), export.file.display());
+            let (places, file) =
+                (format_count(export.damaged as u64, "place"), export.file.display());
             report
                 .warnings
                 .push(format!("the old database is damaged in {places}; {file} lists them"));
@@ -95,7 +96,7 @@ pub(crate) fn migrate(layers: &Layers) -> Result<Report, Failure> {
     if let Some(old) = old_sign_state {
         report.kept.push(old.replace(network.id())?);
         report.warnings.extend(old.warning());
-    } else if report.migrated && SignStateFile::look(&layers.sign_dir()).is_err() {
+    } else if report.migrated && SignStateFile::look(&layers.sign_state_dir()).is_err() {
         let why =
             "the sign state is missing or damaged: run `hypernode sign-state wait` before the node";
         report.warnings.push(why.to_owned());
@@ -118,7 +119,7 @@ fn detach_from_devnet(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
 pub(crate) fn find_old_file(layers: &Layers) -> Option<(PathBuf, Option<PathBuf>)> {
     // The sign state is migrated last, so if it has the current format, the database does too.
     let of_state = || {
-        let (sign_dir, data_dir) = (layers.sign_dir(), layers.data_dir());
+        let (sign_dir, data_dir) = (layers.sign_state_dir(), layers.data_dir());
         SignStateFile::look(&sign_dir).err()?;
         let old_sign_dir = sign_state::is_old(&sign_dir).then_some(sign_dir);
         old_sign_dir.or_else(|| chain::is_old(&data_dir).then_some(data_dir))

@@ -60,7 +60,7 @@ pub fn news() -> Vec<String> {
 pub(crate) struct VerifiedRelease {
     pub release: Release,
     /// The description and its signatures, as they came.
-    texts: [String; 2],
+    manifest_and_signatures: [String; 2],
     source: Source,
     pub machine: Machine,
     settings: Settings,
@@ -74,18 +74,24 @@ impl VerifiedRelease {
         let source = source.unwrap_or_else(|| settings.source.clone());
         let text = source.text(release::FILE, release::FILE_MAX)?;
         let signatures = source.text(release::SIGNATURES, release::SIGNATURES_MAX)?;
-        let release = Release::read(&text, &signatures, &settings.keys).map_err(refused)?;
+        let release = Release::read(&text, &signatures, &settings.keys).map_err(refusal_failure)?;
         let formats = [page::FORMAT, store::FORMAT];
         let (now, installed) =
             (SystemClock::start().now().wall, Memory::read().unwrap_or_default().sequence);
         let machine = Machine::local(settings.channel.clone(), formats, now, installed);
         let settings = settings.clone();
-        Ok(VerifiedRelease { release, texts: [text, signatures], source, machine, settings })
+        Ok(VerifiedRelease {
+            release,
+            manifest_and_signatures: [text, signatures],
+            source,
+            machine,
+            settings,
+        })
     }
 
     /// The package for this machine, if the release is newer than this program.
     pub(crate) fn package(&self) -> Result<Option<&Package>, Failure> {
-        self.machine.package(&self.release).map_err(refused)
+        self.machine.package(&self.release).map_err(refusal_failure)
     }
 
     /// Copies the release into `dir`. Returns the path of its package, if the release is newer.
@@ -97,19 +103,21 @@ impl VerifiedRelease {
         };
         // The description is saved even for a refused release, so that `update status` can give the
         // reason.
-        for (name, text) in [release::FILE, release::SIGNATURES].iter().zip(&self.texts) {
+        for (name, text) in
+            [release::FILE, release::SIGNATURES].iter().zip(&self.manifest_and_signatures)
+        {
             file::replace(&dir.join(name), text.as_bytes(), 0o644)?;
         }
         wanted.map(|_| path)
     }
 
     /// The message for a release that is not newer than this program.
-    pub(crate) fn nothing_newer(&self) -> String {
+    pub(crate) fn up_to_date_message(&self) -> String {
         format!("this is hypernode {}, and there is no newer version", self.machine.version)
     }
 }
 
 /// Converts the reason for refusing a release into a failure.
-fn refused(why: release::Refusal) -> Failure {
+fn refusal_failure(why: release::Refusal) -> Failure {
     Failure::new(Exit::Failed, why.code(), why.to_string()).action(why.action())
 }

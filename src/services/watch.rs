@@ -19,13 +19,13 @@ use hypernode_core::types::clock::Timestamp;
 use smol::Timer;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
-use condition::{Event, Facts, Isolation};
+use condition::{Event, IsolationLevel, PollFindings};
 use memory::Memory;
 use notifier::{Message, Notifier};
 
@@ -39,41 +39,41 @@ mod uplink;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// For this many polls after the node has lost the other members, the uplink is probed even if no
 /// message is waiting.
-const EARLY_PROBE_POLLS: u32 = 36;
+const EARLY_UPLINK_PROBE_POLLS: u32 = 36;
 
 /// The running watch service.
-pub(crate) struct Service {
-    api: Api,
+pub(crate) struct WatchService {
+    api: ApiClient,
     config: Option<PathBuf>,
-    program: Option<Notifier>,
-    memory: Memory,
+    notifier: Option<Notifier>,
+    alert_state: Memory,
     /// Messages to the owners of other members that were sent, and not yet reported to the node.
-    sent: Vec<SentNotice>,
+    unreported_sent_notices: Vec<SentNotice>,
     /// Whether the node failed to answer the last poll.
     is_node_down: bool,
     /// The isolation found by the last poll.
-    isolation: Isolation,
+    isolation: IsolationLevel,
     /// How many consecutive polls have found the node isolated.
     isolated_polls: u32,
     has_polled: bool,
 }
 
-impl Service {
+impl WatchService {
     /// Loads the saved state, if there is a `state_file`. Without a `program` nothing is sent.
     pub(crate) fn new(
-        api: Api,
+        api: ApiClient,
         config: Option<PathBuf>,
-        program: Option<Notifier>,
+        notifier: Option<Notifier>,
         state_file: Option<&Path>,
-    ) -> Result<Service, Failure> {
-        Ok(Service {
+    ) -> Result<WatchService, Failure> {
+        Ok(WatchService {
             api,
             config,
-            program,
-            memory: Memory::read(state_file)?,
-            sent: Vec::new(),
+            notifier,
+            alert_state: Memory::read(state_file)?,
+            unreported_sent_notices: Vec::new(),
             is_node_down: false,
-            isolation: Isolation::None,
+            isolation: IsolationLevel::None,
             isolated_polls: 0,
             has_polled: false,
         })
@@ -81,14 +81,18 @@ impl Service {
 
     /// Takes the owner's contact from the configuration, in case the node is down from the start.
     pub(crate) fn load_contact(&mut self) {
-        if let Ok(Some(contact)) = Layers::read(self.config.as_deref()).and_then(|it| it.contact())
+        if let Ok(Some(contact)) =
+            Layers::read(self.config.as_deref()).and_then(|it| it.alert_contact())
         {
-            self.memory.contact = Some(contact);
+            self.alert_state.contact = Some(contact);
         }
     }
 
     /// Polls the node until an error occurs, and passes each new message to `print`.
-    pub(crate) fn run(mut self, mut print: impl FnMut(&Message) -> Result<(), Failure>) -> Outcome {
+    pub(crate) fn run(
+        mut self,
+        mut print: impl FnMut(&Message) -> Result<(), Failure>,
+    ) -> CommandResult {
         loop {
             self.poll(&mut print)?;
             smol::block_on(Timer::after(POLL_INTERVAL));
@@ -98,14 +102,15 @@ impl Service {
     /// Polls the node once, passes new messages to `print`, and sends those that are due.
     fn poll(&mut self, print: impl FnMut(&Message) -> Result<(), Failure>) -> Result<(), Failure> {
         let now = now();
-        let (contact, last_error) = (self.memory.contact.as_ref(), self.memory.outbox.error());
+        let (contact, last_error) =
+            (self.alert_state.contact.as_ref(), self.alert_state.outbox.last_send_error());
         let order = WatchOrder {
-            can_tell: self.program.is_some(),
-            sending: self.program.as_mut().map(|program| program.report(now, contact, last_error)),
-            sent: std::mem::take(&mut self.sent),
+            can_tell: self.notifier.is_some(),
+            sending: self.notifier.as_mut().map(|program| program.report(now, contact, last_error)),
+            sent: std::mem::take(&mut self.unreported_sent_notices),
             ..WatchOrder::default()
         };
-        let watch = match ask(&self.api, &order) {
+        let watch = match send_watch_request(&self.api, &order) {
             Ok(watch) => {
                 self.is_node_down = false;
                 Some(watch)
@@ -116,52 +121,52 @@ impl Service {
                 if self.has_polled
                     || matches!(failure.exit(), Exit::Unreachable | Exit::Storage) =>
             {
-                self.sent = order.sent;
+                self.unreported_sent_notices = order.sent;
                 if !std::mem::replace(&mut self.is_node_down, true) {
-                    note(format_args!("{}; waiting for it", failure.line()));
+                    print_stderr(format_args!("{}; waiting for it", failure.line()));
                 }
                 None
             }
             Err(failure) => return Err(failure),
         };
         self.has_polled = true;
-        let facts = Facts::gather(&self.api, self.config.as_deref(), watch.as_ref());
-        self.memory.compare(now, &facts).iter().try_for_each(print)?;
+        let facts = PollFindings::gather(&self.api, self.config.as_deref(), watch.as_ref());
+        self.alert_state.queue_alerts_for_changes(now, &facts).iter().try_for_each(print)?;
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.
         let isolation =
             facts.isolation.max(std::mem::replace(&mut self.isolation, facts.isolation));
         if let Some(watch) = &watch {
-            if self.memory.contact != watch.contact {
-                self.memory.outbox.reset_backoff();
+            if self.alert_state.contact != watch.contact {
+                self.alert_state.outbox.reset_backoff();
             }
-            (self.memory.contact, self.memory.muted_until) =
+            (self.alert_state.contact, self.alert_state.muted_until) =
                 (watch.contact.clone(), watch.muted_until);
             self.probe_uplink_early(now, isolation);
             self.notify_other_owners(now, &watch.notices, isolation);
         }
-        let doubted = self.events_to_hold(now, isolation, watch.as_ref());
-        let Memory { outbox, contact, muted_until, .. } = &mut self.memory;
+        let doubted = self.events_to_hold_back(now, isolation, watch.as_ref());
+        let Memory { outbox, contact, muted_until, .. } = &mut self.alert_state;
         let is_muted = muted_until.is_some_and(|until| Timestamp::from_secs(now) < until);
         // Without a program, a message counts as delivered once it is printed.
         let send = |message: &_| {
-            self.program.as_ref().map_or(Ok(()), |it| it.send(message, contact.as_ref(), true))
+            self.notifier.as_ref().map_or(Ok(()), |it| it.send(message, contact.as_ref(), true))
         };
         outbox.send(now, is_muted, doubted, send);
-        self.memory.write();
+        self.alert_state.write();
         Ok(())
     }
 
     /// Probes the uplink while the node is still waiting for the members that it has lost, so that
     /// the two waits overlap. Friends mostly use one server, so that of our own contact stands for
     /// theirs.
-    fn probe_uplink_early(&mut self, now: u64, isolation: Isolation) {
+    fn probe_uplink_early(&mut self, now: u64, isolation: IsolationLevel) {
         self.isolated_polls = match isolation {
-            Isolation::None => 0,
+            IsolationLevel::None => 0,
             _ => self.isolated_polls.saturating_add(1),
         };
-        if let (1..=EARLY_PROBE_POLLS, Some(program), Some(contact)) =
-            (self.isolated_polls, &mut self.program, &self.memory.contact)
+        if let (1..=EARLY_UPLINK_PROBE_POLLS, Some(program), Some(contact)) =
+            (self.isolated_polls, &mut self.notifier, &self.alert_state.contact)
         {
             program.has_steady_uplink(now, contact, true);
         }
@@ -169,10 +174,10 @@ impl Service {
 
     /// The kinds of messages to our own owner that must wait, since our own dead uplink may be
     /// their only cause.
-    fn events_to_hold(
+    fn events_to_hold_back(
         &mut self,
         now: u64,
-        isolation: Isolation,
+        isolation: IsolationLevel,
         watch: Option<&WatchDocument>,
     ) -> &'static [Event] {
         // Other members alert our owner when our uplink is down. If none watches us, we report it
@@ -181,45 +186,57 @@ impl Service {
             true => &[Event::MemberAway],
             false => &[Event::MemberAway, Event::CutOff],
         };
-        let is_doubtful = isolation != Isolation::None || watch.is_none();
-        let (Some(program), Some(contact)) = (&mut self.program, &self.memory.contact) else {
+        let is_doubtful = isolation != IsolationLevel::None || watch.is_none();
+        let (Some(program), Some(contact)) = (&mut self.notifier, &self.alert_state.contact) else {
             return &[];
         };
         let must_wait = is_doubtful
-            && self.memory.outbox.has_condition(kinds)
+            && self.alert_state.outbox.has_condition(kinds)
             && program.has_steady_uplink(now, contact, true) == Some(false);
         if must_wait { kinds } else { &[] }
     }
 
     /// Writes to the owners of other members, and reports each message at once: or another member
     /// would write as well.
-    fn notify_other_owners(&mut self, now: u64, notices: &[NoticeDocument], isolation: Isolation) {
+    fn notify_other_owners(
+        &mut self,
+        now: u64,
+        notices: &[NoticeDocument],
+        isolation: IsolationLevel,
+    ) {
         for notice in notices {
-            let Some(program) = &mut self.program else { return };
+            let Some(program) = &mut self.notifier else { return };
             match program.send_notice(now, notice, isolation) {
                 None => {}
                 Some(Ok(())) => {
                     let (public_key, event) = (notice.public_key, notice.event);
-                    note(format_args!("told the owner of {}: {}", notice.member, event.name()));
-                    self.sent.push(SentNotice { public_key, event });
+                    print_stderr(format_args!(
+                        "told the owner of {}: {}",
+                        notice.member,
+                        event.name()
+                    ));
+                    self.unreported_sent_notices.push(SentNotice { public_key, event });
                     let order = WatchOrder {
                         can_tell: true,
-                        sent: self.sent.clone(),
+                        sent: self.unreported_sent_notices.clone(),
                         ..WatchOrder::default()
                     };
-                    if ask(&self.api, &order).is_ok() {
-                        self.sent.clear();
+                    if send_watch_request(&self.api, &order).is_ok() {
+                        self.unreported_sent_notices.clear();
                     }
                 }
                 Some(Err(why)) => {
-                    note(format_args!("the owner of {} was not told: {why}", notice.member));
+                    print_stderr(format_args!(
+                        "the owner of {} was not told: {why}",
+                        notice.member
+                    ));
                 }
             }
         }
     }
 }
 
-fn ask(api: &Api, order: &WatchOrder) -> Result<WatchDocument, Failure> {
+fn send_watch_request(api: &ApiClient, order: &WatchOrder) -> Result<WatchDocument, Failure> {
     api::parse(&api.post("/v1/watch", order)?)
 }
 

@@ -32,12 +32,12 @@ use super::disk::mount;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::store::Store;
 use super::engine::recording::Recorder;
-use super::engine::{Engine, Outcome, Parts};
+use super::engine::{Engine, Parts, StepOutcome};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
-use super::host::tasks::Tasks;
-use super::http::api::{self, Api, ApiContext, HttpPort, Submission};
+use super::host::tasks::JobSupervisor;
+use super::http::api::{self, Api, ApiContext, HttpPortConfig, Submission};
 use super::memory::Bounds;
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
@@ -51,18 +51,18 @@ mod watching;
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
 
-use report::Reporter;
+use report::HealthReporter;
 
 /// The most client submissions that may queue before the core sees them.
-const SUBMISSIONS_MAX: usize = 32;
+const QUEUED_SUBMISSIONS_MAX: usize = 32;
 /// The most client requests that may wait for the core's reply. The core replies within the same
 /// event, so only a bug can reach this limit.
-const WAITING_MAX: usize = 256;
+const PENDING_REPLIES_MAX: usize = 256;
 /// The longest that the loop sleeps, so that it pings systemd's watchdog in time.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The most inputs handled before the loop yields to other tasks. A task switch costs more than
 /// most events, and the messages that a batch sends to a peer leave in one write.
-const INPUTS_IN_A_ROW: u32 = 16;
+const INPUTS_PER_YIELD_MAX: u32 = 16;
 
 /// What a node is started with.
 #[derive(Debug, Clone)]
@@ -99,7 +99,7 @@ pub struct RunOptions {
 /// What a node can be started with beyond its `RunOptions`.
 #[derive(Default)]
 pub(crate) struct ExtraOptions {
-    pub port: Option<HttpPort>,
+    pub port: Option<HttpPortConfig>,
     pub keep: Keep,
     /// The command that runs the key-value store, and whether to start it at once.
     pub store: Option<(Command, bool)>,
@@ -159,9 +159,9 @@ async fn drive_with(
 ) -> Result<(), RunError> {
     let mut driver = Driver::start(options, recorder, reload, &executor, control)?;
     driver.engine.borrow_mut().set_keep(keep);
-    port.map_or(Ok(()), |port| driver.open_port(port))?;
-    driver.service.ready();
-    store.into_iter().for_each(|(command, is_needed)| driver.api.run_store(command, is_needed));
+    port.map_or(Ok(()), |port| driver.open_http_port(port))?;
+    driver.service_manager.ready();
+    store.into_iter().for_each(|(command, is_needed)| driver.api.run_kv_store(command, is_needed));
     let why = driver.run_until_stopped().await;
     match &why {
         Ok(what) => log::info!("stopping: {what}"),
@@ -180,26 +180,26 @@ struct Driver {
     tcp: Tcp,
     discoverer: Discoverer,
     api: Api,
-    service: ServiceManager,
-    tasks: Tasks,
-    reporter: Reporter,
+    service_manager: ServiceManager,
+    tasks: JobSupervisor,
+    reporter: HealthReporter,
     submissions: Receiver<Submission>,
-    ledger: Option<Watch>,
+    ledger_poller: Option<Watch>,
     pending_replies: BTreeMap<RequestId, Sender<Answer>>,
-    last_request: u64,
+    last_request_id: u64,
     control: Receiver<Control>,
     reload: Reload,
     /// Whether the last input was a wake-up. If so, network input goes before the next wake-up, so
     /// that a busy core still hears its peers.
-    last_was_wake: bool,
-    /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_IN_A_ROW` at the
-    /// start of each iteration.
+    last_input_was_timer: bool,
+    /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_PER_YIELD_MAX` at
+    /// the start of each iteration.
     inputs_since_yield: u32,
     /// Set when the core has asked for the process to stop.
     stop_reason: Option<StopReason>,
 }
 
-enum Work {
+enum LoopEvent {
     Asked(Control),
     Submitted(Submission),
     /// It is time to poll the PoW ledger.
@@ -215,11 +215,11 @@ impl Driver {
         executor: &Rc<LocalExecutor<'static>>,
         control: Receiver<Control>,
     ) -> Result<Driver, RunError> {
-        let (service, tasks) = (ServiceManager::new(), Tasks::default());
+        let (service_manager, tasks) = (ServiceManager::new(), JobSupervisor::default());
         let network = Rc::new(options.network);
         let key = key_file::read_key(&options.key_file).map_err(RunError::Key)?;
         mount::check(&options.sign_dir, &options.data_dir).map_err(RunError::Unmounted)?;
-        service.starting("opening the database");
+        service_manager.starting("opening the database");
         let store = Store::open(&options.data_dir, network.id(), options.bounds.map_bytes)
             .map_err(RunError::Store)?;
         let guard = SignStateFile::open(&options.sign_dir, network.id(), key.public())
@@ -244,12 +244,12 @@ impl Driver {
             contact: options.contact,
             is_metered: options.is_metered,
         };
-        service.starting("reading the chain");
+        service_manager.starting("reading the chain");
         let engine = Engine::open_with(parts, clock.now(), recorder).map_err(RunError::Engine)?;
         let engine = Rc::new(RefCell::new(engine));
         let mut tcp = Tcp::new(executor, network.id(), &options.bounds);
         tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
-        let (sender, submissions) = smol::channel::bounded(SUBMISSIONS_MAX);
+        let (sender, submissions) = smol::channel::bounded(QUEUED_SUBMISSIONS_MAX);
         let view = ApiContext {
             engine: Rc::clone(&engine),
             clock: Rc::clone(&clock),
@@ -257,7 +257,8 @@ impl Driver {
             submissions: sender,
         };
         let data_dir = Some(options.data_dir.as_path());
-        let api = Api::start_in(executor, socket, &options.api_socket, view, data_dir, &tasks);
+        let api =
+            Api::start_supervised(executor, socket, &options.api_socket, view, data_dir, &tasks);
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
         let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));
@@ -270,27 +271,27 @@ impl Driver {
             tcp,
             discoverer,
             api,
-            service,
+            service_manager,
             tasks,
-            reporter: Reporter::default(),
+            reporter: HealthReporter::default(),
             submissions,
-            ledger,
+            ledger_poller: ledger,
             pending_replies: BTreeMap::new(),
-            last_request: 0,
+            last_request_id: 0,
             control,
             reload,
-            last_was_wake: false,
+            last_input_was_timer: false,
             inputs_since_yield: 0,
             stop_reason: None,
         })
     }
 
-    fn open_port(&mut self, port: HttpPort) -> Result<(), RunError> {
+    fn open_http_port(&mut self, port: HttpPortConfig) -> Result<(), RunError> {
         let at = port.at;
         let listener = match listen(at) {
             // The SD card image opens this port by default, so a failure must not stop the node.
             // The port's task retries.
-            Err(_) if port.is_home_only => None,
+            Err(_) if port.is_home_network_only => None,
             listener => Some(listener?),
         };
         log::info!("the page and the API are at http://{at}");
@@ -301,15 +302,15 @@ impl Driver {
     /// Runs the main loop. Returns what asked the node to stop, such as "SIGTERM".
     async fn run_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
-            debug_assert!(self.inputs_since_yield < INPUTS_IN_A_ROW);
+            debug_assert!(self.inputs_since_yield < INPUTS_PER_YIELD_MAX);
             match self.next_input().await {
-                Work::Asked(Control::Stop(who)) => return Ok(who),
-                Work::Asked(Control::Reload) => self.reload(),
-                Work::Asked(Control::Report) => self.report(),
-                Work::Submitted(submission) => self.submit(submission),
-                Work::Ledger => self.poll_ledger(),
-                Work::Input(input) => {
-                    self.last_was_wake = matches!(input, Input::Event(Event::Wake));
+                LoopEvent::Asked(Control::Stop(who)) => return Ok(who),
+                LoopEvent::Asked(Control::Reload) => self.reload(),
+                LoopEvent::Asked(Control::Report) => self.log_status(),
+                LoopEvent::Submitted(submission) => self.submit(submission),
+                LoopEvent::Ledger => self.poll_ledger(),
+                LoopEvent::Input(input) => {
+                    self.last_input_was_timer = matches!(input, Input::Event(Event::Wake));
                     self.handle_input(input);
                 }
             }
@@ -321,12 +322,12 @@ impl Driver {
             }
             let now = self.clock.now();
             logging::catch_up();
-            self.update_jobs();
+            self.update_job_states();
             self.api.keep();
             let (reporter, engine) = (&mut self.reporter, &self.engine);
-            self.service.turn(now.mono, || reporter.status_line(&engine.borrow(), now));
+            self.service_manager.turn(now.mono, || reporter.status_line(&engine.borrow(), now));
             self.inputs_since_yield += 1;
-            if self.inputs_since_yield >= INPUTS_IN_A_ROW {
+            if self.inputs_since_yield >= INPUTS_PER_YIELD_MAX {
                 // Yield, so that connections and the API run even under constant load.
                 self.inputs_since_yield = 0;
                 yield_now().await;
@@ -334,44 +335,44 @@ impl Driver {
         }
     }
 
-    async fn next_input(&mut self) -> Work {
+    async fn next_input(&mut self) -> LoopEvent {
         let now = self.clock.now().mono;
         let wait = Duration::from_millis(self.engine.borrow().next_wake().since(now));
-        let may_be_next = self.last_was_wake || !wait.is_zero();
+        let may_be_next = self.last_input_was_timer || !wait.is_zero();
         let is_asked = !self.control.is_empty() || !self.submissions.is_empty();
         if may_be_next && !is_asked && !self.discoverer.has_result() {
             // Fast path: an input that is already queued needs no timer.
             if let Some(input) = self.tcp.try_next_input() {
-                return Work::Input(input);
+                return LoopEvent::Input(input);
             }
         }
         let control = async {
             let nobody = Control::Stop("nobody is left to ask for it");
-            Work::Asked(self.control.recv().await.unwrap_or(nobody))
+            LoopEvent::Asked(self.control.recv().await.unwrap_or(nobody))
         };
         let submitted = async {
             match self.submissions.recv().await {
-                Ok(submission) => Work::Submitted(submission),
+                Ok(submission) => LoopEvent::Submitted(submission),
                 // The API, which holds the sender, lives as long as the driver.
                 Err(_) => smol::future::pending().await,
             }
         };
         let wake = async {
             Timer::after(wait.min(SLEEP_MAX)).await;
-            Work::Input(Event::Wake.into())
+            LoopEvent::Input(Event::Wake.into())
         };
         let ledger = async {
-            match &self.ledger {
+            match &self.ledger_poller {
                 Some(watch) => watch.wait().await,
                 None => smol::future::pending().await,
             }
-            Work::Ledger
+            LoopEvent::Ledger
         };
-        let event = async { Work::Input(self.tcp.next_input().await) };
+        let event = async { LoopEvent::Input(self.tcp.next_input().await) };
         let discovery =
-            async { Work::Input(Event::Discovery(self.discoverer.next().await).into()) };
+            async { LoopEvent::Input(Event::Discovery(self.discoverer.next().await).into()) };
         let asked = control.or(submitted).or(discovery);
-        match self.last_was_wake {
+        match self.last_input_was_timer {
             true => asked.or(event).or(wake).or(ledger).await,
             false => asked.or(wake).or(event).or(ledger).await,
         }
@@ -382,14 +383,15 @@ impl Driver {
         let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
         let all: Vec<_> = std::iter::once(first).chain(waiting).collect();
         // Returning drops the reply channels, which clients see as a storage failure.
-        if self.engine.borrow().node().is_err() || self.pending_replies.len() >= WAITING_MAX {
+        if self.engine.borrow().node().is_err() || self.pending_replies.len() >= PENDING_REPLIES_MAX
+        {
             return;
         }
         let mut requests = Vec::new();
         for Submission { request, answer } in all {
-            self.last_request += 1;
-            self.pending_replies.insert(RequestId(self.last_request), answer);
-            requests.push((RequestId(self.last_request), request));
+            self.last_request_id += 1;
+            self.pending_replies.insert(RequestId(self.last_request_id), answer);
+            requests.push((RequestId(self.last_request_id), request));
         }
         self.handle_with_requests(Event::Wake.into(), requests);
     }
@@ -408,13 +410,13 @@ impl Driver {
             }
         }
         let outcome = self.engine.borrow_mut().step(self.clock.now(), input, requests);
-        let Outcome { outward, is_lost, stop } = outcome;
+        let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);
         for output in outward {
             match output {
                 Output::Send { peers, message } => self.tcp.send_extension(&peers, &message),
                 Output::DialMember { endpoint } => self.tcp.dial_member(endpoint),
-                Output::Punch { endpoint } => self.tcp.punch(endpoint),
+                Output::Punch { endpoint } => self.tcp.hole_punch(endpoint),
                 Output::OpenRelay { ticket, pair } => self.tcp.open_relay(pair, ticket),
                 Output::DialRelay { endpoint, ticket, is_dialler } => {
                     self.tcp.dial_relay(endpoint, ticket, is_dialler);
@@ -440,7 +442,7 @@ impl Driver {
                 self.tcp.send(&peers, &message);
                 // Yield now so that the message leaves: the next input may block on the disk.
                 if is_latency_critical(&message) {
-                    self.inputs_since_yield = INPUTS_IN_A_ROW;
+                    self.inputs_since_yield = INPUTS_PER_YIELD_MAX;
                 }
             }
             Effect::Dial { endpoint } => self.tcp.dial(endpoint),
@@ -466,10 +468,10 @@ impl Driver {
     }
 
     async fn stop(mut self) {
-        self.service.stopping();
+        self.service_manager.stopping();
         self.handle_input(Input::Stopping);
-        let Driver { clock, engine, mut tcp, api, ledger, .. } = self;
-        if let (Some(watch), Ok(node)) = (&ledger, engine.borrow().node()) {
+        let Driver { clock, engine, mut tcp, api, ledger_poller, .. } = self;
+        if let (Some(watch), Ok(node)) = (&ledger_poller, engine.borrow().node()) {
             watch.keep_summary(node.ledger());
         }
         api.stop().await;

@@ -45,7 +45,7 @@ use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
 use disk_monitor::DiskMonitor;
 use recording::{Recorder, RecordingReader};
-use trace::Trace;
+use trace::MessageTrace;
 
 mod disk_monitor;
 mod growth;
@@ -53,7 +53,7 @@ pub(crate) mod recording;
 pub(crate) mod trace;
 
 /// How many recent blocks are remembered for the display of forks: a few rounds' worth.
-const RECENT_MAX: usize = 256;
+const RECENT_BLOCKS_MAX: usize = 256;
 
 /// The storage, key and settings from which an [`Engine`] is opened.
 pub struct Parts {
@@ -82,14 +82,14 @@ pub struct Engine {
     parts: Parts,
     verifier: Verifier,
     supervisor: Supervisor<Failure>,
-    refused_signature: u64,
+    refused_signature_count: u64,
     recent: VecDeque<RecentBlock>,
     log_throttle: LogThrottle,
     disk_monitor: DiskMonitor,
     recorder: Option<Recorder>,
-    trace: Trace,
+    trace: MessageTrace,
     /// Health problems found outside the core.
-    troubles: Vec<Reason>,
+    shell_health_problems: Vec<Reason>,
 }
 
 /// A valid block that came in or that we made, on whatever fork.
@@ -136,7 +136,7 @@ pub struct Step {
 
 /// Like [`Step`], but also with the outputs that [`Outward`] cannot express.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct StepOutcome {
     pub outward: Vec<Output>,
     pub is_lost: bool,
     pub stop: Option<StopReason>,
@@ -176,19 +176,19 @@ impl Engine {
             parts,
             verifier,
             supervisor: Supervisor::new(node),
-            refused_signature: 0,
+            refused_signature_count: 0,
             recent: VecDeque::new(),
             log_throttle: LogThrottle::default(),
             disk_monitor: DiskMonitor::default(),
             recorder,
-            trace: Trace::default(),
-            troubles: Vec::new(),
+            trace: MessageTrace::default(),
+            shell_health_problems: Vec::new(),
         })
     }
 
     /// Says for how long blocks without records are kept, from the next event on.
     pub fn set_keep(&mut self, keep: Keep) {
-        self.disk_monitor.set_keep(keep);
+        self.disk_monitor.set_retention_setting(keep);
     }
 
     /// Passes an event to the core, performs its writes, and returns its effects for peers and
@@ -204,7 +204,7 @@ impl Engine {
         now: Now,
         input: Input,
         requests: Vec<(RequestId, Request)>,
-    ) -> Outcome {
+    ) -> StepOutcome {
         let Some(level) = self.disk_monitor.take_reserve_change() else {
             return self.step_core(now, input, requests);
         };
@@ -214,7 +214,11 @@ impl Engine {
         }
         let second = self.step_core(now, input, requests);
         first.outward.extend(second.outward);
-        if second.is_lost { Outcome::lost() } else { Outcome { stop: second.stop, ..first } }
+        if second.is_lost {
+            StepOutcome::core_failed()
+        } else {
+            StepOutcome { stop: second.stop, ..first }
+        }
     }
 
     fn step_core(
@@ -222,10 +226,10 @@ impl Engine {
         now: Now,
         input: Input,
         requests: Vec<(RequestId, Request)>,
-    ) -> Outcome {
+    ) -> StepOutcome {
         let Some(node) = self.supervisor.node_mut() else {
             self.reopen_if_due(now);
-            return Outcome::lost();
+            return StepOutcome::core_failed();
         };
         let round_ms = self.parts.network.clock.round_ms();
         let told = self.disk_monitor.measure_if_due(now, &mut self.parts.store, node, round_ms);
@@ -253,19 +257,19 @@ impl Engine {
         // not happen.
         if let Err(error) = reader.finish() {
             self.fail(now, &error, error.action());
-            return Outcome::lost();
+            return StepOutcome::core_failed();
         }
-        self.perform(now, effects)
+        self.perform_outputs(now, effects)
     }
 
     /// Sets the problems found outside the core, which every health report then includes.
-    pub(crate) fn set_troubles(&mut self, troubles: Vec<Reason>) {
-        self.troubles = troubles;
+    pub(crate) fn set_shell_health_problems(&mut self, troubles: Vec<Reason>) {
+        self.shell_health_problems = troubles;
     }
 
     /// The health problems found outside the core.
-    pub(crate) fn troubles(&self) -> &[Reason] {
-        &self.troubles
+    pub(crate) fn shell_health_problems(&self) -> &[Reason] {
+        &self.shell_health_problems
     }
 
     /// The recorder, if the engine was opened with one.
@@ -274,12 +278,12 @@ impl Engine {
     }
 
     /// The history of recent messages, from acceptance to seal.
-    pub(crate) fn trace(&self) -> &Trace {
+    pub(crate) fn trace(&self) -> &MessageTrace {
         &self.trace
     }
 
-    fn perform(&mut self, now: Now, outputs: Vec<Output>) -> Outcome {
-        let mut outcome = Outcome::default();
+    fn perform_outputs(&mut self, now: Now, outputs: Vec<Output>) -> StepOutcome {
+        let mut outcome = StepOutcome::default();
         self.supervisor.queue(outputs);
         while let Some(output) = self.supervisor.next_output() {
             let Output::Effect(effect) = output else {
@@ -309,7 +313,7 @@ impl Engine {
                 Effect::Stop(reason) => outcome.stop = Some(reason),
             }
         }
-        if self.node().is_ok() { outcome } else { Outcome::lost() }
+        if self.node().is_ok() { outcome } else { StepOutcome::core_failed() }
     }
 
     /// When to give the core `Wake`, if nothing happens before.
@@ -321,7 +325,7 @@ impl Engine {
     pub fn status(&self, now: Now) -> Result<Status, &Failure> {
         let mut status = self.node()?.status(now);
         // The core's counter restarts when it is reopened. Ours covers the life of the process.
-        status.refused_signature = self.refused_signature;
+        status.refused_signature = self.refused_signature_count;
         status.disk = self.disk_monitor.status(now, status.round_ms);
         Ok(status)
     }
@@ -364,7 +368,7 @@ impl Engine {
         match open_node(&self.parts, &self.verifier, now, &mut self.recorder) {
             Ok(node) => {
                 self.install_core(node);
-                Ok(Outcome::lost().into())
+                Ok(StepOutcome::core_failed().into())
             }
             Err(error) => {
                 self.parts.network = before;
@@ -385,24 +389,38 @@ impl Engine {
 
     fn handle_note(&mut self, now: Monotonic, note: &Note) {
         if let Note::SignatureRefused { .. } = note {
-            self.refused_signature += 1;
+            self.refused_signature_count += 1;
         }
         if let &Note::BlockStored { point, round, slot, forger, messages } = note {
             let (_, forger_name) = self.names().of(&forger);
-            self.remember(RecentBlock { point, round, slot, forger, forger_name, messages });
+            self.remember_recent_block(RecentBlock {
+                point,
+                round,
+                slot,
+                forger,
+                forger_name,
+                messages,
+            });
         }
         if let &Note::Forged { point, round, slot, messages } = note {
             let forger = self.parts.key.public();
             let (_, forger_name) = self.names().of(&forger);
-            self.remember(RecentBlock { point, round, slot, forger, forger_name, messages });
+            self.remember_recent_block(RecentBlock {
+                point,
+                round,
+                slot,
+                forger,
+                forger_name,
+                messages,
+            });
         }
         let state = self.supervisor.node().ok().map(Node::sealed_state);
         let names = Names { network: &self.parts.network, state };
         logging::note(note, names, &mut self.log_throttle, now);
     }
 
-    fn remember(&mut self, block: RecentBlock) {
-        if self.recent.len() == RECENT_MAX {
+    fn remember_recent_block(&mut self, block: RecentBlock) {
+        if self.recent.len() == RECENT_BLOCKS_MAX {
             self.recent.pop_front();
         }
         self.recent.push_back(block);
@@ -415,7 +433,7 @@ impl Engine {
                 self.parts.mirror_sign_state();
             }
             Err(error @ SignStateError::Refused(_)) => {
-                self.refused_signature += 1;
+                self.refused_signature_count += 1;
                 self.supervisor.refused(now.mono, Failure::new(&error, error.action()));
                 self.log_failure(now);
             }
@@ -459,14 +477,14 @@ impl Failure {
     }
 }
 
-impl Outcome {
-    fn lost() -> Outcome {
-        Outcome { is_lost: true, ..Outcome::default() }
+impl StepOutcome {
+    fn core_failed() -> StepOutcome {
+        StepOutcome { is_lost: true, ..StepOutcome::default() }
     }
 }
 
-impl From<Outcome> for Step {
-    fn from(Outcome { outward, is_lost, stop }: Outcome) -> Step {
+impl From<StepOutcome> for Step {
+    fn from(StepOutcome { outward, is_lost, stop }: StepOutcome) -> Step {
         let effects = outward.into_iter().filter_map(Output::into_effect);
         let outward = effects.filter_map(|effect| match effect {
             Effect::Send { peers, message } => Some(Outward::Send { peers, message }),

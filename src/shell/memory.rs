@@ -71,7 +71,7 @@ impl MemoryClass {
     }
 
     /// The limit on the total encoded size of the key-value store's large responses.
-    pub(crate) fn answer_bytes(self) -> usize {
+    pub(crate) fn kv_response_bytes_max(self) -> usize {
         match self {
             MemoryClass::Small32 | MemoryClass::Small => 24 << 20,
             MemoryClass::Medium => 64 << 20,

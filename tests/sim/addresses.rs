@@ -111,7 +111,7 @@ fn member_behind_a_closed_port_finds_one_whose_port_opens_long_after_a_move() {
     homes.set_port_open(2, false);
     homes.change_address(2);
     homes.pass(HOUR / 2);
-    let direct = |homes: &Homes| [0, 1, 2, 3, 4].map(|host| homes.direct_members(host));
+    let direct = |homes: &Homes| [0, 1, 2, 3, 4].map(|host| homes.count_direct_members(host));
     assert_eq!((direct(&homes), connected_members(&homes)), ([4, 3, 3, 4, 4], [4; 5]));
     homes.set_port_open(2, true);
     homes.pass(330);

@@ -6,7 +6,7 @@ use hypernode_core::types::network::Profile;
 use hypernode_core::types::watch::Occasion::{Away, Back};
 use hypernode_sim::Router::{self, Open, Ordinary, Random};
 use hypernode_sim::run_closed_ports;
-use hypernode_sim::scenario::{Cause, Route, Village};
+use hypernode_sim::scenario::{OutageCause, Route, Village};
 
 use super::env_or;
 
@@ -46,12 +46,12 @@ fn closed_ports_form_a_full_mesh_and_nobody_is_alarmed() {
 #[test]
 fn direct_connections_outlive_the_open_member_and_the_others_go_on_sealing() {
     let mut village = four_behind(Ordinary);
-    village.fail(FOUNDER, Cause::PowerCut);
+    village.start_outage(FOUNDER, OutageCause::PowerCut);
     village.pass(10 * MINUTE);
     CLOSED.into_iter().for_each(|host| village.write(host));
     village.pass(MINUTE);
     assert_eq!(routes(&village), [Route::Direct; 6]);
-    assert_eq!(CLOSED.map(|host| village.final_records(host)), [3; 3]);
+    assert_eq!(CLOSED.map(|host| village.final_record_count(host)), [3; 3]);
     assert_eq!(village.told(FOUNDER), [Away]);
     assert_sound(&village);
 }
@@ -63,24 +63,28 @@ fn members_behind_random_routers_write_through_a_relay() {
     village.pass(25 * MINUTE);
     assert_sound(&village);
     assert_eq!(routes(&village), [Route::Relayed(FOUNDER); 6]);
-    assert_eq!(CLOSED.map(|host| village.final_records(host)), [1; 3]);
+    assert_eq!(CLOSED.map(|host| village.final_record_count(host)), [1; 3]);
     assert_eq!(village.mails(), []);
 }
 
 #[test]
 fn when_the_relay_dies_its_owner_is_told_once_and_nobody_else_is_called_away() {
-    for cause in [Cause::PowerCut, Cause::DeadLine] {
+    for cause in [OutageCause::PowerCut, OutageCause::DeadLine] {
         let mut village = four_behind(Random);
-        village.fail(FOUNDER, cause);
+        village.start_outage(FOUNDER, cause);
         village.pass(3 * MINUTE);
         assert_eq!(village.told(FOUNDER), [Away], "{cause:?}");
         village.pass(20 * MINUTE);
         assert_eq!(routes(&village), [Route::None; 6]);
-        village.repair(FOUNDER);
+        village.end_outage(FOUNDER);
         village.pass(5 * MINUTE);
         assert_sound(&village);
         assert_eq!(village.told(FOUNDER), [Away, Back], "{cause:?}");
-        assert!(village.mails().iter().all(|mail| mail.about == FOUNDER), "{:?}", village.mails());
+        assert!(
+            village.mails().iter().all(|mail| mail.subject_host == FOUNDER),
+            "{:?}",
+            village.mails()
+        );
         assert_eq!(routes(&village), [Route::Relayed(FOUNDER); 6]);
     }
 }
@@ -104,13 +108,17 @@ fn relayed_connection_is_replaced_by_a_direct_one_when_that_becomes_possible() {
 fn node_whose_line_was_dead_sends_nothing_false_afterwards() {
     for (router, host) in [(Ordinary, FOUNDER), (Ordinary, 1), (Random, FOUNDER), (Random, 1)] {
         let mut village = four_behind(router);
-        village.fail(host, Cause::DeadLine);
+        village.start_outage(host, OutageCause::DeadLine);
         village.pass(30 * MINUTE);
-        village.repair(host);
+        village.end_outage(host);
         village.pass(10 * MINUTE);
         assert_sound(&village);
         assert_eq!(village.told(host), [Away, Back], "host {host} among {router:?}");
-        assert!(village.mails().iter().all(|mail| mail.about == host), "{:?}", village.mails());
+        assert!(
+            village.mails().iter().all(|mail| mail.subject_host == host),
+            "{:?}",
+            village.mails()
+        );
     }
 }
 
@@ -120,7 +128,7 @@ fn owner_of_the_relay_is_told_late_and_once_if_watchers_die_with_it() {
         let mut village = four_behind(Random);
         (0..4)
             .filter(|host| *host != survivor)
-            .for_each(|host| village.fail(host, Cause::PowerCut));
+            .for_each(|host| village.start_outage(host, OutageCause::PowerCut));
         village.pass(64 * MINUTE);
         assert_eq!(village.told(FOUNDER), [Away], "only host {survivor} runs");
         assert_sound(&village);
@@ -132,13 +140,13 @@ fn members_write_again_after_the_relay_was_down_during_a_beat() {
     let mut village = four_behind(Random);
     // Round 30 is a beat, and begins after 31 minutes.
     village.pass(30 * MINUTE - village.now());
-    village.fail(FOUNDER, Cause::DeadLine);
+    village.start_outage(FOUNDER, OutageCause::DeadLine);
     village.pass(5 * MINUTE);
-    village.repair(FOUNDER);
+    village.end_outage(FOUNDER);
     village.pass(2 * MINUTE);
     village.write(1);
     village.pass(MINUTE);
-    assert_eq!(CLOSED.map(|host| village.final_records(host)), [1; 3]);
+    assert_eq!(CLOSED.map(|host| village.final_record_count(host)), [1; 3]);
     assert_sound(&village);
 }
 
@@ -150,7 +158,7 @@ fn drawn_networks_have_no_false_alarm_and_no_untold_outage() {
         let run = run_closed_ports(&seed.to_string(), None, None);
         let found: Vec<String> = run.report.violations.iter().map(ToString::to_string).collect();
         assert!(found.is_empty(), "\n{}\nreplay: {}", found.join("\n"), run.command());
-        outages_checked += run.outages_checked;
+        outages_checked += run.outages_requiring_alert;
     }
     assert!(outages_checked > 0, "no outage had to be told");
 }

@@ -1,9 +1,9 @@
 //! Every member lists the outages that have really happened, with their causes, and no others.
 
-use hypernode_core::monitor::outages::Cause as Listed;
+use hypernode_core::monitor::outages::OutageCause as Listed;
 use hypernode_core::types::network::Profile;
 use hypernode_sim::Router::{self, Open, Ordinary, Random};
-use hypernode_sim::scenario::Cause::{self, DeadLine, PowerCut, Stop};
+use hypernode_sim::scenario::OutageCause::{self, DeadLine, PowerCut, Stop};
 use hypernode_sim::scenario::Village;
 
 use super::env_or;
@@ -14,7 +14,7 @@ const TOLERANCE: u64 = 30;
 const FOUNDER: usize = 0;
 
 /// Who is down and why, from when and until when, in seconds after the beginning of a story.
-type Outage = (usize, Cause, u64, u64);
+type Outage = (usize, OutageCause, u64, u64);
 
 /// Four friends, three of them behind such a router, live through these outages. Then each must
 /// list just them.
@@ -29,9 +29,9 @@ fn assert_listed_everywhere(router: Router, story: &[Outage]) {
         for second in 0..end {
             for &(host, cause, from, until) in story {
                 if second == from {
-                    village.fail(host, cause);
+                    village.start_outage(host, cause);
                 } else if second == until {
-                    village.repair(host);
+                    village.end_outage(host);
                 }
             }
             village.pass(1);
@@ -52,7 +52,7 @@ fn assert_listed_everywhere(router: Router, story: &[Outage]) {
     }
 }
 
-fn listed_as(cause: Cause) -> Listed {
+fn listed_as(cause: OutageCause) -> Listed {
     match cause {
         PowerCut => Listed::Off,
         DeadLine => Listed::CutOff,

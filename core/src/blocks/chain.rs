@@ -59,19 +59,19 @@ use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
 use declined::DeclinedBlocks;
-use early::EarlyBlocks;
+use early::FutureSlotBlocks;
 use finality::Finality;
 pub use finality::{Breach, Discarded};
 pub use path::previous_of;
-use pins::Pins;
-use sealed::CachedBuilder;
-use surplus::FirstHeaders;
+use pins::PinnedBlocks;
+use sealed::CachedStateBuilder;
+use surplus::FirstHeadersPerSlot;
 pub use surplus::Unvouched;
-use tree::Tree;
+use tree::BlockTree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
 
 /// How many invalid blocks are remembered, so that they are not fetched again.
-const INVALID_MAX: usize = 1024;
+const INVALID_BLOCKS_MAX: usize = 1024;
 
 /// The tip of a chain, mostly of the best one: its last block, and what the next block depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,31 +129,31 @@ pub struct Chain {
     network: Rc<Network>,
     plans: Rc<Plans>,
     verifier: Verifier,
-    tree: Tree,
+    tree: BlockTree,
     tip: ChainTip,
     state: ChainState,
     /// The end of a full chain that is better than ours: `advance` goes there.
-    target: Option<Point>,
-    /// The most recently rejected blocks, oldest first. There are at most `INVALID_MAX`.
-    invalid: VecDeque<(BlockHash, Refusal)>,
+    reorg_target: Option<Point>,
+    /// The most recently rejected blocks, oldest first. There are at most `INVALID_BLOCKS_MAX`.
+    invalid_blocks: VecDeque<(BlockHash, Refusal)>,
     /// Which seals are certified and adopted.
     seals: NewestSeals,
     finality: Finality,
     /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
-    cached_builder: RefCell<CachedBuilder>,
+    cached_builder: RefCell<CachedStateBuilder>,
     /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes
     /// it.
     equivocations: Vec<Evidence>,
-    first_headers: FirstHeaders,
+    first_headers: FirstHeadersPerSlot,
     /// Counts the headers and bodies added, so that cached results can be invalidated.
     revision: u64,
-    pins: Pins,
+    pins: PinnedBlocks,
     /// Bodies to be deleted from the database: they came before the blocks below them, and then
     /// their headers, which were in memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
     /// Blocks that we hold although their slots have not begun. They are in the database only, and
     /// come back in time (`early.rs`).
-    early: Option<EarlyBlocks>,
+    early: Option<FutureSlotBlocks>,
     declined: DeclinedBlocks,
 }
 
@@ -216,7 +216,8 @@ impl Chain {
     /// Whether `advance` has something to do.
     pub fn has_work(&self) -> bool {
         let has_breach = self.finality.breach.is_some();
-        self.is_rolling_back() || !has_breach && (self.target.is_some() || self.is_adoption_due())
+        self.is_rolling_back()
+            || !has_breach && (self.reorg_target.is_some() || self.is_adoption_due())
     }
 
     /// The tip of the heaviest chain that outweighs ours and still lacks bodies.
@@ -236,8 +237,9 @@ impl Chain {
     /// How many blocks up to this one are still to be fetched or applied. Full blocks count only
     /// while we are going over to a better chain: those of a lighter one may never be applied.
     pub fn ahead(&self, point: &Point) -> usize {
-        let is_to_apply =
-            |entry: &Entry| self.target.is_some() && entry.point.height > self.tip.point.height;
+        let is_to_apply = |entry: &Entry| {
+            self.reorg_target.is_some() && entry.point.height > self.tip.point.height
+        };
         let mut count = 0;
         let mut at = self.tree.get(&point.hash);
         while let Some(entry) = at.filter(|entry| !entry.full || is_to_apply(entry)) {
@@ -304,7 +306,7 @@ impl Chain {
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
         }
-        if let Some(verdict) = self.check_further(fields, &parent, db) {
+        if let Some(verdict) = self.check_same_slot_block(fields, &parent, db) {
             return verdict;
         }
         if self.is_surplus(&header) && !is_wanted {
@@ -338,19 +340,19 @@ impl Chain {
     ) {
         let fields = &header.header;
         let anchor = parent.as_parent().anchor_of(fields.round);
-        let is_duty =
-            self.beats_by(&anchor).has(fields.round) && self.network.clock.is_forging(fields.slot);
-        let counts = is_duty && !self.has_forged(parent, fields, db);
+        let is_duty = self.beat_schedule_at_seal(&anchor).has(fields.round)
+            && self.network.clock.is_forging(fields.slot);
+        let counts = is_duty && !self.forger_has_block_in_round(parent, fields, db);
         let weight = parent.weight + u64::from(counts);
         let (stored, full) = (false, false);
         self.revision += 1;
         self.tree.insert(Entry { point, header, weight, anchor, proven, stored, full, seen });
-        self.trim();
+        self.trim_tree();
     }
 
     /// Drops headers when the tree holds too many. The wanted block and the chains that are being
     /// fetched stay, however light they are.
-    fn trim(&mut self) {
+    fn trim_tree(&mut self) {
         let gone = self.pins.trim(&mut self.tree, self.tip.point.hash, self.seals.certified());
         self.note_orphan_bodies(gone);
     }
@@ -371,7 +373,7 @@ impl Chain {
 
     /// Why a block was refused, if we remember it as invalid.
     fn why_invalid(&self, hash: &BlockHash) -> Option<Refusal> {
-        self.invalid.iter().find(|(other, _)| other == hash).map(|(_, why)| *why)
+        self.invalid_blocks.iter().find(|(other, _)| other == hash).map(|(_, why)| *why)
     }
 
     /// Stores the messages of a block whose header is in the tree. An error means that they are not
@@ -397,11 +399,15 @@ impl Chain {
     pub fn store_body(&mut self, hash: &BlockHash, body: BlockBody, db: &mut Overlay) {
         let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) else { return };
         let (point, parent_is_full) = (entry.point, self.parent_is_full(&entry.header.header, db));
-        self.declined.screen_block(point, &body.messages, self.seals.awaited().height);
+        self.declined.decline_if_writer_refused(
+            point,
+            &body.messages,
+            self.seals.newest_required().height,
+        );
         db.put_body(&point, body);
         self.orphan_bodies.remove(&point);
         self.revision += 1;
-        for entry in self.tree.store(hash, parent_is_full) {
+        for entry in self.tree.mark_body_stored(hash, parent_is_full) {
             // The header is written only now, because a header in the database promises that all
             // blocks below it are there.
             let Entry { header, weight, anchor, .. } = &entry;

@@ -18,14 +18,14 @@ pub fn add(db: &mut Overlay, height: Height) {
     for level in 1..=height.0.trailing_zeros() {
         let size = 1 << level;
         let Some(root) = root_from_children(db, height.0 - size, size) else { return };
-        db.put(Table::History, key(height.0, level), &root);
+        db.put(Table::History, subtree_key(height.0, level), &root);
     }
 }
 
 /// Takes back what `add` has stored. The block has left the best chain.
 pub fn remove(db: &mut Overlay, height: Height) {
     for level in 1..=height.0.trailing_zeros() {
-        db.delete(Table::History, key(height.0, level));
+        db.delete(Table::History, subtree_key(height.0, level));
     }
 }
 
@@ -36,33 +36,33 @@ pub fn inclusion(db: &dyn Reader, height: Height, size: u64) -> Option<Inclusion
 }
 
 /// Stores the hash of a block that is being deleted.
-pub(crate) fn keep_leaf(db: &mut Overlay, block: &Point) {
+pub(crate) fn store_leaf_hash(db: &mut Overlay, block: &Point) {
     store_node(db, block.height, 0, &block.hash.0);
 }
 
 /// Deletes the child nodes of each subtree that ends at this height and has no block left.
-pub(crate) fn prune(db: &mut Overlay, height: Height) {
+pub(crate) fn prune_subtrees_ending_at(db: &mut Overlay, height: Height) {
     for level in 1..=height.0.trailing_zeros().min(u64::BITS - 1) {
         let (from, half) = (Height(height.0 - (1 << level)).next(), 1 << (level - 1));
         if pruned::block_from(db, from).is_some_and(|block| block.height <= height) {
             return;
         }
-        db.delete(Table::History, key(height.0 - half, level - 1));
-        db.delete(Table::History, key(height.0, level - 1));
+        db.delete(Table::History, subtree_key(height.0 - half, level - 1));
+        db.delete(Table::History, subtree_key(height.0, level - 1));
     }
 }
 
 /// Collapses each empty subtree around a deleted block to its root, if it ends below `limit`.
-pub(crate) fn prune_around(db: &mut Overlay, height: Height, limit: Height) {
+pub(crate) fn prune_subtrees_around(db: &mut Overlay, height: Height, limit: Height) {
     for level in 1..u64::BITS - 1 {
         let (last, size) = (height.0.next_multiple_of(1 << level), 1 << level);
         let is_used =
             pruned::block_from(db, Height(last - size + 1)).is_some_and(|it| it.height.0 <= last);
         let root = (last < limit.0 && !is_used).then(|| subtree_root(db, last - size, size));
         let Some(root) = root.flatten() else { return };
-        db.put(Table::History, key(last, level), &root);
-        db.delete(Table::History, key(last - size / 2, level - 1));
-        db.delete(Table::History, key(last, level - 1));
+        db.put(Table::History, subtree_key(last, level), &root);
+        db.delete(Table::History, subtree_key(last - size / 2, level - 1));
+        db.delete(Table::History, subtree_key(last, level - 1));
     }
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn store_peaks(db: &mut Overlay, tree: &GrowingTree) {
 
 fn store_subtrees(db: &mut Overlay, parts: impl Iterator<Item = (u64, u64, Hash)>) {
     for (last, size, root) in parts {
-        let key = key(last, size.trailing_zeros());
+        let key = subtree_key(last, size.trailing_zeros());
         if db.get(Table::History, &key).is_none_or(|stored| stored != root.0) {
             db.put(Table::History, key, &root);
         }
@@ -90,11 +90,14 @@ fn store_subtrees(db: &mut Overlay, parts: impl Iterator<Item = (u64, u64, Hash)
 
 /// Stores the root over the 2^level blocks that end at a height.
 pub(crate) fn store_node(db: &mut Overlay, last: Height, level: u8, root: &Hash) {
-    db.put(Table::History, key(last.0, u32::from(level)), root);
+    db.put(Table::History, subtree_key(last.0, u32::from(level)), root);
 }
 
 /// The stored subtree roots that end at a height or above: last height, level and hash.
-pub(crate) fn nodes(db: &dyn Reader, from: Height) -> impl Iterator<Item = (Height, u8, Hash)> {
+pub(crate) fn stored_subtree_roots(
+    db: &dyn Reader,
+    from: Height,
+) -> impl Iterator<Item = (Height, u8, Hash)> {
     tables::entries(db, Table::History, tables::height_key(from)).filter_map(|(key, value)| {
         let (last, [level]) = key.split_first_chunk()? else { return None };
         Some((Height(u64::from_be_bytes(*last)), *level, tables::parse(&value)?))
@@ -107,7 +110,8 @@ fn subtree_root(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
         return Some(hash.0);
     }
     let is_full = size.is_power_of_two();
-    let stored = is_full.then(|| db.get(Table::History, &key(from + size, size.trailing_zeros())));
+    let stored =
+        is_full.then(|| db.get(Table::History, &subtree_key(from + size, size.trailing_zeros())));
     let stored = stored.flatten().and_then(|value| tables::parse(&value));
     stored.or_else(|| (size > 1).then(|| root_from_children(db, from, size))?)
 }
@@ -118,7 +122,7 @@ fn root_from_children(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
 }
 
 /// The key of a subtree of 2^level blocks: the height of its last block, then the level.
-fn key(last: u64, level: u32) -> Vec<u8> {
+fn subtree_key(last: u64, level: u32) -> Vec<u8> {
     let mut key = tables::height_key(Height(last));
     key.extend(u8::try_from(level));
     key

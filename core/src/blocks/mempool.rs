@@ -42,7 +42,7 @@ struct PooledTx {
 
 /// Messages that wait for a block, by the round they are for.
 #[derive(Debug, Default)]
-struct Waiting {
+struct WaitingTxs {
     ids: BTreeMap<(Round, TxKey), TxId>,
     bytes: usize,
 }
@@ -69,7 +69,7 @@ fn priority_of(tx: &Tx) -> Priority {
 #[derive(Debug, Default)]
 pub struct Mempool {
     limits: Limits,
-    held: BTreeMap<TxId, PooledTx>,
+    txs: BTreeMap<TxId, PooledTx>,
     /// Has exactly one entry for each message in `held`.
     keys: BTreeMap<TxKey, TxId>,
     /// The encoded size of all messages in `held`. At most `limits.message_bytes` between calls.
@@ -77,14 +77,14 @@ pub struct Mempool {
     /// Messages that a block of the best chain holds, by their round.
     in_chain: BTreeSet<(Round, TxId)>,
     /// Messages that wait for a block, by their groups.
-    heartbeats: Waiting,
-    others: Waiting,
+    waiting_heartbeats: WaitingTxs,
+    waiting_others: WaitingTxs,
     records: WaitingRecords,
     /// Messages of rounds before this one have expired.
     expired_before: Round,
 }
 
-impl Waiting {
+impl WaitingTxs {
     fn insert(&mut self, tx: &Tx, id: TxId, bytes: usize) {
         self.ids.insert((tx.round, tx.key()), id);
         self.bytes += bytes;
@@ -110,23 +110,23 @@ impl Mempool {
     }
 
     /// Forgets all messages but those of these blocks, the last ones of another chain.
-    pub(crate) fn restart(&mut self, recent: &[BlockBody]) {
+    pub(crate) fn reset_to_blocks(&mut self, recent: &[BlockBody]) {
         *self = Mempool::after(recent, self.limits);
     }
 
     /// A message by its id, in the chain or not.
     pub fn get(&self, id: &TxId) -> Option<&Rc<Tx>> {
-        self.held.get(id).map(|held| &held.tx)
+        self.txs.get(id).map(|held| &held.tx)
     }
 
     /// A message by its id, if it waits for a block.
     pub fn waiting_tx(&self, id: &TxId) -> Option<&Tx> {
-        self.held.get(id).filter(|held| !held.in_chain).map(|held| held.tx.as_ref())
+        self.txs.get(id).filter(|held| !held.in_chain).map(|held| held.tx.as_ref())
     }
 
     /// Whether a message is here, in the chain or not.
     pub fn contains(&self, id: &TxId) -> bool {
-        self.held.contains_key(id)
+        self.txs.contains_key(id)
     }
 
     /// Whether a message of this key is here, in the chain or not.
@@ -136,7 +136,7 @@ impl Mempool {
 
     /// The message of a key, and whether the chain has it.
     pub(crate) fn by_key(&self, key: &TxKey) -> Option<(&Tx, bool)> {
-        self.held.get(self.keys.get(key)?).map(|held| (held.tx.as_ref(), held.in_chain))
+        self.txs.get(self.keys.get(key)?).map(|held| (held.tx.as_ref(), held.in_chain))
     }
 
     /// Adds a new message if a block could hold it now or in the next two seconds.
@@ -148,7 +148,7 @@ impl Mempool {
         state: &ChainState,
         rules: &Rules,
     ) -> Result<(), Refusal> {
-        if self.held.contains_key(&id) {
+        if self.txs.contains_key(&id) {
             return Ok(());
         }
         let clock = &rules.network.clock;
@@ -172,10 +172,10 @@ impl Mempool {
             count >= self.limits.messages || waiting_bytes + bytes > self.limits.message_bytes;
         if priority_of(&tx) == Priority::Records {
             let of_sender = self.records.bytes_of(&tx.sender) + bytes;
-            if of_sender as u64 > rules.record_share(&tx, state)? {
+            if of_sender as u64 > rules.record_quota_bytes(&tx, state)? {
                 return Err(Refusal::RecordShare);
             }
-            if is_full && !self.records.anybody_has_more(of_sender) {
+            if is_full && !self.records.any_sender_exceeds(of_sender) {
                 return Err(Refusal::PoolFull);
             }
         } else if is_full {
@@ -218,7 +218,7 @@ impl Mempool {
 
     /// Drops a message that no block will take.
     pub fn remove(&mut self, id: &TxId) {
-        if let Some(held) = self.held.remove(id) {
+        if let Some(held) = self.txs.remove(id) {
             self.keys.remove(&held.tx.key());
             self.bytes -= held.bytes;
             if held.in_chain {
@@ -228,9 +228,11 @@ impl Mempool {
                     (_, TxKey::Record { sender, number }) => {
                         self.records.remove(sender, number, held.bytes);
                     }
-                    (Priority::Heartbeats, _) => self.heartbeats.remove(&held.tx, held.bytes),
+                    (Priority::Heartbeats, _) => {
+                        self.waiting_heartbeats.remove(&held.tx, held.bytes)
+                    }
                     (Priority::Others | Priority::Records, _) => {
-                        self.others.remove(&held.tx, held.bytes);
+                        self.waiting_others.remove(&held.tx, held.bytes);
                     }
                 }
             }
@@ -242,10 +244,11 @@ impl Mempool {
         let first = Round(round.0.saturating_sub(1));
         // The round can decrease, when a clock that was ahead is corrected.
         self.expired_before = first;
-        let waiting = [&self.heartbeats, &self.others].into_iter().flat_map(|group| {
-            let ids = group.ids.iter().map(|((round, _), id)| (*round, *id));
-            ids.take_while(|(round, _)| *round < first)
-        });
+        let waiting =
+            [&self.waiting_heartbeats, &self.waiting_others].into_iter().flat_map(|group| {
+                let ids = group.ids.iter().map(|((round, _), id)| (*round, *id));
+                ids.take_while(|(round, _)| *round < first)
+            });
         let in_chain = self.in_chain.iter().copied().take_while(|(round, _)| *round < first);
         let over = waiting.chain(in_chain).map(|(_, id)| id);
         // Records that were signed for later rounds have to go, too: our clock was ahead then. They
@@ -260,26 +263,26 @@ impl Mempool {
     /// Messages for a block: heartbeats first, and records last.
     pub fn candidates(&self) -> impl Iterator<Item = IdentifiedTx> + '_ {
         self.waiting().filter_map(|id| {
-            let tx = (*self.held.get(&id)?.tx).clone();
+            let tx = (*self.txs.get(&id)?.tx).clone();
             Some(IdentifiedTx { id, tx })
         })
     }
 
     /// The ids of the messages that wait for a block: heartbeats first, and records last.
     pub fn waiting(&self) -> impl Iterator<Item = TxId> + '_ {
-        let first = self.heartbeats.ids.values().chain(self.others.ids.values());
+        let first = self.waiting_heartbeats.ids.values().chain(self.waiting_others.ids.values());
         first.copied().chain(self.records.round_robin())
     }
 
     /// Number and bytes of the waiting messages in this group and all more important ones.
     fn waiting_size(&self, group: Priority) -> (usize, usize) {
-        let (heartbeats, others) = (&self.heartbeats, &self.others);
+        let (heartbeats, others) = (&self.waiting_heartbeats, &self.waiting_others);
         let (mut count, mut bytes) = (heartbeats.ids.len(), heartbeats.bytes);
         if group != Priority::Heartbeats {
             (count, bytes) = (count + others.ids.len(), bytes + others.bytes);
         }
         if group == Priority::Records {
-            let (records, record_bytes) = self.records.size();
+            let (records, record_bytes) = self.records.count_and_bytes();
             (count, bytes) = (count + records, bytes + record_bytes);
         }
         (count, bytes)
@@ -322,20 +325,23 @@ impl Mempool {
                 (_, TxKey::Record { sender, number }) => {
                     self.records.insert(sender, number, tx.round, id, bytes);
                 }
-                (Priority::Heartbeats, _) => self.heartbeats.insert(&tx, id, bytes),
-                (Priority::Others | Priority::Records, _) => self.others.insert(&tx, id, bytes),
+                (Priority::Heartbeats, _) => self.waiting_heartbeats.insert(&tx, id, bytes),
+                (Priority::Others | Priority::Records, _) => {
+                    self.waiting_others.insert(&tx, id, bytes)
+                }
             }
         }
-        self.held.insert(id, PooledTx { tx: Rc::new(tx), bytes, in_chain });
+        self.txs.insert(id, PooledTx { tx: Rc::new(tx), bytes, in_chain });
     }
 
     /// Drops messages until the bounds are kept: first those in the chain, then records, then
     /// others than heartbeats, those that have waited longest first, and heartbeats last.
     fn make_room(&mut self) {
-        debug_assert_eq!(self.keys.len(), self.held.len(), "one message for each key");
-        while self.held.len() > self.limits.messages || self.bytes > self.limits.message_bytes {
+        debug_assert_eq!(self.keys.len(), self.txs.len(), "one message for each key");
+        while self.txs.len() > self.limits.messages || self.bytes > self.limits.message_bytes {
             let in_chain = self.in_chain.first().map(|(_, id)| *id);
-            let mut others = self.others.ids.values().chain(self.heartbeats.ids.values());
+            let mut others =
+                self.waiting_others.ids.values().chain(self.waiting_heartbeats.ids.values());
             let evicted = in_chain.or_else(|| self.records.next_to_evict());
             match evicted.or_else(|| others.next().copied()) {
                 Some(id) => self.remove(&id),

@@ -35,25 +35,25 @@ use crate::types::point::Point;
 use crate::types::record::LONG_CONTENT_MAX;
 use crate::types::tx::{Body, TX_BYTES_MAX, Tx};
 
-use inbound::Inbound;
+use inbound::TxFetcher;
 
 /// The most requests to one peer that may be unanswered at a time (§11).
-pub(crate) const UNANSWERED_MAX: usize = 10;
+pub(crate) const OPEN_REQUESTS_PER_PEER_MAX: usize = 10;
 /// The most messages in one request (§11). One event verifies at most 64 signatures, some of them
 /// reserved for blocks and votes. That is enough for 32 messages with one signature each. Evidence
 /// has three, so a part of an answer may have to be requested again (`request_again`).
-pub(crate) const WANT_IDS_MAX: usize = 32;
+pub(crate) const TX_IDS_PER_REQUEST_MAX: usize = 32;
 /// How many announcements of missing messages are remembered, from all peers together. That is
 /// enough for a hundred peers with as many messages as each may be asked for at once. An
 /// announcement takes up to 200 bytes.
 const ANNOUNCEMENTS_MAX: usize = 32_768;
 /// Announced blocks that may wait for their messages at the same time. There can be several,
 /// because the next juror may announce its block before the last one is complete here.
-const PENDING_MAX: usize = 16;
+const PENDING_BLOCKS_MAX: usize = 16;
 /// Refused messages that are remembered, so that we do not ask every peer that announces them.
-const REFUSED_MAX: usize = 1_024;
+const REFUSED_TXS_MAX: usize = 1_024;
 /// For one message, how many of the peers that have it are remembered.
-const HOLDERS_MAX: usize = 64;
+const HOLDERS_PER_TX_MAX: usize = 64;
 
 /// An announced block whose messages are not all here yet.
 #[derive(Debug)]
@@ -72,16 +72,16 @@ pub(crate) struct PendingBlock {
 #[derive(Default)]
 pub(crate) struct Relay {
     /// How long the id of a new message waits for others, so that they go out together.
-    batch_ms: u64,
+    announce_delay_ms: u64,
     /// How long a peer may take to answer before another one is asked.
-    answer_ms: u64,
+    answer_timeout_ms: u64,
     /// For each message of the mempool, the peers known to have it: they need no announcement.
     holders: BTreeMap<TxId, Vec<PeerId>>,
     unannounced: Vec<TxId>,
     /// When the next batch of announcements is sent.
     flush_at: Option<Monotonic>,
     /// Messages that we lack, and whom we have asked for them.
-    inbound: Inbound,
+    tx_fetcher: TxFetcher,
     pending: BTreeMap<BlockHash, PendingBlock>,
     refused: VecDeque<TxId>,
 }
@@ -90,16 +90,21 @@ impl Relay {
     /// Announcements wait for a hundredth of a slot. In the first seconds of a round all
     /// masternodes send their heartbeats, and many ids fit into one frame.
     pub(crate) fn new(slot_ms: u64) -> Relay {
-        let answer_ms = (slot_ms / 4).clamp(500, 2_000);
-        let batch_ms = (slot_ms / 100).clamp(20, 1_000);
-        Relay { batch_ms, answer_ms, inbound: Inbound::new(answer_ms), ..Relay::default() }
+        let answer_timeout_ms = (slot_ms / 4).clamp(500, 2_000);
+        let announce_delay_ms = (slot_ms / 100).clamp(20, 1_000);
+        Relay {
+            announce_delay_ms,
+            answer_timeout_ms,
+            tx_fetcher: TxFetcher::new(answer_timeout_ms),
+            ..Relay::default()
+        }
     }
 
     /// A message has come into the mempool. It will be announced to all peers that do not have it.
     pub(crate) fn on_accepted(&mut self, now: Monotonic, id: TxId) {
-        self.inbound.forget(&id);
+        self.tx_fetcher.forget(&id);
         self.unannounced.push(id);
-        self.flush_at.get_or_insert(now.plus(self.batch_ms));
+        self.flush_at.get_or_insert(now.plus(self.announce_delay_ms));
     }
 
     /// Announces new messages at the end of this event, without waiting for a batch.
@@ -122,7 +127,7 @@ impl Relay {
     }
 
     pub(crate) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) {
-        self.inbound.on_disconnected(now, peer);
+        self.tx_fetcher.on_disconnected(now, peer);
     }
 
     /// A peer announces messages. We ask it for those that we lack, unless another peer has been
@@ -143,7 +148,7 @@ impl Relay {
                 unknown.push(*id);
             }
         }
-        self.inbound.on_announced(ctx, from, &unknown, peers);
+        self.tx_fetcher.on_announced(ctx, from, &unknown, peers);
     }
 
     /// Handles a peer's answer to our request for messages. False if we did not ask for them.
@@ -154,26 +159,26 @@ impl Relay {
         ids: &[TxId],
         peers: &mut Peers,
     ) -> bool {
-        self.inbound.on_answer(ctx.now.mono, from, ids, peers)
+        self.tx_fetcher.on_answer(ctx.now.mono, from, ids, peers)
     }
 
     /// A message that this peer has delivered was valid, and is in the mempool now.
     pub(crate) fn on_accepted_from(&mut self, id: TxId, peer: PeerId) {
-        self.inbound.credit(peer);
+        self.tx_fetcher.credit_valid_delivery(peer);
         self.mark_holder(id, peer);
     }
 
     /// These messages have come, but the node may not verify any more signatures during this event.
     /// They are not kept, and will be asked for again.
     pub(crate) fn request_again(&mut self, ctx: &EventContext, ids: &[TxId]) {
-        self.inbound.request_again(ctx.now.mono, ids);
+        self.tx_fetcher.request_again(ctx.now.mono, ids);
     }
 
     /// A delivered message is not for the mempool, but blocks that wait here may hold it all the
     /// same. A member can sign two messages for one key and show each to half of the others. If we
     /// did not keep the one in the block, half of them would have to fetch the whole block each
     /// time, and meanwhile the next juror forges on the block before.
-    pub(crate) fn keep_for_blocks(&mut self, id: TxId, tx: &Tx) {
+    pub(crate) fn keep_for_pending_blocks(&mut self, id: TxId, tx: &Tx) {
         let bytes = codec::encode(tx).len();
         if bytes > TX_BYTES_MAX + LONG_CONTENT_MAX {
             return;
@@ -189,7 +194,7 @@ impl Relay {
     /// A delivered message was refused. From now on we ignore announcements of it, unless it was
     /// only too early or the mempool was full.
     pub(crate) fn on_refused(&mut self, id: &TxId, why: Refusal) {
-        self.inbound.forget(id);
+        self.tx_fetcher.forget(id);
         // Blocks with this message cannot be completed from the mempool any more, so they stop
         // waiting here and are left to `sync`. They are not refused: the mempool has judged the
         // message by our chain, and they may belong to another fork, on which the message is valid.
@@ -198,23 +203,23 @@ impl Relay {
         if is_transient || self.refused.contains(id) {
             return;
         }
-        if self.refused.len() >= REFUSED_MAX {
+        if self.refused.len() >= REFUSED_TXS_MAX {
             self.refused.pop_front();
         }
         self.refused.push_back(*id);
     }
 
     /// Forgets who has messages that are no longer in the mempool.
-    pub(crate) fn retain(&mut self, mempool: &Mempool) {
+    pub(crate) fn prune_holders(&mut self, mempool: &Mempool) {
         self.holders.retain(|id, _| mempool.contains(id));
     }
 
     /// Sends announcements that are due, and asks other peers where answers are late.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &mut Peers) {
         if self.flush_at.is_some_and(|at| ctx.now.mono >= at) {
-            self.flush(ctx, mempool, peers);
+            self.flush_announcements(ctx, mempool, peers);
         }
-        self.inbound.tick(ctx, peers);
+        self.tx_fetcher.tick(ctx, peers);
         self.pending.retain(|_, pending| pending.deadline > ctx.now.mono);
     }
 
@@ -222,7 +227,7 @@ impl Relay {
     /// Blocks whose time runs out are not counted: while `sync` holds back for such a block, it
     /// wakes the node every second, and `tick` runs, too.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        [self.flush_at, self.inbound.due()].into_iter().flatten().min()
+        [self.flush_at, self.tx_fetcher.due()].into_iter().flatten().min()
     }
 
     /// Whether a block waits here for missing messages, so that `sync` need not fetch its body yet.
@@ -276,14 +281,14 @@ impl Relay {
         if missing.is_empty() {
             return collect_messages(&ids, mempool, &BTreeMap::new());
         }
-        if self.pending.len() < PENDING_MAX {
+        if self.pending.len() < PENDING_BLOCKS_MAX {
             let unknown: Vec<TxId> = missing.iter().copied().collect();
-            let deadline = ctx.now.mono.plus(2 * self.answer_ms);
+            let deadline = ctx.now.mono.plus(2 * self.answer_timeout_ms);
             let (outside_pool, outside_pool_bytes) = (BTreeMap::new(), 0);
             let pending =
                 PendingBlock { point, ids, missing, outside_pool, outside_pool_bytes, deadline };
             self.pending.insert(point.hash, pending);
-            self.inbound.on_announced(ctx, from, &unknown, peers);
+            self.tx_fetcher.on_announced(ctx, from, &unknown, peers);
         }
         None
     }
@@ -305,22 +310,22 @@ impl Relay {
         blocks
     }
 
-    pub(crate) fn has_pending(&self) -> bool {
+    pub(crate) fn has_pending_blocks(&self) -> bool {
         !self.pending.is_empty()
     }
 
     /// Answers a peer's request with those of the messages that are in the mempool.
-    pub(crate) fn answer(
+    pub(crate) fn serve_txs(
         &mut self,
         ctx: &mut EventContext,
         to: PeerId,
         ids: &[TxId],
         mempool: &Mempool,
     ) {
-        // Only `WANT_IDS_MAX` records of the maximum length fit into a frame.
+        // Only `TX_IDS_PER_REQUEST_MAX` records of the maximum length fit into a frame.
         let is_long = |tx: &Tx| matches!(&tx.body, Body::Record(it) if !it.is_valid());
         let held = || ids.iter().filter_map(|id| mempool.get(id));
-        let most = if held().any(|tx| is_long(tx)) { WANT_IDS_MAX } else { IDS_MAX };
+        let most = if held().any(|tx| is_long(tx)) { TX_IDS_PER_REQUEST_MAX } else { IDS_MAX };
         let list: Vec<Tx> = held().take(most).map(|tx| (**tx).clone()).collect();
         for id in ids.iter().filter(|id| mempool.contains(id)) {
             self.mark_holder(*id, to);
@@ -329,7 +334,7 @@ impl Relay {
     }
 
     /// Announces the new messages, to each peer only those that it lacks.
-    fn flush(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &Peers) {
+    fn flush_announcements(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &Peers) {
         self.flush_at = None;
         let mut unannounced = std::mem::take(&mut self.unannounced);
         unannounced.retain(|id| mempool.contains(id));
@@ -356,7 +361,7 @@ impl Relay {
     /// Remembers that a peer has a message of the mempool.
     pub(crate) fn mark_holder(&mut self, id: TxId, peer: PeerId) {
         let holders = self.holders.entry(id).or_default();
-        if holders.len() < HOLDERS_MAX && !holders.contains(&peer) {
+        if holders.len() < HOLDERS_PER_TX_MAX && !holders.contains(&peer) {
             holders.push(peer);
         }
     }

@@ -3,8 +3,8 @@
 //! are lines of that algorithm.
 //!
 //! The paper is a list of rules: "upon this condition, while in this step, do that". Here
-//! [`Condition`] has the conditions, [`Action`] has what is to be done, and
-//! [`Variables::match_rule`] has the rules. Whether a condition holds is found out in
+//! [`RuleCondition`] has the conditions, [`RuleAction`] has what is to be done, and
+//! [`TendermintState::match_rule`] has the rules. Whether a condition holds is found out in
 //! `conditions.rs`. The acts are carried out in `instance.rs`, which also says where we differ from
 //! the paper, and why.
 //!
@@ -26,7 +26,7 @@ use crate::types::sign::Lock;
 
 /// The variables of one instance, as in lines 1 to 9 of the Tendermint algorithm.
 #[derive(Debug, Clone)]
-pub(crate) struct Variables {
+pub(crate) struct TendermintState {
     /// The current view, or `None` before the start. It never decreases.
     pub view: Option<u32>,
     /// The last step that we did in this view, or `Propose` at its beginning.
@@ -36,22 +36,22 @@ pub(crate) struct Variables {
     pub lock: Option<Lock>,
     /// `validValue` and `validRound`, with the votes that prove them: what we propose when it is
     /// our turn.
-    pub valid: Option<Rc<Agreement>>,
+    pub valid_value: Option<Rc<Agreement>>,
     /// The decided view and value (line 51). Once set, they never change.
     pub decision: Option<(u32, Hash)>,
     /// Set when we are the proposer of the present view. The inner value is what we would seal,
     /// once we know it.
-    pub candidate: Option<Option<Hash>>,
+    pub value_to_propose: Option<Option<Hash>>,
     /// Whether we have proposed in the current view. Like the time-outs, that happens only once.
     pub has_proposed: bool,
-    pub has_scheduled_prepare: bool,
-    pub has_scheduled_commit: bool,
+    pub has_set_prepare_timeout: bool,
+    pub has_set_commit_timeout: bool,
 }
 
 /// The condition of a rule: something that is true of the votes and proposals that we hold, or has
 /// just happened.
 #[derive(Debug, Clone)]
-pub(crate) enum Condition {
+pub(crate) enum RuleCondition {
     /// There is something to agree on (line 10).
     Start,
     /// We are the proposer, and there is a valid value, which has to be proposed again (line 15).
@@ -81,7 +81,7 @@ pub(crate) enum Condition {
 
 /// The action that a rule of the consensus algorithm prescribes.
 #[derive(Debug, Clone)]
-pub(crate) enum Action {
+pub(crate) enum RuleAction {
     /// Begin this view.
     Enter(u32),
     /// Propose this value, with the prepares of an earlier view if it is the valid one.
@@ -159,108 +159,114 @@ impl Line {
     ];
 }
 
-impl Default for Variables {
-    fn default() -> Variables {
-        Variables {
+impl Default for TendermintState {
+    fn default() -> TendermintState {
+        TendermintState {
             view: None,
             step: Step::Propose,
             lock: None,
-            valid: None,
+            valid_value: None,
             decision: None,
-            candidate: None,
+            value_to_propose: None,
             has_proposed: false,
-            has_scheduled_prepare: false,
-            has_scheduled_commit: false,
+            has_set_prepare_timeout: false,
+            has_set_commit_timeout: false,
         }
     }
 }
 
-impl Variables {
+impl TendermintState {
     /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present
     /// step.
-    pub(crate) fn match_rule(&self, condition: &Condition) -> Option<(Line, Action)> {
+    pub(crate) fn match_rule(&self, condition: &RuleCondition) -> Option<(Line, RuleAction)> {
         let now = |view: &u32| self.view == Some(*view);
         let locked = self.lock.map(|lock| lock.value);
         let locked_view = self.lock.map(|lock| lock.view);
-        let valid_view = self.valid.as_ref().map(|valid| valid.view);
+        let valid_view = self.valid_value.as_ref().map(|valid| valid.view);
         Some(match (self.step, condition) {
             // Lines 10 and 11. Line 21 is part of entering a view.
-            (_, Condition::Start) if self.view.is_none() => (Line::Start11, Action::Enter(0)),
+            (_, RuleCondition::Start) if self.view.is_none() => {
+                (Line::Start11, RuleAction::Enter(0))
+            }
             // Lines 14 to 16 and 19.
-            (Step::Propose, Condition::ProposeValid(valid)) => {
-                (Line::ProposeValid16, Action::Propose(valid.value, Some(Rc::clone(valid))))
+            (Step::Propose, RuleCondition::ProposeValid(valid)) => {
+                (Line::ProposeValid16, RuleAction::Propose(valid.value, Some(Rc::clone(valid))))
             }
             // Lines 18 and 19.
-            (Step::Propose, Condition::ProposeOwn(value)) => {
-                (Line::ProposeOwn18, Action::Propose(*value, None))
+            (Step::Propose, RuleCondition::ProposeOwn(value)) => {
+                (Line::ProposeOwn18, RuleAction::Propose(*value, None))
             }
             // Lines 22 to 24: we have locked nothing, or this very value.
-            (Step::Propose, Condition::NewProposal(value, true)) if locked.is_none() => {
-                (Line::Prepare24, Action::Prepare(Some(*value)))
+            (Step::Propose, RuleCondition::NewProposal(value, true)) if locked.is_none() => {
+                (Line::Prepare24, RuleAction::Prepare(Some(*value)))
             }
-            (Step::Propose, Condition::NewProposal(value, true)) if locked == Some(*value) => {
-                (Line::Prepare24Locked, Action::Prepare(Some(*value)))
+            (Step::Propose, RuleCondition::NewProposal(value, true)) if locked == Some(*value) => {
+                (Line::Prepare24Locked, RuleAction::Prepare(Some(*value)))
             }
             // Lines 25 and 26.
-            (Step::Propose, Condition::NewProposal(_, true)) => {
-                (Line::Nil26Locked, Action::Prepare(None))
+            (Step::Propose, RuleCondition::NewProposal(_, true)) => {
+                (Line::Nil26Locked, RuleAction::Prepare(None))
             }
-            (Step::Propose, Condition::NewProposal(_, false)) => {
-                (Line::Nil26Judged, Action::Prepare(None))
+            (Step::Propose, RuleCondition::NewProposal(_, false)) => {
+                (Line::Nil26Judged, RuleAction::Prepare(None))
             }
             // Lines 28 to 30: we have locked nothing, or something no later than the view of the
             // prepares, or this very value.
-            (Step::Propose, Condition::Reproposal(value, _, true)) if locked.is_none() => {
-                (Line::Prepare30, Action::Prepare(Some(*value)))
+            (Step::Propose, RuleCondition::Reproposal(value, _, true)) if locked.is_none() => {
+                (Line::Prepare30, RuleAction::Prepare(Some(*value)))
             }
-            (Step::Propose, Condition::Reproposal(value, view, true))
+            (Step::Propose, RuleCondition::Reproposal(value, view, true))
                 if locked_view <= Some(*view) =>
             {
-                (Line::Prepare30Older, Action::Prepare(Some(*value)))
+                (Line::Prepare30Older, RuleAction::Prepare(Some(*value)))
             }
-            (Step::Propose, Condition::Reproposal(value, _, true)) if locked == Some(*value) => {
-                (Line::Prepare30Locked, Action::Prepare(Some(*value)))
+            (Step::Propose, RuleCondition::Reproposal(value, _, true))
+                if locked == Some(*value) =>
+            {
+                (Line::Prepare30Locked, RuleAction::Prepare(Some(*value)))
             }
             // Lines 31 and 32.
-            (Step::Propose, Condition::Reproposal(_, _, true)) => {
-                (Line::Nil32Locked, Action::Prepare(None))
+            (Step::Propose, RuleCondition::Reproposal(_, _, true)) => {
+                (Line::Nil32Locked, RuleAction::Prepare(None))
             }
-            (Step::Propose, Condition::Reproposal(_, _, false)) => {
-                (Line::Nil32Judged, Action::Prepare(None))
+            (Step::Propose, RuleCondition::Reproposal(_, _, false)) => {
+                (Line::Nil32Judged, RuleAction::Prepare(None))
             }
             // Lines 34 and 35.
-            (Step::Prepare, Condition::PreparesAny) if !self.has_scheduled_prepare => {
-                (Line::Schedule35, Action::Schedule(Step::Prepare))
+            (Step::Prepare, RuleCondition::PreparesAny) if !self.has_set_prepare_timeout => {
+                (Line::Schedule35, RuleAction::Schedule(Step::Prepare))
             }
             // Lines 36 to 43.
-            (Step::Prepare, Condition::Prepares(Some(value))) => {
-                (Line::Lock38, Action::Lock(*value))
+            (Step::Prepare, RuleCondition::Prepares(Some(value))) => {
+                (Line::Lock38, RuleAction::Lock(*value))
             }
             // Lines 36, 42 and 43.
-            (Step::Commit, Condition::Prepares(Some(value))) if valid_view < self.view => {
-                (Line::Valid42, Action::SetValid(*value))
+            (Step::Commit, RuleCondition::Prepares(Some(value))) if valid_view < self.view => {
+                (Line::Valid42, RuleAction::SetValid(*value))
             }
             // Lines 44 to 46.
-            (Step::Prepare, Condition::Prepares(None)) => (Line::Nil45, Action::CommitNil),
+            (Step::Prepare, RuleCondition::Prepares(None)) => (Line::Nil45, RuleAction::CommitNil),
             // Lines 47 and 48.
-            (_, Condition::CommitsAny) if !self.has_scheduled_commit => {
-                (Line::Schedule48, Action::Schedule(Step::Commit))
+            (_, RuleCondition::CommitsAny) if !self.has_set_commit_timeout => {
+                (Line::Schedule48, RuleAction::Schedule(Step::Commit))
             }
             // Lines 49 to 54.
-            (_, Condition::Commits(view, value)) => (Line::Decide51, Action::Decide(*view, *value)),
+            (_, RuleCondition::Commits(view, value)) => {
+                (Line::Decide51, RuleAction::Decide(*view, *value))
+            }
             // Lines 55 and 56.
-            (_, Condition::Ahead(view)) => (Line::Skip56, Action::Enter(*view)),
+            (_, RuleCondition::Ahead(view)) => (Line::Skip56, RuleAction::Enter(*view)),
             // Lines 57 to 60.
-            (Step::Propose, Condition::TimeOut(view, Step::Propose)) if now(view) => {
-                (Line::Nil59, Action::Prepare(None))
+            (Step::Propose, RuleCondition::TimeOut(view, Step::Propose)) if now(view) => {
+                (Line::Nil59, RuleAction::Prepare(None))
             }
             // Lines 61 to 64.
-            (Step::Prepare, Condition::TimeOut(view, Step::Prepare)) if now(view) => {
-                (Line::Nil63, Action::CommitNil)
+            (Step::Prepare, RuleCondition::TimeOut(view, Step::Prepare)) if now(view) => {
+                (Line::Nil63, RuleAction::CommitNil)
             }
             // Lines 65 to 67.
-            (_, Condition::TimeOut(view, Step::Commit)) if now(view) => {
-                (Line::Next67, Action::Enter(view.checked_add(1)?))
+            (_, RuleCondition::TimeOut(view, Step::Commit)) if now(view) => {
+                (Line::Next67, RuleAction::Enter(view.checked_add(1)?))
             }
             _ => return None,
         })

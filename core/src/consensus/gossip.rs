@@ -17,23 +17,23 @@ use crate::types::rng::Rng;
 /// The number of peers to which we forward another voter's vote.
 const FANOUT: usize = 3;
 /// After voting, we first request missing votes after the base time-out divided by this.
-const FIRST_REQUEST_DIVISOR: u64 = 32;
+const FIRST_REQUEST_DELAY_DIVISOR: u64 = 32;
 
 /// The state of forwarding and requesting votes in one instance.
-pub(crate) struct Gossip {
+pub(crate) struct VoteGossip {
     rng: Rng,
     /// The peer that we asked last.
     last_asked: Option<PeerId>,
     /// When we last voted, and how many milliseconds after that we next request missing votes.
-    next_request: Option<(Monotonic, u64)>,
+    vote_request_timer: Option<(Monotonic, u64)>,
 }
 
-impl Gossip {
+impl VoteGossip {
     /// The seed need not be secret: an attacker who predicts our choices can only delay a vote.
-    pub(crate) fn new(index: u64, own: Option<PublicKey>) -> Gossip {
+    pub(crate) fn new(index: u64, own: Option<PublicKey>) -> VoteGossip {
         let seed =
             hash("gossip", &[&index.to_be_bytes(), &own.map(|key| key.0).unwrap_or_default()]);
-        Gossip { rng: Rng::new(&seed), last_asked: None, next_request: None }
+        VoteGossip { rng: Rng::new(&seed), last_asked: None, vote_request_timer: None }
     }
 
     /// Picks the members to which we forward a vote that we got from the peer `from`.
@@ -57,14 +57,19 @@ impl Gossip {
     }
 
     /// Schedules requests for missing votes if some voters reach us only through other nodes.
-    pub(crate) fn record_vote(&mut self, now: Monotonic, base_timeout_ms: u64, is_relayed: bool) {
-        self.next_request =
-            is_relayed.then(|| (now, base_timeout_ms.div_ceil(FIRST_REQUEST_DIVISOR)));
+    pub(crate) fn schedule_vote_requests(
+        &mut self,
+        now: Monotonic,
+        base_timeout_ms: u64,
+        is_relayed: bool,
+    ) {
+        self.vote_request_timer =
+            is_relayed.then(|| (now, base_timeout_ms.div_ceil(FIRST_REQUEST_DELAY_DIVISOR)));
     }
 
     /// When to request missing votes next, ahead of the regular resending.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.next_request.map(|(voted, after_ms)| voted.plus(after_ms))
+        self.vote_request_timer.map(|(voted, after_ms)| voted.plus(after_ms))
     }
 
     /// Picks the next peer to ask for votes, round-robin, and doubles the delay of the next
@@ -75,8 +80,8 @@ impl Gossip {
         members: &[PeerId],
         base_timeout_ms: u64,
     ) -> Option<PeerId> {
-        self.next_request = self
-            .next_request
+        self.vote_request_timer = self
+            .vote_request_timer
             .map(|(voted, ms)| (voted, 2 * ms))
             .filter(|(_, ms)| *ms < base_timeout_ms);
         self.last_asked =

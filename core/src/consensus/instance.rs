@@ -38,8 +38,8 @@
 
 use std::rc::Rc;
 
-use super::algorithm::{Action, Condition, Line, Variables};
-use super::proposals::{Proposals, Proposed, VALUES_MAX, Verdict};
+use super::algorithm::{Line, RuleAction, RuleCondition, TendermintState};
+use super::proposals::{Proposals, Proposed, VALUES_PER_VIEW_MAX, Verdict};
 use super::voter_votes::IndexedVote;
 use super::votes::{Added, Agreement, Votes};
 use crate::rules::quorum::Electorate;
@@ -94,14 +94,14 @@ pub enum Output {
 pub struct Instance {
     index: u64,
     /// Our position among the voters, or `None` if we only observe.
-    own: Option<u16>,
-    state: Variables,
+    own_voter_index: Option<u16>,
+    state: TendermintState,
     /// The view and step of the last vote that we asked the caller to sign. It only increases.
-    last_requested: Option<(u32, Step)>,
+    last_sign_request: Option<(u32, Step)>,
     votes: Votes,
     proposals: Proposals,
     /// How often each line of the algorithm was executed, indexed by `Line`. Tests read this.
-    line_counts: [u32; Line::ALL.len()],
+    rule_hit_counts: [u32; Line::ALL.len()],
 }
 
 /// Time for each step of a view: min(slot, slot / 12 × 2^view), in milliseconds.
@@ -112,15 +112,15 @@ pub fn timeout_ms(slot_ms: u64, view: u32) -> u64 {
 impl Instance {
     /// An instance before its start, in which we have signed nothing; `own` is our position, or
     /// `None` for observers.
-    pub fn new(index: u64, electorate: Rc<Electorate>, own: Option<u16>) -> Instance {
+    pub fn new(index: u64, electorate: Rc<Electorate>, own_voter_index: Option<u16>) -> Instance {
         Instance {
             index,
-            own,
-            state: Variables::default(),
-            last_requested: None,
+            own_voter_index,
+            state: TendermintState::default(),
+            last_sign_request: None,
             votes: Votes::new(electorate),
             proposals: Proposals::default(),
-            line_counts: [0; Line::ALL.len()],
+            rule_hit_counts: [0; Line::ALL.len()],
         }
     }
 
@@ -135,7 +135,7 @@ impl Instance {
         let VoteRecord { index, view, step, value, lock } = *record;
         let mut instance = Instance::new(index, electorate, Some(own));
         instance.enter_view(view);
-        instance.state = Variables { step, lock, has_proposed: true, ..instance.state };
+        instance.state = TendermintState { step, lock, has_proposed: true, ..instance.state };
         let justification = prepared.clone().filter(|held| match step {
             Step::Propose => Some(held.value) == value && held.view < view,
             Step::Prepare => false,
@@ -187,7 +187,7 @@ impl Instance {
     /// Whether we hold two other proposals of this view already. Two prove that the proposer
     /// cheats, and a third adds nothing.
     pub fn is_full(&self, vote: &IndexedVote) -> bool {
-        !self.holds(vote) && self.proposals.of_view(vote.view).count() >= VALUES_MAX
+        !self.holds(vote) && self.proposals.of_view(vote.view).count() >= VALUES_PER_VIEW_MAX
     }
 
     /// Whether we are still in the propose step of this view, and have not proposed yet.
@@ -212,7 +212,7 @@ impl Instance {
 
     /// The highest prepare quorum known: to send again, and to propose with.
     pub fn prepared(&self) -> Option<&Rc<Agreement>> {
-        self.state.valid.as_ref()
+        self.state.valid_value.as_ref()
     }
 
     /// The view and value decided.
@@ -239,19 +239,20 @@ impl Instance {
 
     /// How often this instance has executed a line of the algorithm.
     pub fn times(&self, line: Line) -> u32 {
-        self.line_counts[line as usize]
+        self.rule_hit_counts[line as usize]
     }
 
     /// Keeps the vote or proposal of an input, because it may matter only later, together with
     /// others. The start and time-outs are not kept. They mean something only at the moment when
     /// they happen, so they are returned to be followed at once.
-    fn store_input(&mut self, input: Input, outputs: &mut Vec<Output>) -> Option<Condition> {
+    fn store_input(&mut self, input: Input, outputs: &mut Vec<Output>) -> Option<RuleCondition> {
         match input {
-            Input::Start => return Some(Condition::Start),
-            Input::TimeOut { view, step } => return Some(Condition::TimeOut(view, step)),
+            Input::Start => return Some(RuleCondition::Start),
+            Input::TimeOut { view, step } => return Some(RuleCondition::TimeOut(view, step)),
             Input::Candidate { view, value } => {
                 if self.state.view == Some(view) {
-                    self.state.candidate = Some(value.or(self.state.candidate.flatten()));
+                    self.state.value_to_propose =
+                        Some(value.or(self.state.value_to_propose.flatten()));
                 }
             }
             Input::Proposal { vote, prepared, verdict } => {
@@ -299,54 +300,54 @@ impl Instance {
                 outputs.push(Output::Equivocation { first, second });
             }
         }
-        if self.state.valid.as_ref().is_none_or(|valid| valid.view < view) {
-            self.state.valid = Some(agreement);
+        if self.state.valid_value.as_ref().is_none_or(|valid| valid.view < view) {
+            self.state.valid_value = Some(agreement);
         }
     }
 
-    fn conditions(&self) -> Vec<Condition> {
-        Condition::all(&self.state, &self.votes, &self.proposals)
+    fn conditions(&self) -> Vec<RuleCondition> {
+        RuleCondition::all_satisfied(&self.state, &self.votes, &self.proposals)
     }
 
     /// Executes the algorithm's rule for a condition. Returns false if no rule applies.
-    fn apply_rule(&mut self, condition: &Condition, outputs: &mut Vec<Output>) -> bool {
+    fn apply_rule(&mut self, condition: &RuleCondition, outputs: &mut Vec<Output>) -> bool {
         let Some((line, action)) = self.state.match_rule(condition) else { return false };
-        self.count_line(line);
+        self.count_rule_hit(line);
         match action {
-            Action::Enter(view) => {
+            RuleAction::Enter(view) => {
                 self.enter_view(view);
-                self.count_line(Line::Schedule21);
+                self.count_rule_hit(Line::Schedule21);
                 outputs.push(Output::Entered { view });
                 outputs.push(Output::Schedule { view, step: Step::Propose });
             }
-            Action::Propose(value, prepared) => {
+            RuleAction::Propose(value, prepared) => {
                 self.state.has_proposed = true;
                 self.ask_to_sign(Step::Propose, Some(value), prepared, outputs);
             }
-            Action::Prepare(value) => {
+            RuleAction::Prepare(value) => {
                 self.state.step = Step::Prepare;
                 self.ask_to_sign(Step::Prepare, value, None, outputs);
             }
-            Action::Lock(value) => {
-                let prepared = self.set_valid(value);
+            RuleAction::Lock(value) => {
+                let prepared = self.set_valid_value(value);
                 self.state.lock = Some(Lock { view: prepared.view, value });
                 self.state.step = Step::Commit;
                 self.ask_to_sign(Step::Commit, Some(value), Some(prepared), outputs);
             }
-            Action::SetValid(value) => drop(self.set_valid(value)),
-            Action::CommitNil => {
+            RuleAction::SetValid(value) => drop(self.set_valid_value(value)),
+            RuleAction::CommitNil => {
                 self.state.step = Step::Commit;
                 self.ask_to_sign(Step::Commit, None, None, outputs);
             }
-            Action::Schedule(step) => {
+            RuleAction::Schedule(step) => {
                 debug_assert!(step != Step::Propose, "that time-out starts with the view");
                 match step {
-                    Step::Prepare => self.state.has_scheduled_prepare = true,
-                    Step::Propose | Step::Commit => self.state.has_scheduled_commit = true,
+                    Step::Prepare => self.state.has_set_prepare_timeout = true,
+                    Step::Propose | Step::Commit => self.state.has_set_commit_timeout = true,
                 }
                 outputs.extend(self.state.view.map(|view| Output::Schedule { view, step }));
             }
-            Action::Decide(view, value) => {
+            RuleAction::Decide(view, value) => {
                 self.state.decision = Some((view, value));
                 outputs.push(Output::Decided { view, value });
             }
@@ -357,27 +358,30 @@ impl Instance {
     /// Begins a view. Only the lock and the valid value are taken along from the one before.
     fn enter_view(&mut self, view: u32) {
         debug_assert!(self.state.view < Some(view), "views only increase");
-        self.state = Variables {
+        self.state = TendermintState {
             view: Some(view),
             lock: self.state.lock,
-            valid: self.state.valid.take(),
-            ..Variables::default()
+            valid_value: self.state.valid_value.take(),
+            ..TendermintState::default()
         };
-        self.votes.enter(view);
-        self.proposals.enter(view);
+        self.votes.enter_view(view);
+        self.proposals.enter_view(view);
     }
 
     /// Makes a value the valid one, now that more than two thirds have prepared it in the present
     /// view.
-    fn set_valid(&mut self, value: Hash) -> Rc<Agreement> {
+    fn set_valid_value(&mut self, value: Hash) -> Rc<Agreement> {
         let view = self.state.view.unwrap_or(0);
-        let held =
-            self.state.valid.take().filter(|valid| valid.view == view && valid.value == value);
+        let held = self
+            .state
+            .valid_value
+            .take()
+            .filter(|valid| valid.view == view && valid.value == value);
         let prepared = held.unwrap_or_else(|| {
             let votes = self.votes.collect(view, Step::Prepare, value);
             Rc::new(Agreement { view, value, votes })
         });
-        self.state.valid = Some(Rc::clone(&prepared));
+        self.state.valid_value = Some(Rc::clone(&prepared));
         prepared
     }
 
@@ -390,17 +394,17 @@ impl Instance {
         prepared: Option<Rc<Agreement>>,
         outputs: &mut Vec<Output>,
     ) {
-        let (Some(view), Some(_)) = (self.state.view, self.own) else { return };
-        if self.last_requested >= Some((view, step)) {
+        let (Some(view), Some(_)) = (self.state.view, self.own_voter_index) else { return };
+        if self.last_sign_request >= Some((view, step)) {
             return;
         }
-        self.last_requested = Some((view, step));
+        self.last_sign_request = Some((view, step));
         let record = VoteRecord { index: self.index, view, step, value, lock: self.state.lock };
         outputs.push(Output::Sign { record, prepared });
     }
 
-    fn count_line(&mut self, line: Line) {
-        let times = &mut self.line_counts[line as usize];
+    fn count_rule_hit(&mut self, line: Line) {
+        let times = &mut self.rule_hit_counts[line as usize];
         *times = times.saturating_add(1);
     }
 }

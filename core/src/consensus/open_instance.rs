@@ -7,11 +7,12 @@
 //! 1. `handle_checked` for each vote or proposal that was verified;
 //! 2. `advance`, which starts the instance when there is something to seal, judges proposals again,
 //!    and notices time-outs;
-//! 3. `sign_one`, which signs and sends one of our own votes (`open_instance/broadcast.rs`);
+//! 3. `sign_and_send_next_vote`, which signs and sends one of our own votes
+//!    (`open_instance/broadcast.rs`);
 //! 4. `decided` and `resend_if_stalled`.
 //!
-//! All of them tell the algorithm through `input` what has happened, and `perform` does what it
-//! answers. Which votes are worth verifying at all is in `open_instance/admission.rs`.
+//! All of them tell the algorithm through `input` what has happened, and `perform_outputs` does
+//! what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`.
 
 mod admission;
 mod broadcast;
@@ -22,23 +23,23 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use super::gossip::Gossip;
+use super::gossip::VoteGossip;
 use super::instance::{Input, Instance, Output, timeout_ms};
 use super::outgoing_votes::{OutgoingVotes, UnsignedVote};
-use super::proposal_check::{CacheKey, Candidate, CheckInputs, ProposalCheck};
+use super::proposal_check::{ProposalCheck, ProposalCheckInputs, SealCandidate, VerdictCacheKey};
 use super::proposals::Verdict;
-use super::rate_limit::RateLimit;
-use super::verification_queue::{CheckedItem, Item, SignatureCheck};
+use super::rate_limit::FutureVoteLimiter;
+use super::verification_queue::{CheckedItem, ConsensusItem, SignatureCheck};
 use super::voter_votes::IndexedVote;
 use super::votes::Agreement;
-use super::{Outcome, VoterInputs};
+use super::{ConsensusOutcome, VoterInputs};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::{OpenSeal, RegistryMismatch};
 use crate::contract::tables::{self, Reader, Table};
 use crate::rules::names::Names;
-use crate::rules::pace::LATE_VIEW;
+use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now};
@@ -50,15 +51,15 @@ use crate::types::network::RuleSet;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::VoteRecord;
 
-use admission::PROPOSALS_MAX;
+use admission::STORED_PROPOSALS_MAX;
 use broadcast::connected_members;
 
 /// The most checkpoints that an instance keeps: enough for recent views and some Byzantine ones.
-const CHECKPOINTS_MAX: usize = 256;
+const CACHED_CHECKPOINTS_MAX: usize = 256;
 /// How often a decision is reported again while the state with the next voters is being computed.
 const DECISION_RETRY_MS: u64 = 50;
 /// The most silent voters that the status lists.
-const MISSING_MAX: usize = 16;
+const MISSING_VOTERS_SHOWN_MAX: usize = 16;
 /// The voting stands still when nothing has happened in it for this many slots. No time-out of a
 /// step is longer than one slot.
 const STANDSTILL_SLOTS: u64 = 2;
@@ -74,31 +75,31 @@ pub(crate) struct OpenInstance {
     /// Whether our sign state was proven when the instance opened. If not, we only observe.
     pub may_vote: bool,
     /// Our position among the voters, or `None` if we only observe.
-    own: Option<u16>,
+    own_voter_index: Option<u16>,
     /// Caches the last result of `proposer`: a view, and the position of its proposer.
-    last_proposer: Cell<Option<(u32, Option<u16>)>>,
+    cached_proposer: Cell<Option<(u32, Option<u16>)>>,
     instance: Instance,
     /// When this node entered the first view of the instance.
     started: Option<Monotonic>,
     /// When the algorithm last told us to do something. Only the status reads it, to see whether
     /// the voting stands still.
-    last_output: Monotonic,
+    last_progress_at: Monotonic,
     /// The quorum of commits that decided the instance, or `None` while it is undecided.
     certificate: Option<Quorum>,
     proposal_check: ProposalCheck,
-    cache_key: Option<CacheKey>,
+    verdict_cache_key: Option<VerdictCacheKey>,
     /// Checkpoints by their hashes, since votes contain only the hash.
     checkpoints: VecDeque<(Hash, Checkpoint)>,
     /// Verified proposals by view. Those of earlier views are dropped when a view begins.
     proposals: BTreeMap<u32, Proposal>,
     /// The prepare quorum of the highest view that we know in this instance.
-    prepared: Option<Quorum>,
+    highest_prepare_quorum: Option<Quorum>,
     timers: BTreeMap<(u32, Step), Monotonic>,
-    rate_limit: RateLimit,
+    rate_limit: FutureVoteLimiter,
     /// Voters whose equivocation we have reported. One report for each is enough.
     equivocators: BTreeSet<u16>,
     outgoing: OutgoingVotes,
-    gossip: Gossip,
+    gossip: VoteGossip,
 }
 
 impl OpenInstance {
@@ -112,8 +113,8 @@ impl OpenInstance {
         now: Now,
         db: &dyn Reader,
     ) -> OpenInstance {
-        let index = chain.adopted().index + 1;
-        let (may_vote, gossip) = (own.is_some(), Gossip::new(index, own));
+        let index = chain.newest_adopted_seal().index + 1;
+        let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let mut open = OpenInstance {
             index,
@@ -121,19 +122,19 @@ impl OpenInstance {
             beacon: chain.sealed().state.beacon,
             slot_ms: chain.network().clock.slot_ms,
             may_vote,
-            own,
-            last_proposer: Cell::new(None),
+            own_voter_index: own,
+            cached_proposer: Cell::new(None),
             instance: Instance::new(index, electorate.clone(), own),
             started: None,
-            last_output: now.mono,
+            last_progress_at: now.mono,
             certificate: None,
             proposal_check: ProposalCheck::default(),
-            cache_key: None,
+            verdict_cache_key: None,
             checkpoints: VecDeque::new(),
             proposals: BTreeMap::new(),
-            prepared: None,
+            highest_prepare_quorum: None,
             timers: BTreeMap::new(),
-            rate_limit: RateLimit::default(),
+            rate_limit: FutureVoteLimiter::default(),
             equivocators: BTreeSet::new(),
             outgoing: OutgoingVotes::default(),
             gossip,
@@ -145,13 +146,13 @@ impl OpenInstance {
             open.remember_checkpoint(quorum.checkpoint);
         }
         let held = stored.as_ref().map(|quorum| Rc::new(Agreement::of(quorum)));
-        open.prepared = stored;
+        open.highest_prepare_quorum = stored;
         let record = signed.filter(|record| record.index == index);
         if let (Some(record), Some(own)) = (record, own) {
             let (instance, outputs) =
                 Instance::restore(&record, held, open.electorate.clone(), own);
             open.instance = instance;
-            open.perform(now, outputs, &mut Vec::new());
+            open.perform_outputs(now, outputs, &mut Vec::new());
         }
         open
     }
@@ -159,20 +160,20 @@ impl OpenInstance {
     /// Whether a prepare quorum is later than the one that we hold.
     pub(crate) fn is_quorum_newer(&self, quorum: &Quorum) -> bool {
         quorum.checkpoint.index == self.index
-            && self.prepared.as_ref().is_none_or(|held| quorum.view > held.view)
+            && self.highest_prepare_quorum.as_ref().is_none_or(|held| quorum.view > held.view)
     }
 
     /// The votes that a peer in this view lacks. The bitmaps say which ones it has.
-    pub(crate) fn votes_lacking(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<Vote> {
-        let votes = self.instance.votes().lacking(view, prepares, commits);
+    pub(crate) fn votes_peer_lacks(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<Vote> {
+        let votes = self.instance.votes().votes_peer_lacks(view, prepares, commits);
         votes
             .into_iter()
             .filter_map(|indexed| indexed.to_vote(self.index, &self.electorate))
             .collect()
     }
 
-    pub(crate) fn prepared(&self) -> Option<&Quorum> {
-        self.prepared.as_ref()
+    pub(crate) fn highest_prepare_quorum(&self) -> Option<&Quorum> {
+        self.highest_prepare_quorum.as_ref()
     }
 
     pub(crate) fn proposal(&self) -> Option<&Proposal> {
@@ -186,20 +187,20 @@ impl OpenInstance {
         ctx: &mut EventContext,
         inputs: &VoterInputs,
         checked: CheckedItem,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         match checked.signatures {
             SignatureCheck::Valid => {}
-            SignatureCheck::Forged => return outcomes.push(Outcome::Ban(checked.from)),
+            SignatureCheck::Forged => return outcomes.push(ConsensusOutcome::Ban(checked.from)),
             SignatureCheck::OtherElectorate => return,
         }
         match checked.item {
-            Item::Vote(vote) => {
+            ConsensusItem::Vote(vote) => {
                 let Some(indexed) = IndexedVote::of(&vote, &self.electorate) else { return };
                 if self.instance.holds(&indexed) || !self.admit(ctx.now.mono, &indexed) {
                     return;
                 }
-                self.input(ctx.now, Input::Vote(indexed), outcomes);
+                self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
                 if self.instance.holds(&indexed) {
                     let drawn = self.gossip.pick_recipients(
                         inputs.peers,
@@ -210,13 +211,17 @@ impl OpenInstance {
                     ctx.out.broadcast(drawn, Message::Vote(vote));
                 }
             }
-            Item::Proposal(proposal) => {
+            ConsensusItem::Proposal(proposal) => {
                 self.handle_proposal(ctx, inputs, checked.from, *proposal, outcomes)
             }
-            Item::Prepared(quorum) => {
+            ConsensusItem::Prepared(quorum) => {
                 self.remember_checkpoint(quorum.checkpoint);
                 self.update_prepare_quorum(&quorum);
-                self.input(ctx.now, Input::Prepared(Rc::new(Agreement::of(&quorum))), outcomes);
+                self.feed_input(
+                    ctx.now,
+                    Input::Prepared(Rc::new(Agreement::of(&quorum))),
+                    outcomes,
+                );
             }
         }
     }
@@ -227,7 +232,7 @@ impl OpenInstance {
         inputs: &VoterInputs,
         from: PeerId,
         proposal: Proposal,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         let Some(indexed) = IndexedVote::of(&proposal.vote, &self.electorate) else { return };
         if !self.is_new_proposal(&proposal)
@@ -246,7 +251,7 @@ impl OpenInstance {
         });
         let verdict =
             self.verdict_on(ctx, inputs, &proposal.checkpoint, indexed.view, prepared.is_some());
-        self.input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
+        self.feed_input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
         if !self.instance.holds(&indexed) {
             // The algorithm has not kept the proposal: the instance is decided, or we hold two
             // others of this view, or one of the same proposer for a later view. A Byzantine voter
@@ -265,7 +270,7 @@ impl OpenInstance {
         });
         if before.is_none() || is_fuller {
             self.proposals.insert(indexed.view, proposal.clone());
-            if self.proposals.len() > PROPOSALS_MAX {
+            if self.proposals.len() > STORED_PROPOSALS_MAX {
                 self.proposals.pop_last();
             }
         }
@@ -283,9 +288,9 @@ impl OpenInstance {
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ConsensusOutcome>,
     ) {
-        while self.checkpoints.len() > CHECKPOINTS_MAX {
+        while self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
             self.checkpoints.pop_front();
         }
         if self.certificate.is_some() {
@@ -293,29 +298,29 @@ impl OpenInstance {
             // something left to do.
             return;
         }
-        let cache_key = CacheKey::new(ctx.now, inputs.chain, inputs.ledger);
+        let cache_key = VerdictCacheKey::new(ctx.now, inputs.chain, inputs.ledger);
         let cache_key = cache_key.with_waiting_record(inputs.has_waiting_record, inputs.chain);
-        let cache_key = cache_key.in_view(self.instance.view(), inputs.chain);
+        let cache_key = cache_key.with_view(self.instance.view(), inputs.chain);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger
-        // (`CacheKey`). It can also change while the state of our own candidate is being computed.
-        // That takes several events, and goes on only when we ask.
-        if self.cache_key.replace(cache_key) != Some(cache_key)
-            || self.proposal_check.is_computing()
+        // (`VerdictCacheKey`). It can also change while the state of our own candidate is being
+        // computed. That takes several events, and goes on only when we ask.
+        if self.verdict_cache_key.replace(cache_key) != Some(cache_key)
+            || self.proposal_check.is_computing_state()
         {
             if self.started.is_none() && self.candidate(ctx, inputs).is_some() {
                 self.started = Some(ctx.now.mono);
-                self.input(ctx.now, Input::Start, outcomes);
+                self.feed_input(ctx.now, Input::Start, outcomes);
             }
-            self.judge_again(ctx, inputs, outcomes);
+            self.recheck_proposals(ctx, inputs, outcomes);
         }
         while let Some((at, step)) = self.expired_timer(ctx.now.mono) {
             self.timers.remove(&(at, step));
-            self.input(ctx.now, Input::TimeOut { view: at, step }, outcomes);
+            self.feed_input(ctx.now, Input::TimeOut { view: at, step }, outcomes);
         }
         // A time-out may have moved us into a late view, where other proposals are acceptable.
-        let later = cache_key.in_view(self.instance.view(), inputs.chain);
-        if self.cache_key.replace(later) != Some(later) {
-            self.judge_again(ctx, inputs, outcomes);
+        let later = cache_key.with_view(self.instance.view(), inputs.chain);
+        if self.verdict_cache_key.replace(later) != Some(later) {
+            self.recheck_proposals(ctx, inputs, outcomes);
         }
         self.offer_candidate(ctx, inputs, outcomes);
     }
@@ -324,18 +329,18 @@ impl OpenInstance {
     /// block, which says who votes next. If we do not have that state, `node/blocks/seals.rs` lets
     /// the chain compute it, a part in each event. So the decision is returned after each event
     /// until it has become a seal.
-    pub(crate) fn decided(&self) -> Option<Outcome> {
+    pub(crate) fn decided(&self) -> Option<ConsensusOutcome> {
         let certificate = self.certificate.clone()?;
         let state = self.proposal_check.state_of(&certificate.checkpoint);
-        Some(Outcome::Decided(certificate, state))
+        Some(ConsensusOutcome::Decided(certificate, state))
     }
 
     /// Tells the algorithm what we think now of the proposals of this view and later ones.
-    fn judge_again(
+    fn recheck_proposals(
         &mut self,
         ctx: &EventContext,
         inputs: &VoterInputs,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         let now = self.instance.view();
         let all = self.instance.proposals().all().filter(|(of, _)| Some(*of) >= now);
@@ -344,7 +349,7 @@ impl OpenInstance {
             .collect();
         for (view, has_quorum, checkpoint) in known {
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, view, has_quorum);
-            self.input(ctx.now, Input::Judged { value: checkpoint.id(), verdict }, outcomes);
+            self.feed_input(ctx.now, Input::Judged { value: checkpoint.id(), verdict }, outcomes);
         }
     }
 
@@ -353,7 +358,9 @@ impl OpenInstance {
         if self.is_decided() {
             return now.mono.plus(DECISION_RETRY_MS);
         }
-        if self.outgoing.is_waiting() && inputs.may_sign || self.proposal_check.is_computing() {
+        if self.outgoing.has_unsigned() && inputs.may_sign
+            || self.proposal_check.is_computing_state()
+        {
             return now.mono;
         }
         let timers = self.timers.values().copied().chain(self.gossip.due());
@@ -366,20 +373,28 @@ impl OpenInstance {
     }
 
     /// Feeds an input to the consensus algorithm and carries out its outputs.
-    fn input(&mut self, now: Now, input: Input, outcomes: &mut Vec<Outcome>) {
+    fn feed_input(&mut self, now: Now, input: Input, outcomes: &mut Vec<ConsensusOutcome>) {
         let outputs = self.instance.step(input);
-        self.perform(now, outputs, outcomes);
+        self.perform_outputs(now, outputs, outcomes);
         // We keep the highest prepare quorum that the algorithm knows. Our lock rests on it, and we
         // repeat it to our peers.
-        let newer = |it: &Agreement| self.prepared.as_ref().is_none_or(|held| held.view < it.view);
+        let newer = |it: &Agreement| {
+            self.highest_prepare_quorum.as_ref().is_none_or(|held| held.view < it.view)
+        };
         if let Some(agreement) = self.instance.prepared().filter(|it| newer(it)).cloned() {
-            self.prepared = self.quorum_of(&agreement).or(self.prepared.take());
+            self.highest_prepare_quorum =
+                self.quorum_of(&agreement).or(self.highest_prepare_quorum.take());
         }
     }
 
-    fn perform(&mut self, now: Now, outputs: Vec<Output>, outcomes: &mut Vec<Outcome>) {
+    fn perform_outputs(
+        &mut self,
+        now: Now,
+        outputs: Vec<Output>,
+        outcomes: &mut Vec<ConsensusOutcome>,
+    ) {
         for output in outputs {
-            self.last_output = now.mono;
+            self.last_progress_at = now.mono;
             match output {
                 Output::Entered { view } => {
                     self.started.get_or_insert(now.mono);
@@ -387,7 +402,7 @@ impl OpenInstance {
                     self.proposals = self.proposals.split_off(&view);
                     // This delays only the resending of old votes. A new vote is sent at once.
                     self.outgoing.schedule_resend(now.mono.plus(self.base_timeout_ms()));
-                    outcomes.push(Outcome::Entered { index: self.index, view });
+                    outcomes.push(ConsensusOutcome::Entered { index: self.index, view });
                 }
                 Output::Schedule { view, step } => {
                     let at = now.mono.plus(timeout_ms(self.slot_ms, view).max(1));
@@ -404,7 +419,7 @@ impl OpenInstance {
                         second.to_vote(self.index, &self.electorate),
                     );
                     if let (Some(first), Some(second)) = votes {
-                        outcomes.push(Outcome::Equivocation(first, second));
+                        outcomes.push(ConsensusOutcome::Equivocation(first, second));
                     }
                 }
                 Output::Decided { .. } => {
@@ -420,32 +435,33 @@ impl OpenInstance {
         &mut self,
         ctx: &EventContext,
         inputs: &VoterInputs,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         let Some(at) = self.instance.view() else { return };
-        if !self.instance.may_propose() || self.own.is_none() {
+        if !self.instance.may_propose() || self.own_voter_index.is_none() {
             return;
         }
-        if self.proposer(inputs.chain.network(), at) != self.own {
+        if self.proposer(inputs.chain.network(), at) != self.own_voter_index {
             return;
         }
-        let candidate = self.candidate(ctx, inputs).map(|candidate| candidate.in_view(at));
+        let candidate =
+            self.candidate(ctx, inputs).map(|candidate| candidate.checkpoint_for_view(at));
         candidate.iter().for_each(|checkpoint| self.remember_checkpoint(*checkpoint));
         let value = candidate.map(|checkpoint| checkpoint.id());
-        self.input(ctx.now, Input::Candidate { view: at, value }, outcomes);
+        self.feed_input(ctx.now, Input::Candidate { view: at, value }, outcomes);
     }
 
     fn proposer(&self, network: &Network, view: u32) -> Option<u16> {
-        if let Some((_, proposer)) = self.last_proposer.get().filter(|(of, _)| *of == view) {
+        if let Some((_, proposer)) = self.cached_proposer.get().filter(|(of, _)| *of == view) {
             return proposer;
         }
         let proposer = self.electorate.proposer(network, &self.beacon, self.index, view);
-        self.last_proposer.set(Some((view, proposer)));
+        self.cached_proposer.set(Some((view, proposer)));
         proposer
     }
 
-    fn candidate(&mut self, ctx: &EventContext, inputs: &VoterInputs) -> Option<Candidate> {
-        self.proposal_check.candidate(&self.cache_key?, check_inputs(ctx, inputs))
+    fn candidate(&mut self, ctx: &EventContext, inputs: &VoterInputs) -> Option<SealCandidate> {
+        self.proposal_check.candidate(&self.verdict_cache_key?, proposal_check_inputs(ctx, inputs))
     }
 
     /// What we think of a checkpoint proposed in a view. `has_quorum` says whether the proposal
@@ -458,9 +474,9 @@ impl OpenInstance {
         view: u32,
         has_quorum: bool,
     ) -> Verdict {
-        let Some(cache_key) = self.cache_key else { return Verdict::Unknown };
+        let Some(cache_key) = self.verdict_cache_key else { return Verdict::Unknown };
         let verdict =
-            self.proposal_check.verdict(checkpoint, &cache_key, check_inputs(ctx, inputs));
+            self.proposal_check.verdict(checkpoint, &cache_key, proposal_check_inputs(ctx, inputs));
         // `Sound` means that nothing is wrong with the block, but that it is not what we would
         // seal. Then the algorithm votes for the proposal only if it has a prepare quorum, and
         // otherwise against it. But in every view after the first, a peer may have removed the
@@ -490,7 +506,7 @@ impl OpenInstance {
     }
 
     fn checkpoint(&self, value: &Hash) -> Option<Checkpoint> {
-        let held = self.prepared.as_ref().map(|quorum| quorum.checkpoint);
+        let held = self.highest_prepare_quorum.as_ref().map(|quorum| quorum.checkpoint);
         let held = held.filter(|checkpoint| checkpoint.id() == *value);
         let known = self.checkpoints.iter().find(|(known, _)| known == value);
         held.or(known.map(|(_, checkpoint)| *checkpoint))
@@ -502,7 +518,7 @@ impl OpenInstance {
 
     fn update_prepare_quorum(&mut self, quorum: &Quorum) {
         if self.is_quorum_newer(quorum) {
-            self.prepared = Some(quorum.clone());
+            self.highest_prepare_quorum = Some(quorum.clone());
         }
     }
 
@@ -510,10 +526,9 @@ impl OpenInstance {
     /// nil, so that a dead proposer costs writers little (§19). Time-outs never affect safety, and
     /// late views keep their full length, so liveness does not depend on this either.
     pub(crate) fn expire_useless_timers(&mut self, now: Monotonic, inputs: &VoterInputs) {
-        let view = self
-            .instance
-            .view()
-            .filter(|it| *it < LATE_VIEW && inputs.chain.rule_set().has_late_views());
+        let view = self.instance.view().filter(|it| {
+            *it < FIRST_SINGLE_BLOCK_VIEW && inputs.chain.rule_set().late_views_seal_one_block()
+        });
         let Some(view) = view else { return };
         let proposer = self.proposer(inputs.chain.network(), view);
         let proposer = proposer.and_then(|at| self.electorate.voter(at));
@@ -539,13 +554,13 @@ impl OpenInstance {
         // have been silent for a whole view. But when too many have left in the middle of a view,
         // that view never ends. Then we name those whose vote it lacks.
         let votes = self.instance.votes();
-        let stands_still = now.since(self.last_output) >= STANDSTILL_SLOTS * self.slot_ms;
+        let stands_still = now.since(self.last_progress_at) >= STANDSTILL_SLOTS * self.slot_ms;
         let turnout = if stands_still { votes.turnout_of_step() } else { votes.turnout() };
         let voter = |position: &u16| self.electorate.voter(*position);
-        let missing = turnout.missing.iter().filter_map(voter).take(MISSING_MAX);
+        let missing = turnout.missing.iter().filter_map(voter).take(MISSING_VOTERS_SHOWN_MAX);
         let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
         // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
-        let late_view = if rules.has_late_views() { LATE_VIEW } else { 1 };
+        let late_view = if rules.late_views_seal_one_block() { FIRST_SINGLE_BLOCK_VIEW } else { 1 };
         Some(OpenSeal {
             index: self.index,
             view,
@@ -558,7 +573,7 @@ impl OpenInstance {
             missing,
             missing_names,
             prepared_round: self
-                .prepared
+                .highest_prepare_quorum
                 .as_ref()
                 .map(|quorum| quorum.checkpoint)
                 .filter(|it| !it.is_quick())
@@ -567,6 +582,9 @@ impl OpenInstance {
     }
 }
 
-fn check_inputs<'a>(ctx: &'a EventContext, inputs: &VoterInputs<'a>) -> CheckInputs<'a> {
-    CheckInputs { now: ctx.now, chain: inputs.chain, ledger: inputs.ledger, db: &ctx.db }
+fn proposal_check_inputs<'a>(
+    ctx: &'a EventContext,
+    inputs: &VoterInputs<'a>,
+) -> ProposalCheckInputs<'a> {
+    ProposalCheckInputs { now: ctx.now, chain: inputs.chain, ledger: inputs.ledger, db: &ctx.db }
 }

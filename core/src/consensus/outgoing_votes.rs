@@ -14,7 +14,7 @@ use crate::types::seal::{Proposal, Vote};
 use crate::types::sign::VoteRecord;
 
 /// The most votes that wait to be signed. An instance produces at most three in a view.
-const WAITING_MAX: usize = 16;
+const UNSIGNED_VOTES_MAX: usize = 16;
 
 /// A vote or proposal that is not signed yet, and the prepare quorum that it rests on
 /// (`Output::Sign`).
@@ -38,16 +38,16 @@ impl OutgoingVotes {
     pub(crate) fn add(&mut self, vote: UnsignedVote) {
         // Votes of earlier views that still wait have come too late.
         self.unsigned.retain(|other| other.record.view >= vote.record.view);
-        if self.unsigned.len() < WAITING_MAX {
+        if self.unsigned.len() < UNSIGNED_VOTES_MAX {
             self.unsigned.push_back(vote);
         }
     }
 
-    pub(crate) fn is_waiting(&self) -> bool {
+    pub(crate) fn has_unsigned(&self) -> bool {
         !self.unsigned.is_empty()
     }
 
-    pub(crate) fn next(&mut self) -> Option<UnsignedVote> {
+    pub(crate) fn pop_unsigned(&mut self) -> Option<UnsignedVote> {
         self.unsigned.pop_front()
     }
 

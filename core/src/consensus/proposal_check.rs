@@ -19,9 +19,9 @@
 //! (`proposal_check/quick.rs`).
 //!
 //! The state after a block takes milliseconds to compute, and after a long pause several events. So
-//! we remember our candidate as long as nothing has changed on which it depends (`CacheKey`). When
-//! something has changed, the caller (`open_instance.rs`) asks again what we think of each
-//! proposal.
+//! we remember our candidate as long as nothing has changed on which it depends
+//! (`VerdictCacheKey`). When something has changed, the caller (`open_instance.rs`) asks again what
+//! we think of each proposal.
 
 mod quick;
 
@@ -33,7 +33,7 @@ use crate::consensus::proposals::Verdict;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
 use crate::membership::ledger::{LedgerFollower, RegistryLookup};
-use crate::rules::pace::LATE_VIEW;
+use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::checkpoint::{Checkpoint, Registered};
@@ -41,32 +41,32 @@ use crate::types::clock::{Now, Round};
 use crate::types::point::Point;
 
 /// The most computed states that are cached. Each takes up to 2 MiB.
-const COMPUTED_MAX: usize = 6;
+const CACHED_STATES_MAX: usize = 6;
 
 /// What our candidate and our verdicts depend on. The caller asks for the verdicts again when this
 /// has changed, and also in each event while the state of our candidate is still being computed
-/// (`ProposalCheck::is_computing`).
+/// (`ProposalCheck::is_computing_state`).
 ///
 /// The time is not in here, only the last finished round. So a verdict on a block of a round that
 /// still runs may be out of date, until the round is over or something else changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CacheKey {
+pub(crate) struct VerdictCacheKey {
     tip: Point,
     /// Changes when blocks arrive: one that we lacked may be here now.
     chain_revision: u64,
     /// The last round that is finished, or `None` while the first one runs.
-    finished: Option<Round>,
+    last_finished_round: Option<Round>,
     /// Changes when the PoW ledger may say something else about the registry.
     ledger_revision: u64,
     /// Whether the network has rules 2, and we are in a late view.
-    is_late: bool,
+    is_late_view: bool,
     /// Whether records are sealed at once, and one waits while our tip is not final yet.
-    record_waits: bool,
+    has_record_awaiting_seal: bool,
 }
 
 /// The time and the parts of the node against which a proposal is checked.
 #[derive(Clone, Copy)]
-pub(crate) struct CheckInputs<'a> {
+pub(crate) struct ProposalCheckInputs<'a> {
     pub now: Now,
     pub chain: &'a Chain,
     pub ledger: &'a LedgerFollower,
@@ -75,22 +75,22 @@ pub(crate) struct CheckInputs<'a> {
 
 /// What we would propose: the same block, with one of two registries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Candidate {
+pub(crate) struct SealCandidate {
     /// The checkpoint that does not take in a new registry from the PoW ledger.
     pub present: Checkpoint,
     /// The checkpoint with the PoW ledger's registry for the next round, if that differs (§5).
-    pub renewed: Option<Checkpoint>,
+    pub with_new_registry: Option<Checkpoint>,
 }
 
 /// Finds our candidate and remembers it, and compares proposals with it.
 #[derive(Debug, Default)]
 pub(crate) struct ProposalCheck {
-    candidate: Option<(CacheKey, Option<Candidate>)>,
+    candidate: Option<(VerdictCacheKey, Option<SealCandidate>)>,
     /// The last checkpoints that we have computed, newest last. When one of them is decided, its
     /// state says who votes next. We need it even if our best chain has left its block since.
     computed: VecDeque<CachedCheckpoint>,
     /// Whether the state of our candidate is still being computed, over several events.
-    is_computing: bool,
+    is_computing_state: bool,
     /// Why we did not accept the registry that was proposed last.
     mismatch: Option<RegistryMismatch>,
     /// The last block that was checked for a late view, and whether it is valid.
@@ -102,37 +102,43 @@ pub(crate) struct ProposalCheck {
 struct CachedCheckpoint {
     checkpoint: Checkpoint,
     /// The new registry from the PoW ledger that the checkpoint includes, if any.
-    renewed: Option<Vec<Registered>>,
+    new_registry: Option<Vec<Registered>>,
     state: Rc<SealedState>,
 }
 
-impl CacheKey {
-    pub(crate) fn new(now: Now, chain: &Chain, ledger: &LedgerFollower) -> CacheKey {
-        CacheKey {
+impl VerdictCacheKey {
+    pub(crate) fn new(now: Now, chain: &Chain, ledger: &LedgerFollower) -> VerdictCacheKey {
+        VerdictCacheKey {
             tip: chain.tip().point,
             chain_revision: chain.revision(),
-            finished: last_finished_round(now, chain),
+            last_finished_round: last_finished_round(now, chain),
             ledger_revision: ledger.revision(),
-            is_late: false,
-            record_waits: false,
+            is_late_view: false,
+            has_record_awaiting_seal: false,
         }
     }
 
     /// Returns a copy that takes into account whether the mempool holds a record.
-    pub(crate) fn with_waiting_record(self, has_record: bool, chain: &Chain) -> CacheKey {
-        CacheKey {
-            record_waits: has_record && chain.is_paced() && self.tip != chain.adopted().point(),
+    pub(crate) fn with_waiting_record(self, has_record: bool, chain: &Chain) -> VerdictCacheKey {
+        VerdictCacheKey {
+            has_record_awaiting_seal: has_record
+                && chain.uses_quick_seals()
+                && self.tip != chain.newest_adopted_seal().point(),
             ..self
         }
     }
 
     /// Returns a copy that takes into account whether `view` is a late view.
-    pub(crate) fn in_view(self, view: Option<u32>, chain: &Chain) -> CacheKey {
-        CacheKey { is_late: view >= Some(LATE_VIEW) && chain.rule_set().has_late_views(), ..self }
+    pub(crate) fn with_view(self, view: Option<u32>, chain: &Chain) -> VerdictCacheKey {
+        VerdictCacheKey {
+            is_late_view: view >= Some(FIRST_SINGLE_BLOCK_VIEW)
+                && chain.rule_set().late_views_seal_one_block(),
+            ..self
+        }
     }
 }
 
-impl Candidate {
+impl SealCandidate {
     /// What we propose in a view: the renewed registry in views 0, 2, 4 and so on, and the present
     /// one in the others.
     ///
@@ -140,38 +146,39 @@ impl Candidate {
     /// one. If a third of the voters are like that, view 0 fails. View 1 then seals the same block
     /// with the present registry, so that no ledger can hold up the sealing. The renewed registry
     /// is proposed again for the next seal.
-    pub(crate) fn in_view(&self, view: u32) -> Checkpoint {
-        self.renewed.filter(|_| view % 2 == 0).unwrap_or(self.present)
+    pub(crate) fn checkpoint_for_view(&self, view: u32) -> Checkpoint {
+        self.with_new_registry.filter(|_| view % 2 == 0).unwrap_or(self.present)
     }
 }
 
 impl ProposalCheck {
     /// What we would propose: to seal the last block that our best chain has in the finished rounds
     /// after the newest seal. `None` when there is no such block, or while its state is still being
-    /// computed (`is_computing`). Our chain goes through the newest seal here: as long as it does
-    /// not, `Consensus::reopen` keeps the instance closed, and nobody asks.
+    /// computed (`is_computing_state`). Our chain goes through the newest seal here: as long as it
+    /// does not, `Consensus::reopen` keeps the instance closed, and nobody asks.
     pub(crate) fn candidate(
         &mut self,
-        cache_key: &CacheKey,
-        inputs: CheckInputs,
-    ) -> Option<Candidate> {
-        let CheckInputs { chain, db, .. } = inputs;
+        cache_key: &VerdictCacheKey,
+        inputs: ProposalCheckInputs,
+    ) -> Option<SealCandidate> {
+        let ProposalCheckInputs { chain, db, .. } = inputs;
         if let Some((held, candidate)) = &self.candidate {
-            if held == cache_key && !self.is_computing {
+            if held == cache_key && !self.is_computing_state {
                 return *candidate;
             }
         }
-        self.is_computing = false;
-        let found = if cache_key.is_late {
+        self.is_computing_state = false;
+        let found = if cache_key.is_late_view {
             self.late_view_candidate(cache_key, inputs)
         } else {
             // Skip a sealed round: finding its last block walks through the whole current round.
-            let open = cache_key.finished.filter(|it| !chain.adopted().closes(*it));
+            let open =
+                cache_key.last_finished_round.filter(|it| !chain.newest_adopted_seal().closes(*it));
             let last = open.and_then(|it| chain.last_before(it.next(), db));
             let last = last.and_then(|it| Some((it.at?.0, it.point)));
-            match last.filter(|(round, _)| !chain.adopted().closes(*round)) {
+            match last.filter(|(round, _)| !chain.newest_adopted_seal().closes(*round)) {
                 Some((round, point)) => self.round_seal_candidate(round, point, inputs),
-                None => quick::candidate(cache_key, inputs),
+                None => quick::early_view_candidate(cache_key, inputs),
             }
         };
         self.candidate = Some((*cache_key, found));
@@ -183,22 +190,22 @@ impl ProposalCheck {
         &mut self,
         round: Round,
         point: Point,
-        inputs: CheckInputs,
-    ) -> Option<Candidate> {
-        let CheckInputs { chain, ledger, db, .. } = inputs;
+        inputs: ProposalCheckInputs,
+    ) -> Option<SealCandidate> {
+        let ProposalCheckInputs { chain, ledger, db, .. } = inputs;
         let present = self.checkpoint_of(&point, None, chain, db);
-        self.is_computing = present.is_none();
+        self.is_computing_state = present.is_none();
         let present = present?;
         // The state with another registry comes from the same builder. As a rule it has just
         // reached this block, and there is nothing to wait for. If not, we do without the renewed
         // registry until the cache key changes.
-        let renewed = match ledger.registry_of(round.next()) {
+        let with_new_registry = match ledger.registry_of(round.next()) {
             RegistryLookup::Found(registry) if *registry != *chain.sealed().state.registry => {
                 self.checkpoint_of(&point, Some(&registry), chain, db)
             }
             RegistryLookup::Found(_) | RegistryLookup::NotYet => None,
         };
-        Some(Candidate { present, renewed })
+        Some(SealCandidate { present, with_new_registry })
     }
 
     /// The checkpoint of a block that takes in this registry of the PoW ledger or none, computed
@@ -210,28 +217,32 @@ impl ProposalCheck {
         chain: &Chain,
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
-        let index = chain.adopted().index + 1;
+        let index = chain.newest_adopted_seal().index + 1;
         let is_same = |known: &&CachedCheckpoint| {
             let of = &known.checkpoint;
-            of.index == index && of.point() == *point && known.renewed.as_deref() == renewed
+            of.index == index && of.point() == *point && known.new_registry.as_deref() == renewed
         };
         if let Some(known) = self.computed.iter().find(is_same) {
             return Some(known.checkpoint);
         }
         let state = chain.state_with(point, renewed, db)?;
         let checkpoint = state.checkpoint(index, point.height, point.hash);
-        if self.computed.len() == COMPUTED_MAX {
+        if self.computed.len() == CACHED_STATES_MAX {
             self.computed.pop_front();
         }
         let renewed = renewed.map(<[Registered]>::to_vec);
-        self.computed.push_back(CachedCheckpoint { checkpoint, renewed, state: Rc::new(state) });
+        self.computed.push_back(CachedCheckpoint {
+            checkpoint,
+            new_registry: renewed,
+            state: Rc::new(state),
+        });
         Some(checkpoint)
     }
 
     /// Whether the state of our candidate is still being computed. Then ask for the candidate again
     /// in the next event.
-    pub(crate) fn is_computing(&self) -> bool {
-        self.is_computing
+    pub(crate) fn is_computing_state(&self) -> bool {
+        self.is_computing_state
     }
 
     /// The state of a checkpoint that was our candidate lately. If we do not remember it any more,
@@ -251,17 +262,19 @@ impl ProposalCheck {
     pub(crate) fn verdict(
         &mut self,
         checkpoint: &Checkpoint,
-        cache_key: &CacheKey,
-        inputs: CheckInputs,
+        cache_key: &VerdictCacheKey,
+        inputs: ProposalCheckInputs,
     ) -> Verdict {
-        let CheckInputs { now, chain, ledger, db } = inputs;
+        let ProposalCheckInputs { now, chain, ledger, db } = inputs;
         let is_quick = checkpoint.is_quick();
-        if !chain.adopted().may_precede(checkpoint)
+        if !chain.newest_adopted_seal().may_precede(checkpoint)
             || is_quick && !chain.rule_set().has_quick_seals()
         {
             return Verdict::Wrong;
         }
-        if !is_quick && cache_key.finished.is_none_or(|finished| checkpoint.round > finished) {
+        if !is_quick
+            && cache_key.last_finished_round.is_none_or(|finished| checkpoint.round > finished)
+        {
             // The proposer's clock may be a little ahead of ours, so that the round is over there
             // and not here. Then we wait until it is over here, too, and do not vote against an
             // honest proposer. No honest clock is more than 2 s ahead.
@@ -279,19 +292,19 @@ impl ProposalCheck {
             Some(_) => {}
         }
         if is_quick {
-            return self.quick_verdict(checkpoint, cache_key, inputs);
+            return self.quick_seal_verdict(checkpoint, cache_key, inputs);
         }
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own
         // candidate. If that is still being computed, it may turn out to be the same, so we wait.
         // If we have none, there is nothing to wait for.
-        let ours = match cache_key.is_late {
+        let ours = match cache_key.is_late_view {
             true => self.round_end_candidate(cache_key, inputs),
             false => self.candidate(cache_key, inputs),
         };
         let Some(ours) = ours else {
-            return if self.is_computing { Verdict::Unknown } else { Verdict::Sound };
+            return if self.is_computing_state { Verdict::Unknown } else { Verdict::Sound };
         };
-        let is_ours = ours.present == *checkpoint || ours.renewed == Some(*checkpoint);
+        let is_ours = ours.present == *checkpoint || ours.with_new_registry == Some(*checkpoint);
         let of_our_block = ours.present.point() == point;
         if of_our_block {
             let is_known = ledger.cutoff_height(checkpoint.round.next()).is_some();

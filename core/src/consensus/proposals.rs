@@ -1,7 +1,7 @@
 //! The proposals of one instance, and what we think of them (`docs/protocol.md` §10).
 //!
 //! A proposer may sign as many proposals as it likes. We keep two for a view, those of the last
-//! `PAST_VIEWS` views, and of the views to come one for each proposer.
+//! `PAST_VIEWS_KEPT` views, and of the views to come one for each proposer.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::types::hash::Hash;
 /// an earlier view, and then we need its proposal. On the main network this many views take hours.
 /// If the commits are later than that, we learn of the decision from peers that have the finished
 /// seal.
-pub(crate) const PAST_VIEWS: u32 = 64;
+pub(crate) const PAST_VIEWS_KEPT: u32 = 64;
 
 /// Values kept of one view. An honest proposer signs one. If a view has two, the voters may still
 /// agree on the second, so we keep that as well.
-pub(crate) const VALUES_MAX: usize = 2;
+pub(crate) const VALUES_PER_VIEW_MAX: usize = 2;
 
 /// What we think of a proposed checkpoint (`proposal_check.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,8 @@ pub struct Proposed {
 /// The proposals that one consensus instance has stored.
 #[derive(Debug, Clone, Default)]
 pub struct Proposals {
-    /// The proposals by view, in order of arrival. Each list has 1 to `VALUES_MAX` entries.
+    /// The proposals by view, in order of arrival. Each list has 1 to `VALUES_PER_VIEW_MAX`
+    /// entries.
     views: BTreeMap<u32, Vec<(IndexedVote, Proposed)>>,
 }
 
@@ -60,7 +61,7 @@ impl Proposals {
                 return Added::Known;
             }
             let (first, _) = held[0];
-            if held.len() < VALUES_MAX {
+            if held.len() < VALUES_PER_VIEW_MAX {
                 held.push((*vote, proposed));
             }
             return Added::Equivocation(first);
@@ -75,7 +76,7 @@ impl Proposals {
                 Some(left) => drop(self.views.remove(&left)),
                 None => {}
             }
-        } else if now.is_some_and(|now| now - vote.view >= PAST_VIEWS) {
+        } else if now.is_some_and(|now| now - vote.view >= PAST_VIEWS_KEPT) {
             return Added::Ignored;
         }
         self.views.insert(vote.view, vec![(*vote, proposed)]);
@@ -91,8 +92,8 @@ impl Proposals {
     }
 
     /// The present view is `view` now: drops proposals that are too old.
-    pub(crate) fn enter(&mut self, view: u32) {
-        self.views.retain(|of, _| view.saturating_sub(*of) < PAST_VIEWS);
+    pub(crate) fn enter_view(&mut self, view: u32) {
+        self.views.retain(|of, _| view.saturating_sub(*of) < PAST_VIEWS_KEPT);
     }
 
     /// The proposals of a view, in order of arrival.

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use crate::types::clock::Monotonic;
 
 /// How many votes we take from a voter in one later view, repeated ones included.
-const VOTES_MAX: u8 = 8;
+const VOTES_PER_FUTURE_VIEW_MAX: u8 = 8;
 
 /// Limits how fast each voter may send votes for views that are ahead of ours.
 #[derive(Debug, Default)]
-pub(crate) struct RateLimit {
+pub(crate) struct FutureVoteLimiter {
     budgets: BTreeMap<u16, FutureViewBudget>,
 }
 
@@ -23,16 +23,16 @@ struct FutureViewBudget {
     view: u32,
     votes_left: u8,
     /// Until this time, the voter's votes for other future views are dropped.
-    until: Monotonic,
+    next_view_allowed_at: Monotonic,
 }
 
-impl RateLimit {
+impl FutureVoteLimiter {
     /// Whether a vote would be taken. Asked before its signature is verified, so it does not count
     /// yet.
     pub(crate) fn may_admit(&self, voter: u16, view: u32, now: Monotonic) -> bool {
         match self.budgets.get(&voter) {
             Some(budget) if budget.view == view => budget.votes_left > 0,
-            Some(budget) => now >= budget.until,
+            Some(budget) => now >= budget.next_view_allowed_at,
             None => true,
         }
     }
@@ -46,10 +46,12 @@ impl RateLimit {
                 budget.votes_left = budget.votes_left.saturating_sub(1);
                 admitted
             }
-            Some(budget) if now < budget.until => false,
+            Some(budget) if now < budget.next_view_allowed_at => false,
             _ => {
-                let (votes_left, until) = (VOTES_MAX - 1, now.plus(pause_ms));
-                self.budgets.insert(voter, FutureViewBudget { view, votes_left, until });
+                let (votes_left, next_view_allowed_at) =
+                    (VOTES_PER_FUTURE_VIEW_MAX - 1, now.plus(pause_ms));
+                self.budgets
+                    .insert(voter, FutureViewBudget { view, votes_left, next_view_allowed_at });
                 true
             }
         }
@@ -62,7 +64,7 @@ mod tests {
 
     #[test]
     fn voter_may_go_on_to_one_later_view_per_pause() {
-        let mut limit = RateLimit::default();
+        let mut limit = FutureVoteLimiter::default();
         let mut admit = |voter, view, ms| limit.admit(voter, view, Monotonic(ms), 100);
         assert!(admit(1, 5, 0) && admit(1, 5, 1), "prepare and commit");
         assert!(!admit(1, 6, 99), "too fast");

@@ -19,18 +19,19 @@ use crate::types::network::Network;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 
 /// The capacity of the queue: both votes of 2,048 voters in one view.
-const ITEMS_MAX: usize = 4_096;
+const QUEUED_ITEMS_MAX: usize = 4_096;
 /// The most queued items from one peer: the votes of one answer, and as many forwarded ones.
-const ITEMS_OF_PEER_MAX: usize = 512;
+const QUEUED_ITEMS_PER_PEER_MAX: usize = 512;
 /// The most queued items from one peer that contain a quorum, which takes up to 258 KiB.
-const QUORUMS_OF_PEER_MAX: usize = 2;
-const QUORUMS_MAX: usize = 32;
+const QUEUED_QUORUMS_PER_PEER_MAX: usize = 2;
+const QUEUED_QUORUMS_MAX: usize = 32;
 /// The most memory that the verification queue takes. A queued vote takes less than 512 bytes.
-pub const VERIFICATION_QUEUE_BYTES: usize = ITEMS_MAX * 512 + QUORUMS_MAX * QUORUM_BYTES_MAX;
+pub const VERIFICATION_QUEUE_BYTES: usize =
+    QUEUED_ITEMS_MAX * 512 + QUEUED_QUORUMS_MAX * QUORUM_BYTES_MAX;
 
 /// A consensus message from a peer whose signatures have to be verified.
 #[derive(Debug, Clone)]
-pub(crate) enum Item {
+pub(crate) enum ConsensusItem {
     Vote(Vote),
     Proposal(Box<Proposal>),
     Prepared(Box<Quorum>),
@@ -40,7 +41,7 @@ pub(crate) enum Item {
 #[derive(Debug)]
 pub(crate) struct CheckedItem {
     pub from: PeerId,
-    pub item: Item,
+    pub item: ConsensusItem,
     pub signatures: SignatureCheck,
 }
 
@@ -60,37 +61,38 @@ pub(crate) enum SignatureCheck {
 #[derive(Debug)]
 struct QueuedItem {
     from: PeerId,
-    item: Item,
+    item: ConsensusItem,
     /// How many signatures of its quorum are verified already.
-    verified_count: usize,
+    verified_signatures: usize,
 }
 
-/// Unverified consensus messages in order of arrival, at most `ITEMS_MAX` of them.
+/// Unverified consensus messages in order of arrival, at most `QUEUED_ITEMS_MAX` of them.
 #[derive(Debug, Default)]
 pub(crate) struct VerificationQueue {
     waiting: VecDeque<QueuedItem>,
 }
 
-impl Item {
+impl ConsensusItem {
     fn has_quorum(&self) -> bool {
         match self {
-            Item::Vote(_) => false,
-            Item::Proposal(proposal) => proposal.prepared.is_some(),
-            Item::Prepared(_) => true,
+            ConsensusItem::Vote(_) => false,
+            ConsensusItem::Proposal(proposal) => proposal.prepared.is_some(),
+            ConsensusItem::Prepared(_) => true,
         }
     }
 }
 
 impl VerificationQueue {
     /// Queues an item, or drops it if the queue or the peer's share of it is full.
-    pub(crate) fn push(&mut self, from: PeerId, item: Item) {
+    pub(crate) fn push(&mut self, from: PeerId, item: ConsensusItem) {
         let of_peer = || self.waiting.iter().filter(|waiting| waiting.from == from);
         let quorums = self.waiting.iter().filter(|waiting| waiting.item.has_quorum()).count();
         let quorums_of_peer = of_peer().filter(|waiting| waiting.item.has_quorum()).count();
-        let room = self.waiting.len() < ITEMS_MAX && of_peer().count() < ITEMS_OF_PEER_MAX;
-        let fits = quorums < QUORUMS_MAX && quorums_of_peer < QUORUMS_OF_PEER_MAX;
+        let room =
+            self.waiting.len() < QUEUED_ITEMS_MAX && of_peer().count() < QUEUED_ITEMS_PER_PEER_MAX;
+        let fits = quorums < QUEUED_QUORUMS_MAX && quorums_of_peer < QUEUED_QUORUMS_PER_PEER_MAX;
         if room && (fits || !item.has_quorum()) {
-            self.waiting.push_back(QueuedItem { from, item, verified_count: 0 });
+            self.waiting.push_back(QueuedItem { from, item, verified_signatures: 0 });
         }
     }
 
@@ -107,7 +109,7 @@ impl VerificationQueue {
         self.waiting.retain(|waiting| waiting.from != peer);
     }
 
-    pub(crate) fn into_items(self) -> impl Iterator<Item = (PeerId, Item)> {
+    pub(crate) fn into_items(self) -> impl Iterator<Item = (PeerId, ConsensusItem)> {
         self.waiting.into_iter().map(|waiting| (waiting.from, waiting.item))
     }
 
@@ -128,11 +130,11 @@ impl VerificationQueue {
     ) -> Option<CheckedItem> {
         while *left > 0 {
             let mut waiting = self.waiting.pop_front()?;
-            let done = &mut waiting.verified_count;
+            let done = &mut waiting.verified_signatures;
             let verdict = match &waiting.item {
-                Item::Vote(vote) if !is_vote_useful(vote) => continue,
-                Item::Vote(vote) => Some(check_vote(vote, network, verifier, left)),
-                Item::Proposal(proposal) => {
+                ConsensusItem::Vote(vote) if !is_vote_useful(vote) => continue,
+                ConsensusItem::Vote(vote) => Some(check_vote(vote, network, verifier, left)),
+                ConsensusItem::Proposal(proposal) => {
                     let vote = check_vote(&proposal.vote, network, verifier, left);
                     match &proposal.prepared {
                         Some(quorum) if vote == SignatureCheck::Valid => {
@@ -141,7 +143,7 @@ impl VerificationQueue {
                         _ => Some(vote),
                     }
                 }
-                Item::Prepared(quorum) => {
+                ConsensusItem::Prepared(quorum) => {
                     check_quorum(quorum, electorate, done, left, network, verifier)
                 }
             };

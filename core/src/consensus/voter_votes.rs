@@ -66,7 +66,12 @@ impl IndexedVote {
 
 impl VoterVotes {
     /// The stored vote of this voter for a view and step. `now` is the current view.
-    pub(crate) fn held(&self, now: Option<u32>, view: u32, step: Step) -> Option<SignedValue> {
+    pub(crate) fn stored_vote(
+        &self,
+        now: Option<u32>,
+        view: u32,
+        step: Step,
+    ) -> Option<SignedValue> {
         match (self.future, self.last_commit) {
             _ if now == Some(view) => self.current.get(step),
             (Some((later, votes)), _) if later == view => votes.get(step),
@@ -80,7 +85,7 @@ impl VoterVotes {
     /// Whether the voter has prepared in the present view, and whether it has committed. Whoever
     /// has committed has prepared before, and whoever is in a later view has done both, even if we
     /// lack those votes.
-    pub(crate) fn steps_done(&self, now: Option<u32>) -> [bool; 2] {
+    pub(crate) fn prepare_and_commit_done(&self, now: Option<u32>) -> [bool; 2] {
         let has_committed = self.highest_view > now || self.current.commit.is_some();
         [has_committed || self.current.prepare.is_some(), has_committed]
     }
@@ -118,7 +123,7 @@ impl VoterVotes {
     }
 
     /// The present view was `before` and is `view` now: puts the votes where they belong.
-    pub(crate) fn enter(&mut self, before: Option<u32>, view: u32) {
+    pub(crate) fn enter_view(&mut self, before: Option<u32>, view: u32) {
         let left = std::mem::take(&mut self.current);
         if let Some((_, value, signature)) = self.last_commit.take_if(|(last, ..)| *last == view) {
             self.current.commit = Some((Some(value), signature));

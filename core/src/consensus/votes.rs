@@ -60,16 +60,16 @@ pub struct Votes {
     /// The votes of each voter, by its position in the electorate.
     by_voter: Vec<VoterVotes>,
     /// Weight behind each value, and behind nil, in the present view.
-    prepares: BTreeMap<Option<Hash>, u64>,
-    commits: BTreeMap<Option<Hash>, u64>,
+    prepare_weights: BTreeMap<Option<Hash>, u64>,
+    commit_weights: BTreeMap<Option<Hash>, u64>,
     /// The weight of the voters that have prepared in the current view. A voter that has committed
     /// or is in a later view counts too. Invariant: `past_commit <= past_prepare <= total weight`.
-    past_prepare: u64,
-    past_commit: u64,
+    weight_past_prepare: u64,
+    weight_past_commit: u64,
     /// Weight behind each block in each view. Two commits of a voter count here: that of the
     /// present view, and `VoterVotes::last_commit`. Its commit of the latest view after ours is
     /// kept apart, and does not count yet.
-    commits_by_view: BTreeMap<(u32, Hash), u64>,
+    commit_weights_by_view: BTreeMap<(u32, Hash), u64>,
     /// For each view the weight of the voters that are in it, as far as we have heard.
     weight_by_view: BTreeMap<u32, u64>,
 }
@@ -96,11 +96,11 @@ impl Votes {
             electorate,
             view: None,
             by_voter,
-            prepares: BTreeMap::new(),
-            commits: BTreeMap::new(),
-            past_prepare: 0,
-            past_commit: 0,
-            commits_by_view: BTreeMap::new(),
+            prepare_weights: BTreeMap::new(),
+            commit_weights: BTreeMap::new(),
+            weight_past_prepare: 0,
+            weight_past_commit: 0,
+            commit_weights_by_view: BTreeMap::new(),
             weight_by_view: BTreeMap::new(),
         }
     }
@@ -112,25 +112,26 @@ impl Votes {
         let Some(of_voter) = of_voter.filter(|_| vote.step != Step::Propose) else {
             return Added::Ignored;
         };
-        if let Some((value, signature)) = of_voter.held(self.view, vote.view, vote.step) {
+        if let Some((value, signature)) = of_voter.stored_vote(self.view, vote.view, vote.step) {
             let first = IndexedVote { value, signature, ..*vote };
             return if value == vote.value { Added::Known } else { Added::Equivocation(first) };
         }
-        let (signed, steps_done) = ((vote.value, vote.signature), of_voter.steps_done(self.view));
+        let (signed, steps_done) =
+            ((vote.value, vote.signature), of_voter.prepare_and_commit_done(self.view));
         let weight = self.electorate.weight(vote.voter);
         if self.view == Some(vote.view) {
             *of_voter.current.entry(vote.step) = Some(signed);
             let (past_prepare, past_commit) =
-                gained_weights(steps_done, of_voter.steps_done(self.view), weight);
-            self.past_prepare += past_prepare;
-            self.past_commit += past_commit;
+                added_step_weights(steps_done, of_voter.prepare_and_commit_done(self.view), weight);
+            self.weight_past_prepare += past_prepare;
+            self.weight_past_commit += past_commit;
             let counts = match vote.step {
-                Step::Prepare => &mut self.prepares,
-                Step::Propose | Step::Commit => &mut self.commits,
+                Step::Prepare => &mut self.prepare_weights,
+                Step::Propose | Step::Commit => &mut self.commit_weights,
             };
             *counts.entry(vote.value).or_default() += weight;
             if let (Step::Commit, Some(value)) = (vote.step, vote.value) {
-                *self.commits_by_view.entry((vote.view, value)).or_default() += weight;
+                *self.commit_weights_by_view.entry((vote.view, value)).or_default() += weight;
             }
         } else {
             // `last_commit` can change in two ways. This vote is a commit that takes its place. Or
@@ -139,19 +140,22 @@ impl Votes {
             let before = of_voter.last_commit;
             let kept = of_voter.store_other_view(self.view, vote.view, vote.step, signed);
             if let (Some((view, value, _)), true) = (before, of_voter.last_commit != before) {
-                subtract_weight(&mut self.commits_by_view, (view, value), weight);
+                subtract_weight(&mut self.commit_weights_by_view, (view, value), weight);
             }
             if let (Some((view, value, _)), true) =
                 (of_voter.last_commit, of_voter.last_commit != before)
             {
-                *self.commits_by_view.entry((view, value)).or_default() += weight;
+                *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
             }
             if !kept {
                 return Added::Ignored;
             }
         }
-        debug_assert!(self.past_commit <= self.past_prepare, "a commit counts as a prepare");
-        debug_assert!(self.past_prepare <= self.electorate.total(), "no voter counts twice");
+        debug_assert!(
+            self.weight_past_commit <= self.weight_past_prepare,
+            "a commit counts as a prepare"
+        );
+        debug_assert!(self.weight_past_prepare <= self.electorate.total(), "no voter counts twice");
         Added::New
     }
 
@@ -163,7 +167,7 @@ impl Votes {
     /// What the voter of this vote has voted for in the same view and step, as far as we hold it.
     pub fn held(&self, vote: &IndexedVote) -> Option<Option<Hash>> {
         let of_voter = self.by_voter.get(usize::from(vote.voter));
-        let held = of_voter.and_then(|it| it.held(self.view, vote.view, vote.step));
+        let held = of_voter.and_then(|it| it.stored_vote(self.view, vote.view, vote.step));
         held.map(|(value, _)| value)
     }
 
@@ -182,22 +186,22 @@ impl Votes {
         if of_voter.highest_view >= Some(view) {
             return;
         }
-        let steps_done = of_voter.steps_done(self.view);
+        let steps_done = of_voter.prepare_and_commit_done(self.view);
         if let Some(left) = of_voter.highest_view.replace(view) {
             subtract_weight(&mut self.weight_by_view, left, weight);
         }
         let (past_prepare, past_commit) =
-            gained_weights(steps_done, of_voter.steps_done(self.view), weight);
-        self.past_prepare += past_prepare;
-        self.past_commit += past_commit;
+            added_step_weights(steps_done, of_voter.prepare_and_commit_done(self.view), weight);
+        self.weight_past_prepare += past_prepare;
+        self.weight_past_commit += past_commit;
         *self.weight_by_view.entry(view).or_default() += weight;
     }
 
     /// Makes a view the present one.
-    pub(crate) fn enter(&mut self, view: u32) {
+    pub(crate) fn enter_view(&mut self, view: u32) {
         let before = self.view.replace(view);
         for of_voter in &mut self.by_voter {
-            of_voter.enter(before, view);
+            of_voter.enter_view(before, view);
         }
         self.recount(view);
     }
@@ -205,7 +209,7 @@ impl Votes {
     /// The value, or nil, of which more than two thirds sent a vote of this step in the present
     /// view.
     pub fn quorum(&self, step: Step) -> Option<Option<Hash>> {
-        let mut counts = self.counts(step).iter();
+        let mut counts = self.weights_by_value(step).iter();
         counts.find(|(_, weight)| self.electorate.is_quorum(**weight)).map(|(value, _)| *value)
     }
 
@@ -213,8 +217,8 @@ impl Votes {
     /// for, or are past it.
     pub fn is_past(&self, step: Step) -> bool {
         self.electorate.is_quorum(match step {
-            Step::Propose | Step::Prepare => self.past_prepare,
-            Step::Commit => self.past_commit,
+            Step::Propose | Step::Prepare => self.weight_past_prepare,
+            Step::Commit => self.weight_past_commit,
         })
     }
 
@@ -223,8 +227,10 @@ impl Votes {
     /// there. That is soon: more than one third in a later view are enough for us to follow
     /// (`ahead`).
     pub fn committed(&self) -> impl Iterator<Item = (u32, Hash)> + '_ {
-        let quorums =
-            self.commits_by_view.iter().filter(|(_, weight)| self.electorate.is_quorum(**weight));
+        let quorums = self
+            .commit_weights_by_view
+            .iter()
+            .filter(|(_, weight)| self.electorate.is_quorum(**weight));
         quorums.map(|(at, _)| *at)
     }
 
@@ -248,7 +254,7 @@ impl Votes {
     pub fn collect(&self, view: u32, step: Step, value: Hash) -> Vec<(u16, Signature)> {
         let all = (0_u16..).zip(&self.by_voter);
         let of_value = all.filter_map(|(voter, of_voter)| {
-            let (voted, signature) = of_voter.held(self.view, view, step)?;
+            let (voted, signature) = of_voter.stored_vote(self.view, view, step)?;
             (voted == Some(value)).then_some((voter, signature))
         });
         of_value.collect()
@@ -270,7 +276,12 @@ impl Votes {
     /// The votes that a peer lacks. It is in `view`, and says in bitmaps which votes of that view
     /// it holds. It gets votes of our view, and commits of earlier views to a block on which more
     /// than one third agree. A peer that is ahead of us gets nothing.
-    pub(crate) fn lacking(&self, view: u32, prepares: &[u8], commits: &[u8]) -> Vec<IndexedVote> {
+    pub(crate) fn votes_peer_lacks(
+        &self,
+        view: u32,
+        prepares: &[u8],
+        commits: &[u8],
+    ) -> Vec<IndexedVote> {
         let Some(now) = self.view.filter(|now| *now >= view) else { return Vec::new() };
         let has = |bitmap: &[u8], voter: u16| {
             let byte = bitmap.get(usize::from(voter) / 8).copied().unwrap_or(0);
@@ -284,7 +295,7 @@ impl Votes {
         });
         let earlier = all().filter_map(|(voter, of_voter)| {
             let (view, value, signature) = of_voter.last_commit?;
-            let weight = self.commits_by_view.get(&(view, value)).copied().unwrap_or(0);
+            let weight = self.commit_weights_by_view.get(&(view, value)).copied().unwrap_or(0);
             let step = Step::Commit;
             let vote = IndexedVote { view, step, value: Some(value), voter, signature };
             self.electorate.exceeds_one_third(weight).then_some(vote)
@@ -304,7 +315,7 @@ impl Votes {
     pub fn turnout_of_step(&self) -> Turnout {
         let waits_for_commits = self.is_past(Step::Prepare);
         self.turnout_without(|of_voter| {
-            let [has_prepared, has_committed] = of_voter.steps_done(self.view);
+            let [has_prepared, has_committed] = of_voter.prepare_and_commit_done(self.view);
             if waits_for_commits { !has_committed } else { !has_prepared }
         })
     }
@@ -319,36 +330,36 @@ impl Votes {
         Turnout { missing, percent: u8::try_from(percent).expect("a part of the total") }
     }
 
-    fn counts(&self, step: Step) -> &BTreeMap<Option<Hash>, u64> {
+    fn weights_by_value(&self, step: Step) -> &BTreeMap<Option<Hash>, u64> {
         match step {
-            Step::Prepare => &self.prepares,
-            Step::Propose | Step::Commit => &self.commits,
+            Step::Prepare => &self.prepare_weights,
+            Step::Propose | Step::Commit => &self.commit_weights,
         }
     }
 
     /// Adds up all weights anew, after the present view has changed.
     fn recount(&mut self, view: u32) {
-        self.prepares.clear();
-        self.commits.clear();
-        self.commits_by_view.clear();
-        (self.past_prepare, self.past_commit) = (0, 0);
+        self.prepare_weights.clear();
+        self.commit_weights.clear();
+        self.commit_weights_by_view.clear();
+        (self.weight_past_prepare, self.weight_past_commit) = (0, 0);
         for (voter, of_voter) in (0_u16..).zip(&self.by_voter) {
             let weight = self.electorate.weight(voter);
             let (past_prepare, past_commit) =
-                gained_weights([false; 2], of_voter.steps_done(self.view), weight);
-            self.past_prepare += past_prepare;
-            self.past_commit += past_commit;
+                added_step_weights([false; 2], of_voter.prepare_and_commit_done(self.view), weight);
+            self.weight_past_prepare += past_prepare;
+            self.weight_past_commit += past_commit;
             if let Some((value, _)) = of_voter.current.prepare {
-                *self.prepares.entry(value).or_default() += weight;
+                *self.prepare_weights.entry(value).or_default() += weight;
             }
             if let Some((value, _)) = of_voter.current.commit {
-                *self.commits.entry(value).or_default() += weight;
+                *self.commit_weights.entry(value).or_default() += weight;
                 if let Some(value) = value {
-                    *self.commits_by_view.entry((view, value)).or_default() += weight;
+                    *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
                 }
             }
             if let Some((last, value, _)) = of_voter.last_commit {
-                *self.commits_by_view.entry((last, value)).or_default() += weight;
+                *self.commit_weights_by_view.entry((last, value)).or_default() += weight;
             }
         }
     }
@@ -356,7 +367,7 @@ impl Votes {
 
 /// What a vote adds to `past_prepare` and `past_commit`, given what its voter had done before it
 /// and has done now.
-fn gained_weights(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
+fn added_step_weights(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
     let gain = |at: usize| if after[at] && !before[at] { weight } else { 0 };
     (gain(0), gain(1))
 }

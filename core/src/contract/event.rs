@@ -23,7 +23,7 @@ use crate::rules::refusal::Refusal;
 use crate::types::clock::Height;
 use crate::types::decision::Decision;
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::Extension;
+use crate::types::extension::ExtensionMessage;
 use crate::types::hash::{Hash, TxId};
 use crate::types::host_port::HostName;
 use crate::types::invitation::OpenInvitation;
@@ -214,7 +214,7 @@ pub enum StopReason {
 /// Collects the effects that the parts of the node produce during one event.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    guard: Option<SignRecord>,
+    sign_record_to_persist: Option<SignRecord>,
     stop: Option<StopReason>,
     outputs: Vec<Output>,
 }
@@ -231,7 +231,7 @@ impl Outbox {
         }
     }
 
-    pub(crate) fn send_extension(&mut self, peers: Vec<PeerId>, message: Extension) {
+    pub(crate) fn send_extension(&mut self, peers: Vec<PeerId>, message: ExtensionMessage) {
         if !peers.is_empty() {
             self.push(Output::Send { peers, message: Rc::new(message) });
         }
@@ -253,13 +253,13 @@ impl Outbox {
         self.push(Effect::Close { peer, reason });
     }
 
-    /// How many effects there are so far; for `bytes_after`.
+    /// How many effects there are so far; for `frame_bytes_from_output`.
     pub fn count(&self) -> usize {
         self.outputs.len()
     }
 
     /// The total size in bytes of the frames sent by all outputs after the first `count`.
-    pub(crate) fn bytes_after(&self, count: usize) -> u64 {
+    pub(crate) fn frame_bytes_from_output(&self, count: usize) -> u64 {
         let sent = self.outputs.iter().skip(count).map(|output| match output {
             Output::Effect(Effect::Send { peers, message }) => {
                 message.to_frame().len() * peers.len()
@@ -317,13 +317,13 @@ impl Outbox {
     /// Has a record written to the sign state before anything is sent. An event may write only one,
     /// so it signs only once.
     pub fn guard(&mut self, record: SignRecord) {
-        debug_assert!(self.guard.is_none(), "one event signs once");
-        self.guard = Some(record);
+        debug_assert!(self.sign_record_to_persist.is_none(), "one event signs once");
+        self.sign_record_to_persist = Some(record);
     }
 
     /// Whether this event writes to the sign state already. Then it may not sign anything any more.
     pub(crate) fn writes_sign_state(&self) -> bool {
-        self.guard.is_some()
+        self.sign_record_to_persist.is_some()
     }
 
     /// Ends the process after this event.
@@ -343,7 +343,7 @@ impl Outbox {
         if !batch.is_empty() {
             outputs.insert(0, Effect::Persist(batch).into());
         }
-        if let Some(record) = self.guard.take() {
+        if let Some(record) = self.sign_record_to_persist.take() {
             outputs.insert(0, Effect::Guard(record).into());
         }
         outputs.extend(self.stop.take().map(|reason| Effect::Stop(reason).into()));

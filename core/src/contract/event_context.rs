@@ -32,9 +32,9 @@ pub(crate) const SIGNATURES_PER_EVENT_MAX: usize = 64;
 /// How many signatures the event may still verify.
 ///
 /// Everything that verifies what peers have sent takes from this one budget, in the order of
-/// [`Consumer`], and leaves what it could not verify for the next event, which follows at once.
-/// Each leaves a few signatures to those after it: whoever floods us with messages slows votes
-/// down, and does not stop them.
+/// [`SignatureConsumer`], and leaves what it could not verify for the next event, which follows at
+/// once. Each leaves a few signatures to those after it: whoever floods us with messages slows
+/// votes down, and does not stop them.
 #[derive(Debug)]
 pub struct SignatureBudget {
     left: usize,
@@ -43,7 +43,7 @@ pub struct SignatureBudget {
 /// The parts of the node that verify signatures, in the order of their turns in an event. The
 /// number says how many signatures a part leaves to all those after it together.
 #[derive(Debug, Clone, Copy)]
-pub enum Consumer {
+pub enum SignatureConsumer {
     /// Double-sign protection: signatures of our own key in what a peer has sent.
     DoubleSign = 48,
     /// The mempool, which verifies incoming messages.
@@ -69,7 +69,7 @@ impl Default for SignatureBudget {
 
 impl SignatureBudget {
     /// How many signatures this consumer may verify now.
-    pub fn left_for(&self, consumer: Consumer) -> usize {
+    pub fn left_for(&self, consumer: SignatureConsumer) -> usize {
         self.left.saturating_sub(consumer as usize)
     }
 

@@ -45,12 +45,12 @@ pub(crate) struct MissingRecords {
     pub from: Height,
     pub until: Height,
     /// The progress for each writer, sorted by public key.
-    pub writers: Vec<WriterProgress>,
+    pub writers: Vec<WriterFetchProgress>,
 }
 
 /// How many of one writer's skipped records have been fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct WriterProgress {
+pub(crate) struct WriterFetchProgress {
     pub writer: PublicKey,
     /// The numbers from 1 to `have` are here, and the sealed state counts up to `all`.
     pub have: u64,
@@ -84,12 +84,12 @@ impl Floor {
 
     /// Whether the block of a height may be missing.
     pub fn is_above(&self, height: Height) -> bool {
-        is_above(self.height, height)
+        may_lack_block(self.height, height)
     }
 }
 
 /// Whether a node with this floor may lack the block at `height`. Height 0 counts as 1.
-pub(crate) fn is_above(floor: Height, height: Height) -> bool {
+pub(crate) fn may_lack_block(floor: Height, height: Height) -> bool {
     floor > height.max(Height(1))
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn header_at(db: &dyn Reader, height: Height) -> Option<StoredHeader>
 
 /// A seal and the registry after it. Below the floor, only of seals that a block with records
 /// names.
-pub(crate) fn registry_after(
+pub(crate) fn seal_and_registry(
     db: &dyn Reader,
     network: &Network,
     index: u64,

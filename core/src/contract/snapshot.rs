@@ -48,14 +48,18 @@ pub fn calls_gone_below(db: &dyn Reader, topic: &str) -> Height {
 
 /// The snapshots of a topic that enough members hold, the newest first.
 pub fn snapshots<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item = Snapshot> + 'a {
-    agreed(db, topic).map(|it| it.snapshot)
+    agreed_snapshots(db, topic).map(|it| it.snapshot)
 }
 
-pub(crate) fn agreed<'a>(
+pub(crate) fn agreed_snapshots<'a>(
     db: &'a dyn Reader,
     topic: &'a str,
 ) -> impl Iterator<Item = AgreedSnapshot> + 'a {
-    let rows = pruned::rows::<AgreedSnapshot>(db, RowKind::Snapshot, &key(topic, Height(u64::MAX)));
+    let rows = pruned::rows::<AgreedSnapshot>(
+        db,
+        RowKind::Snapshot,
+        &snapshot_row_key(topic, Height(u64::MAX)),
+    );
     rows.map(|(_, agreed)| agreed).take_while(move |it| it.snapshot.topic == topic)
 }
 
@@ -68,6 +72,6 @@ pub(crate) fn newest_per_topic(db: &dyn Reader) -> impl Iterator<Item = Snapshot
 }
 
 /// The row key of an agreed snapshot. The height is inverted so that the newest sorts first.
-pub(crate) fn key(topic: &str, height: Height) -> Vec<u8> {
+pub(crate) fn snapshot_row_key(topic: &str, height: Height) -> Vec<u8> {
     [topic.as_bytes(), &[0], &(!height.0).to_be_bytes()].concat()
 }

@@ -527,7 +527,7 @@ pub enum Standing {
 impl Standing {
     /// Whether a node has been dropped from a private network, given whether its peers refuse to
     /// send it blocks.
-    pub(crate) fn is_shut_out(self, is_refused: bool) -> bool {
+    pub(crate) fn is_dropped_and_refused(self, is_refused: bool) -> bool {
         is_refused && self == Standing::Former
     }
 }

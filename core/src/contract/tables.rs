@@ -30,7 +30,7 @@ use crate::types::seal::Seal;
 use crate::types::tx::Tx;
 
 /// The longest value that is read: a sealed state. A body is far shorter.
-const VALUE_MAX: usize = STATE_BYTES_MAX;
+const VALUE_BYTES_MAX: usize = STATE_BYTES_MAX;
 
 /// The first byte of a key in table evidence: two blocks for one slot, two votes for one step, or a
 /// second certificate for one index.
@@ -323,7 +323,7 @@ pub fn parse_duty_key(key: &[u8]) -> Option<(Round, Slot)> {
 
 /// Decodes a value. `None` when it is damaged: callers treat it as absent.
 pub fn parse<T: Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    codec::decode(bytes, VALUE_MAX).ok()
+    codec::decode(bytes, VALUE_BYTES_MAX).ok()
 }
 
 /// The key of an offence in [`Table::Evidence`]: kind ‖ round or index ‖ offender.
@@ -398,7 +398,7 @@ pub fn seal(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
 }
 
 /// The first seal from an index on. Pruning leaves gaps.
-pub(crate) fn seal_from(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
+pub(crate) fn first_seal_from(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.next(Table::Seals, &index_key(index))?.1)
 }
 
@@ -558,7 +558,7 @@ impl Reader for Overlay<'_> {
 pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item = StoredSeal> {
     std::iter::from_fn(move || {
         loop {
-            let stored = seal_from(db, from)?;
+            let stored = first_seal_from(db, from)?;
             let found = stored.checkpoint();
             if !found.is_quick() {
                 from = found.index.max(from).checked_add(1)?;

@@ -23,8 +23,8 @@ use crate::types::message::space::SpaceMessage;
 use crate::types::sign::{ProtectionState, SignState};
 
 /// The most reads that wait for the next poll. Any further read fails at once.
-const WAITING_MAX: usize = 64;
-const ANSWER_MS: u64 = 2_000;
+const WAITING_READS_MAX: usize = 64;
+const ANSWER_TIMEOUT_MS: u64 = 2_000;
 /// The least average time between polls, which keeps them within the rate limits of peers.
 const POLL_INTERVAL_MS: u64 = 2;
 const POLL_BURST_MS: u64 = 500;
@@ -34,14 +34,14 @@ const POLL_BURST_MS: u64 = 500;
 pub(crate) struct FreshReads {
     /// Reads that arrived after the open poll was sent. They share the next poll.
     waiting: Vec<RequestId>,
-    open: Option<Poll>,
-    last_request: u32,
+    open_poll: Option<ReadIndexPoll>,
+    last_request_number: u32,
     next_poll_at: Monotonic,
 }
 
-struct Poll {
+struct ReadIndexPoll {
     reads: Vec<RequestId>,
-    answers: BTreeMap<PublicKey, u64>,
+    committed_indices: BTreeMap<PublicKey, u64>,
     /// When to evaluate the poll: at once after a new answer, otherwise at the deadline.
     due: Monotonic,
     deadline: Monotonic,
@@ -57,7 +57,7 @@ pub(crate) fn committed_index(signed: &SignState) -> Option<u64> {
 impl FreshReads {
     /// Queues a client's read, or fails it if too many wait.
     pub(crate) fn add(&mut self, ctx: &mut EventContext, id: RequestId) {
-        match self.waiting.len() < WAITING_MAX {
+        match self.waiting.len() < WAITING_READS_MAX {
             true => self.waiting.push(id),
             false => ctx.out.reply(id, Answer::Fresh(None)),
         }
@@ -65,8 +65,9 @@ impl FreshReads {
 
     /// Records the committed index that a member reports, if it answers the open poll.
     pub(crate) fn on_answer(&mut self, member: PublicKey, request: u32, index: u64) {
-        if let Some(open) = self.open.as_mut().filter(|_| request == self.last_request) {
-            open.answers.entry(member).or_insert(index);
+        if let Some(open) = self.open_poll.as_mut().filter(|_| request == self.last_request_number)
+        {
+            open.committed_indices.entry(member).or_insert(index);
             open.due = Monotonic(0);
         }
     }
@@ -74,7 +75,7 @@ impl FreshReads {
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
         let next_poll = (!self.waiting.is_empty()).then_some(self.next_poll_at);
-        self.open.as_ref().map(|it| it.due).or(next_poll)
+        self.open_poll.as_ref().map(|it| it.due).or(next_poll)
     }
 
     /// Answers confirmed reads and starts the next poll. `voters` vote on the seal after `newest`.
@@ -89,35 +90,36 @@ impl FreshReads {
     ) {
         let now = ctx.now.mono;
         self.try_reply(ctx, newest, voters);
-        if self.open.is_some() || self.waiting.is_empty() || now < self.next_poll_at {
+        if self.open_poll.is_some() || self.waiting.is_empty() || now < self.next_poll_at {
             return;
         }
         let members =
             peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
         let asked: BTreeMap<PublicKey, PeerId> = members.collect();
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
-        self.last_request = self.last_request.wrapping_add(1);
+        self.last_request_number = self.last_request_number.wrapping_add(1);
         let burst_start = Monotonic(now.0.saturating_sub(POLL_BURST_MS));
         self.next_poll_at = self.next_poll_at.max(burst_start).plus(POLL_INTERVAL_MS);
         if may_succeed {
-            let question = SpaceMessage::WantIndex { request: self.last_request };
+            let question = SpaceMessage::WantIndex { request: self.last_request_number };
             ctx.out.broadcast(asked.into_values().collect(), Message::Space(question));
         }
-        let answers = committed_index(signed).map(|index| (own, index)).into_iter().collect();
-        let deadline = now.plus(if may_succeed { ANSWER_MS } else { 0 });
+        let committed_indices =
+            committed_index(signed).map(|index| (own, index)).into_iter().collect();
+        let deadline = now.plus(if may_succeed { ANSWER_TIMEOUT_MS } else { 0 });
         let reads = std::mem::take(&mut self.waiting);
-        self.open = Some(Poll { reads, answers, due: deadline, deadline });
+        self.open_poll = Some(ReadIndexPoll { reads, committed_indices, due: deadline, deadline });
         self.try_reply(ctx, newest, voters);
     }
 
     fn try_reply(&mut self, ctx: &mut EventContext, newest: &Checkpoint, voters: &Electorate) {
-        let Some(open) = &mut self.open else { return };
-        let behind = open.answers.iter().filter(|(_, index)| **index <= newest.index);
+        let Some(open) = &mut self.open_poll else { return };
+        let behind = open.committed_indices.iter().filter(|(_, index)| **index <= newest.index);
         let height = is_quorum(voters, behind.map(|(key, _)| key)).then_some(newest.height);
         open.due = open.deadline;
         if height.is_some() || ctx.now.mono >= open.deadline {
             open.reads.iter().for_each(|id| ctx.out.reply(*id, Answer::Fresh(height)));
-            self.open = None;
+            self.open_poll = None;
         }
     }
 }

@@ -12,13 +12,13 @@ use crate::types::message::space::{SnapshotPart, SpaceMessage};
 
 const OPEN_REQUESTS_MAX: usize = 16;
 /// How long a peer may take to send a part. It is shorter than the time-out of API clients.
-const ANSWER_MS: u64 = 8_000;
+const ANSWER_TIMEOUT_MS: u64 = 8_000;
 
 /// The unanswered requests for parts of snapshots, by request number.
 #[derive(Default)]
 pub(crate) struct SnapshotPartRequests {
     open: BTreeMap<u32, (RequestId, PeerId, Monotonic)>,
-    last_request: u32,
+    last_request_number: u32,
 }
 
 impl SnapshotPartRequests {
@@ -36,10 +36,11 @@ impl SnapshotPartRequests {
         if members.is_empty() || self.open.len() >= OPEN_REQUESTS_MAX {
             return ctx.out.reply(id, Answer::SnapshotPart(None));
         }
-        let (peer, request) = (members[source % members.len()], self.last_request.wrapping_add(1));
+        let (peer, request) =
+            (members[source % members.len()], self.last_request_number.wrapping_add(1));
         ctx.out.send(peer, Message::Space(SpaceMessage::WantPart { request, part }));
-        self.open.insert(request, (id, peer, ctx.now.mono.plus(ANSWER_MS)));
-        self.last_request = request;
+        self.open.insert(request, (id, peer, ctx.now.mono.plus(ANSWER_TIMEOUT_MS)));
+        self.last_request_number = request;
     }
 
     /// Passes a peer's answer on to the client. Returns whether that peer was asked.

@@ -72,11 +72,11 @@ impl Chain {
     pub fn locator(&self, db: &dyn Reader) -> Vec<Point> {
         // We begin with headers whose bodies are missing. So the next peer goes on where the last
         // one stopped.
-        let ahead = self.points_ahead(db);
+        let ahead = self.points_of_incomplete_chain(db);
         let mut points = vec![ahead.first().copied().unwrap_or(self.tip().point)];
         let mut height = points[0].height.0;
         let mut distance = 1;
-        let lowest = self.adopted().point();
+        let lowest = self.newest_adopted_seal().point();
         while height > lowest.height.0 + distance && points.len() < LOCATOR_MAX - 1 {
             height -= distance;
             distance *= 2;
@@ -90,7 +90,7 @@ impl Chain {
 
     /// The headers of the best chain that still waits for bodies, newest first, down to where it
     /// leaves ours.
-    fn points_ahead(&self, db: &dyn Reader) -> Vec<Point> {
+    fn points_of_incomplete_chain(&self, db: &dyn Reader) -> Vec<Point> {
         let mut points = Vec::new();
         let mut at = self.best_incomplete().map(|entry| entry.point);
         while let Some(point) = at.filter(|point| !self.is_main(point, db)) {
@@ -133,7 +133,7 @@ impl Chain {
         let mut headers = Vec::new();
         let mut at = Some(*to);
         while let Some(point) = at.filter(|_| headers.len() < most) {
-            if point.height <= self.adopted().height {
+            if point.height <= self.newest_adopted_seal().height {
                 break;
             }
             let Some(header) = self.header_at(&point, db) else { break };

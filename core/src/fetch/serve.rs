@@ -14,26 +14,26 @@ use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, 
 use crate::types::point::Point;
 use crate::types::seal::Seal;
 
-pub(crate) use queue::{RequestQueue, cost};
+pub(crate) use queue::{RequestQueue, answer_cost};
 
 /// Bytes of bodies in one answer: half of what a frame may hold, since the last body may be as
 /// large as the rest.
 pub(crate) const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 /// The bytes that an answer with seals needs for its request number and the length of its list.
-const SEALS_PREFIX_BYTES: usize = 10;
+const SEALS_ANSWER_OVERHEAD_BYTES: usize = 10;
 
 /// Seals after an index, as many as fit. The list ends before a seal that the network file lists
 /// and that nobody has certified: it proves nothing to others.
-pub(crate) fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
+pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
     let mut seals: Vec<Seal> = Vec::new();
-    let mut bytes = SEALS_PREFIX_BYTES;
+    let mut bytes = SEALS_ANSWER_OVERHEAD_BYTES;
     // Only isolated seals are kept below the floor, so we cannot tell which lists changed there.
     let is_kept = after.saturating_add(1) >= Floor::of(&ctx.db).seal;
     while is_kept && seals.len() < SEALS_MAX {
         let next = after.checked_add(1 + seals.len() as u64);
         let stored = next.and_then(|index| tables::seal(&ctx.db, index));
         let Some(mut stored) = stored.filter(StoredSeal::is_certified) else { break };
-        drop_unchanged(&ctx.db, &mut stored.seal);
+        strip_unchanged_member_lists(&ctx.db, &mut stored.seal);
         bytes += codec::encode(&stored.seal).len();
         if bytes > SEALS_BYTES_MAX {
             break;
@@ -44,7 +44,7 @@ pub(crate) fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u
 }
 
 /// Removes an unchanged registry or voter list, which peers would refuse. A jump stores both.
-fn drop_unchanged(db: &dyn Reader, seal: &mut Seal) {
+fn strip_unchanged_member_lists(db: &dyn Reader, seal: &mut Seal) {
     let checkpoint = seal.certificate.checkpoint;
     let has_both = seal.registry.is_some() && seal.voters.is_some();
     if let Some(before) = has_both.then(|| tables::seal(db, checkpoint.index - 1)).flatten() {
@@ -54,7 +54,13 @@ fn drop_unchanged(db: &dyn Reader, seal: &mut Seal) {
 }
 
 /// Sends one part of the encoded state at a seal.
-pub(crate) fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u64, part: u32) {
+pub(crate) fn send_state_part(
+    ctx: &mut EventContext,
+    peer: PeerId,
+    request: u32,
+    index: u64,
+    part: u32,
+) {
     let state = ctx.db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
     let answer = match state.as_deref().and_then(|state| Some((state, state.get(from..)?))) {
@@ -69,7 +75,7 @@ pub(crate) fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u
 }
 
 /// Answers with the first point of a peer's locator that is on our best chain.
-pub(crate) fn find(
+pub(crate) fn send_common_point(
     ctx: &mut EventContext,
     peer: PeerId,
     request: u32,
@@ -85,7 +91,7 @@ pub(crate) fn find(
 
 /// Sends the headers of our best chain above a point. While the tip that we `announced` last is not
 /// on that chain, it answers `Gone`, or the peer would ban us for announcing a false tip.
-pub(crate) fn headers(
+pub(crate) fn send_headers(
     ctx: &mut EventContext,
     peer: PeerId,
     request: u32,
@@ -102,7 +108,7 @@ pub(crate) fn headers(
 }
 
 /// The headers up to a block of any fork, as far as they are above the newest seal.
-pub(crate) fn ancestors(
+pub(crate) fn send_ancestors(
     ctx: &mut EventContext,
     peer: PeerId,
     request: u32,
@@ -119,7 +125,7 @@ pub(crate) fn ancestors(
 }
 
 /// Bodies of blocks of any fork: those of the first points, as many as fit and as we have.
-pub(crate) fn bodies(ctx: &mut EventContext, peer: PeerId, request: u32, points: &[Point]) {
+pub(crate) fn send_bodies(ctx: &mut EventContext, peer: PeerId, request: u32, points: &[Point]) {
     let mut bodies = Vec::new();
     let mut bytes = 0;
     for point in points {

@@ -58,39 +58,39 @@ use headers::HeaderRequest;
 pub const WINDOW_MAX: usize = INCOMPLETE_MAX / 2;
 /// How long a header request waits for bodies, in multiples of `answer_ms`. Nobody else is asked
 /// for headers meanwhile, so it ends even while a peer still sends bodies one by one.
-const BODY_WAIT_TIMEOUTS: u64 = 4;
+const BODY_WAIT_TIMEOUT_FACTOR: u64 = 4;
 /// A single new block usually comes by itself, with header and messages. Sync waits this long
 /// before it fetches one.
 const RELAY_GRACE_MS: u64 = 1_000;
 /// After this many times `answer_ms`, a peer is asked again about an unchanged tip. Its headers may
 /// have been trimmed from our tree, and a stalled network shows no new tip.
-const REASK_TIMEOUTS: u64 = 4;
+const ASK_AGAIN_TIMEOUT_FACTOR: u64 = 4;
 /// While bodies are fetched, each look at the chain walks through a whole window of headers. A peer
 /// may send a thousand tips a second, so new tips then cause a look only this often.
-const TIP_PAUSE_MS: u64 = 100;
+const TIP_CHECK_INTERVAL_MS: u64 = 100;
 /// The span over which the rate of blocks is measured.
-const RATE_WINDOW_MS: u64 = 10_000;
+const BLOCK_RATE_WINDOW_MS: u64 = 10_000;
 
 /// Fetches the headers and bodies that peers have and we lack.
 pub(crate) struct Sync {
     /// How long an answer may take.
-    answer_ms: u64,
+    answer_timeout_ms: u64,
     /// How many peers may be asked for bodies at once.
-    asked_max: usize,
-    last_request: u32,
+    parallel_body_requests_max: usize,
+    last_request_number: u32,
     headers: Option<HeaderRequest>,
     /// Draws whom to ask for headers.
-    lottery: Lottery,
+    peer_lottery: Lottery,
     ancestors: AncestorSearch,
     bodies: BTreeMap<PeerId, BodyRequest>,
     /// Bodies to ask for, lowest first. They lead to `target`.
-    queue: VecDeque<Point>,
+    bodies_to_request: VecDeque<Point>,
     /// Whether a peer has left bodies undelivered since we last drew at random whom to ask first.
     had_undelivered_bodies: bool,
     /// The sync target: the tip of the chain whose bodies are being fetched.
     target: Option<BlockHash>,
     /// When a body for the target last arrived, or a new target changed the lowest missing body.
-    progress_at: Monotonic,
+    last_progress_at: Monotonic,
     /// Blocks whose bodies nobody delivers, and when we gave up on each. Chains that need them come
     /// after all others.
     stalled: BTreeMap<BlockHash, Monotonic>,
@@ -99,18 +99,18 @@ pub(crate) struct Sync {
     /// (`segments.rs`).
     skeleton: Vec<Point>,
     /// For each peer that lacked bodies, the sync target for which we had asked it.
-    lacks_bodies_for: BTreeMap<PeerId, Option<BlockHash>>,
+    target_lacked_by_peer: BTreeMap<PeerId, Option<BlockHash>>,
     /// The tip about which each peer was asked last, and when, so that it is not asked about the
     /// same one all the time.
     asked_tips: BTreeMap<PeerId, (BlockHash, Monotonic)>,
     /// Since when a peer shows a tip that we do not know.
-    unknown_since: BTreeMap<PeerId, (BlockHash, Monotonic)>,
+    unknown_tip_since: BTreeMap<PeerId, (BlockHash, Monotonic)>,
     /// Whether blocks are being fetched or applied.
     running: bool,
     /// Whether a peer has refused a request since bodies last came.
-    pub(crate) is_refused: bool,
+    pub(crate) was_refused_by_peer: bool,
     /// Whether `Note::SyncStarted` was emitted, and `Note::SyncFinished` not yet.
-    has_noted_start: bool,
+    has_reported_start: bool,
     /// Recent samples of our height, oldest first, from which blocks per second are computed.
     height_samples: VecDeque<(Monotonic, u64)>,
     /// When `tick` last looked at the chain.
@@ -125,28 +125,28 @@ pub(crate) struct SyncInputs<'a> {
 }
 
 impl Sync {
-    pub(crate) fn new(slot_ms: u64, asked_max: usize) -> Sync {
+    pub(crate) fn new(slot_ms: u64, parallel_body_requests_max: usize) -> Sync {
         Sync {
-            answer_ms: answer_ms(slot_ms),
-            asked_max,
-            last_request: 0,
+            answer_timeout_ms: answer_ms(slot_ms),
+            parallel_body_requests_max,
+            last_request_number: 0,
             headers: None,
-            lottery: Lottery::new(answer_ms(slot_ms)),
+            peer_lottery: Lottery::new(answer_ms(slot_ms)),
             ancestors: AncestorSearch::default(),
             bodies: BTreeMap::new(),
-            queue: VecDeque::new(),
+            bodies_to_request: VecDeque::new(),
             had_undelivered_bodies: false,
             target: None,
-            progress_at: Monotonic(0),
+            last_progress_at: Monotonic(0),
             stalled: BTreeMap::new(),
             backoff: Backoff::default(),
             skeleton: Vec::new(),
-            lacks_bodies_for: BTreeMap::new(),
+            target_lacked_by_peer: BTreeMap::new(),
             asked_tips: BTreeMap::new(),
-            unknown_since: BTreeMap::new(),
+            unknown_tip_since: BTreeMap::new(),
             running: false,
-            is_refused: false,
-            has_noted_start: false,
+            was_refused_by_peer: false,
+            has_reported_start: false,
             height_samples: VecDeque::new(),
             ticked_at: Monotonic(0),
             due: Monotonic(0),
@@ -155,12 +155,13 @@ impl Sync {
 
     /// A fresh sync for after a jump. Request numbers continue, so late answers are ignored.
     pub(crate) fn restarted(before: &Sync) -> Sync {
-        let (answer_ms, last_request) = (before.answer_ms, before.last_request);
+        let (answer_timeout_ms, last_request_number) =
+            (before.answer_timeout_ms, before.last_request_number);
         Sync {
-            answer_ms,
-            last_request,
-            lottery: Lottery::new(answer_ms),
-            ..Sync::new(0, before.asked_max)
+            answer_timeout_ms,
+            last_request_number,
+            peer_lottery: Lottery::new(answer_timeout_ms),
+            ..Sync::new(0, before.parallel_body_requests_max)
         }
     }
 
@@ -171,8 +172,8 @@ impl Sync {
 
     /// The tip of a peer has changed: it may have the bodies now that it lacked.
     pub(crate) fn on_tip_moved(&mut self, peer: PeerId) {
-        self.lacks_bodies_for.remove(&peer);
-        let pause_ms = if self.target.is_some() { TIP_PAUSE_MS } else { 0 };
+        self.target_lacked_by_peer.remove(&peer);
+        let pause_ms = if self.target.is_some() { TIP_CHECK_INTERVAL_MS } else { 0 };
         self.due = self.due.min(self.ticked_at.plus(pause_ms));
     }
 
@@ -200,26 +201,26 @@ impl Sync {
             self.on_ancestors(ctx, from, headers, chain)?;
             return Ok(true);
         }
-        Ok(self.keep_headers(ctx.now.mono, from, number, headers))
+        Ok(self.queue_received_headers(ctx.now.mono, from, number, headers))
     }
 
     /// A peer answers that it lacks what we asked for. The number belongs to one request at most,
     /// which may be of any kind.
-    pub(crate) fn on_gone(&mut self, now: Now, from: PeerId, number: u32, peers: &mut Peers) {
-        self.is_refused = true;
-        self.on_headers_gone(now, from, number);
-        self.on_ancestors_gone(now.mono, from, number);
-        self.on_bodies_gone(now.mono, peers, from, number);
+    pub(crate) fn on_not_found(&mut self, now: Now, from: PeerId, number: u32, peers: &mut Peers) {
+        self.was_refused_by_peer = true;
+        self.on_headers_not_found(now, from, number);
+        self.on_ancestors_not_found(now.mono, from, number);
+        self.on_bodies_not_found(now.mono, peers, from, number);
     }
 
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.backoff.remove(peer);
-        self.lacks_bodies_for.remove(&peer);
+        self.target_lacked_by_peer.remove(&peer);
         self.asked_tips.remove(&peer);
-        self.unknown_since.remove(&peer);
+        self.unknown_tip_since.remove(&peer);
         let headers = self.headers.take_if(|request| request.peer == peer);
-        let mut owes = headers.is_some_and(|request| request.is_open());
+        let mut owes = headers.is_some_and(|request| request.awaits_answer());
         if let Some(request) = self.bodies.remove(&peer) {
             self.requeue(request);
             owes = true;
@@ -243,7 +244,8 @@ impl Sync {
         self.ask_ancestors(ctx, inputs.chain, peers);
         self.ask_bodies(ctx, inputs, peers);
         self.track_progress(ctx, inputs);
-        let deadlines = self.bodies.values().map(|request| request.sent.plus(self.answer_ms));
+        let deadlines =
+            self.bodies.values().map(|request| request.sent.plus(self.answer_timeout_ms));
         let headers = self.headers_deadline();
         let retries = self.backoff.next_expiry();
         let next = deadlines.chain(headers).chain(retries).chain(self.stalls_at()).min();
@@ -272,7 +274,7 @@ impl Sync {
             blocks_per_second: rate,
             seconds_left,
             still_ms,
-            refused: behind && self.is_refused,
+            refused: behind && self.was_refused_by_peer,
         }
     }
 
@@ -294,20 +296,20 @@ impl Sync {
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
         // After a jump our weights are unverified, so a tip that seems lighter may be better.
-        let is_unsealed = tip.point.height > inputs.chain.adopted().height;
+        let is_unsealed = tip.point.height > inputs.chain.newest_adopted_seal().height;
         // Under rules 2 the weight of proven headers can be wrong, too.
         let is_off =
             || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
         let may_be_better = !is_lighter || is_unsealed && is_off();
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
-            self.unknown_since.remove(&peer);
+            self.unknown_tip_since.remove(&peer);
             return false;
         }
         let now = ctx.now.mono;
-        let since = match self.unknown_since.get(&peer) {
+        let since = match self.unknown_tip_since.get(&peer) {
             Some((hash, since)) if *hash == tip.point.hash => *since,
             _ => {
-                self.unknown_since.insert(peer, (tip.point.hash, now));
+                self.unknown_tip_since.insert(peer, (tip.point.hash, now));
                 now
             }
         };
@@ -322,7 +324,7 @@ impl Sync {
     }
 
     fn expire_late_requests(&mut self, now: Monotonic, peers: &mut Peers) {
-        let answer_ms = self.answer_ms;
+        let answer_ms = self.answer_timeout_ms;
         let late = |sent: Monotonic| now.since(sent) >= answer_ms;
         if self.headers_deadline().is_some_and(|at| now >= at) {
             if let Some(request) = self.headers.take() {
@@ -338,7 +340,7 @@ impl Sync {
             .collect();
         for peer in late {
             peers.failed(peer);
-            self.backoff.pass_over(peer, now, self.answer_ms);
+            self.backoff.back_off(peer, now, self.answer_timeout_ms);
             if let Some(request) = self.bodies.remove(&peer) {
                 self.requeue(request);
             }
@@ -346,12 +348,14 @@ impl Sync {
     }
 
     fn next_request_number(&mut self) -> u32 {
-        self.last_request = self.last_request.wrapping_add(1);
-        self.last_request
+        self.last_request_number = self.last_request_number.wrapping_add(1);
+        self.last_request_number
     }
 
     fn track_progress(&mut self, ctx: &mut EventContext, inputs: &SyncInputs) {
-        let behind = !self.queue.is_empty() || !self.bodies.is_empty() || inputs.chain.has_work();
+        let behind = !self.bodies_to_request.is_empty()
+            || !self.bodies.is_empty()
+            || inputs.chain.has_work();
         let now = ctx.now.mono;
         let height = inputs.chain.tip().point.height.0;
         if behind != self.running {
@@ -359,12 +363,12 @@ impl Sync {
             self.height_samples.clear();
         }
         // After a seal the chain has work for a moment, although no block is missing.
-        if !behind && std::mem::take(&mut self.has_noted_start) {
+        if !behind && std::mem::take(&mut self.has_reported_start) {
             ctx.out.note(Note::SyncFinished);
-        } else if behind && !self.has_noted_start {
+        } else if behind && !self.has_reported_start {
             if let Some(missing) = inputs.chain.best_incomplete() {
                 ctx.out.note(Note::SyncStarted { target: missing.point.height.0 });
-                self.has_noted_start = true;
+                self.has_reported_start = true;
             }
         }
         if behind {
@@ -372,7 +376,11 @@ impl Sync {
             if self.height_samples.back().is_none_or(|(at, _)| since(at) >= 500) {
                 self.height_samples.push_back((now, height));
             }
-            while self.height_samples.front().is_some_and(|(at, _)| since(at) > RATE_WINDOW_MS) {
+            while self
+                .height_samples
+                .front()
+                .is_some_and(|(at, _)| since(at) > BLOCK_RATE_WINDOW_MS)
+            {
                 self.height_samples.pop_front();
             }
         }

@@ -11,7 +11,7 @@ use crate::types::clock::Monotonic;
 pub(crate) struct Backoff(BTreeMap<PeerId, Monotonic>);
 
 impl Backoff {
-    pub(crate) fn pass_over(&mut self, peer: PeerId, now: Monotonic, answer_ms: u64) {
+    pub(crate) fn back_off(&mut self, peer: PeerId, now: Monotonic, answer_ms: u64) {
         self.0.insert(peer, now.plus(2 * answer_ms));
     }
 

@@ -44,7 +44,7 @@ pub use fetch::Checked;
 use fetch::SealFetcher;
 
 /// Requests for seals below the floor are numbered from here, to differ from those for new seals.
-const FIRST_OLDER_REQUEST: u32 = 1 << 30;
+const BACKFILL_REQUEST_NUMBER_BASE: u32 = 1 << 30;
 
 /// What `add` did with a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,21 +89,21 @@ pub(crate) struct Certificates {
     verifier: Verifier,
     last: Checkpoint,
     /// Whether `last` is genesis or has a certificate. A listed checkpoint may have none.
-    is_certified: bool,
+    is_last_certified: bool,
     /// The index of the newest seal that brought a registry, or 0. At most `last.index`.
-    registry_at: u64,
-    voters_at: u64,
+    registry_seal_index: u64,
+    voters_seal_index: u64,
     /// The voters on the next seal.
     electorate: Rc<Electorate>,
     fetch: SealFetcher,
     /// Whether `find_contradiction` has compared what we hold now with the network file.
-    is_compared: bool,
+    has_checked_network_file: bool,
     /// The index of the last seal to fetch. Set only while fetching seals below the floor.
-    end: Option<u64>,
+    backfill_end_index: Option<u64>,
 }
 
 /// How a seal relates to those that we hold, if its signatures are good.
-enum SealClass {
+enum SealRelation {
     /// The seal directly follows our newest one.
     Next,
     /// We hold the same checkpoint.
@@ -161,13 +161,13 @@ impl Certificates {
         let point = genesis(&network);
         Certificates {
             last: state.checkpoint(0, point.height, point.hash),
-            is_certified: true,
-            registry_at: 0,
-            voters_at: 0,
+            is_last_certified: true,
+            registry_seal_index: 0,
+            voters_seal_index: 0,
             electorate: Rc::new(Electorate::new(&state.voters)),
             fetch,
-            is_compared: false,
-            end: None,
+            has_checked_network_file: false,
+            backfill_end_index: None,
             network,
             verifier,
         }
@@ -197,10 +197,12 @@ impl Certificates {
             Err(why) => return AddSealResult::Refused(why),
         };
         let electorate = match &class {
-            SealClass::Next => &self.electorate,
-            SealClass::Conflict(_, electorate) | SealClass::Uncertified(electorate) => electorate,
-            SealClass::Known => return AddSealResult::Known,
-            SealClass::Gap => return AddSealResult::Gap,
+            SealRelation::Next => &self.electorate,
+            SealRelation::Conflict(_, electorate) | SealRelation::Uncertified(electorate) => {
+                electorate
+            }
+            SealRelation::Known => return AddSealResult::Known,
+            SealRelation::Gap => return AddSealResult::Gap,
         };
         let (network, verifier) = (&self.network, &self.verifier);
         match electorate.check(&seal.certificate, Step::Commit, network, verifier) {
@@ -211,47 +213,49 @@ impl Certificates {
 
     /// Checks everything of a seal but its signatures, and says how it relates to those that we
     /// hold.
-    fn classify(&self, seal: &Seal, db: &dyn Reader) -> Result<SealClass, SealError> {
+    fn classify(&self, seal: &Seal, db: &dyn Reader) -> Result<SealRelation, SealError> {
         let checkpoint = &seal.certificate.checkpoint;
         let next = self.last.index + 1;
         if checkpoint.index == 0 {
             return Err(SealError::Order);
         }
-        if checkpoint.index > self.end.map_or(next, |end| next.min(end)) {
-            return Ok(SealClass::Gap);
+        if checkpoint.index > self.backfill_end_index.map_or(next, |end| next.min(end)) {
+            return Ok(SealRelation::Gap);
         }
         let (counts, electorate) = if checkpoint.index < next {
-            let Some(held) = self.held(checkpoint.index, db) else { return Ok(SealClass::Gap) };
-            if held == *checkpoint && self.lacking_certificate(db) != Some(held.index) {
-                return Ok(SealClass::Known);
+            let Some(held) = self.stored_checkpoint(checkpoint.index, db) else {
+                return Ok(SealRelation::Gap);
+            };
+            if held == *checkpoint && self.newest_uncertified_index(db) != Some(held.index) {
+                return Ok(SealRelation::Known);
             }
             let Some(electorate) = self.electorate_of(checkpoint.index, db) else {
-                return Ok(SealClass::Gap);
+                return Ok(SealRelation::Gap);
             };
             (Some(held), electorate)
         } else {
-            (self.listed_against(checkpoint).copied(), self.electorate.clone())
+            (self.conflicting_listed_seal(checkpoint).copied(), self.electorate.clone())
         };
         electorate.check_weight(&seal.certificate).map_err(SealError::Quorum)?;
         if counts == Some(*checkpoint) {
-            return Ok(SealClass::Uncertified(electorate));
+            return Ok(SealRelation::Uncertified(electorate));
         }
         if let Some(counts) = counts {
-            return Ok(SealClass::Conflict(Box::new(counts), electorate));
+            return Ok(SealRelation::Conflict(Box::new(counts), electorate));
         }
         if !self.last.may_precede(checkpoint) {
             return Err(SealError::Order);
         }
-        self.check_contents(seal)?;
+        self.check_registry_and_voters(seal)?;
         if !self.matches_stored_history(checkpoint, db) {
             return Err(SealError::Order);
         }
-        Ok(SealClass::Next)
+        Ok(SealRelation::Next)
     }
 
     /// Whether the seal brings registry and voters exactly when their digests have changed, and the
     /// right ones.
-    fn check_contents(&self, seal: &Seal) -> Result<(), SealError> {
+    fn check_registry_and_voters(&self, seal: &Seal) -> Result<(), SealError> {
         let checkpoint = &seal.certificate.checkpoint;
         let registry =
             seal.registry.as_ref().is_none_or(|it| registry_digest(it) == checkpoint.registry);
@@ -269,19 +273,24 @@ impl Certificates {
     }
 
     /// Stores a seal whose signatures are verified, or reports why it is not stored.
-    fn accept_verified(&mut self, db: &mut Overlay, class: SealClass, seal: Seal) -> AddSealResult {
+    fn accept_verified(
+        &mut self,
+        db: &mut Overlay,
+        class: SealRelation,
+        seal: Seal,
+    ) -> AddSealResult {
         match class {
-            SealClass::Known => AddSealResult::Known,
-            SealClass::Uncertified(_) => {
+            SealRelation::Known => AddSealResult::Known,
+            SealRelation::Uncertified(_) => {
                 self.add_certificate(db, seal.certificate);
                 AddSealResult::Known
             }
-            SealClass::Gap => AddSealResult::Gap,
-            SealClass::Next => {
+            SealRelation::Gap => AddSealResult::Gap,
+            SealRelation::Next => {
                 self.store(db, seal);
                 AddSealResult::Added
             }
-            SealClass::Conflict(held, _) => {
+            SealRelation::Conflict(held, _) => {
                 // Only a conflict from our newest round seal on stops this node. Keys of older
                 // voters may be in anybody's hands, and they must not be able to stop a network:
                 // such a conflict is only recorded.
@@ -300,14 +309,14 @@ impl Certificates {
     fn store(&mut self, db: &mut Overlay, seal: Seal) {
         let index = seal.certificate.checkpoint.index;
         debug_assert_eq!(index, self.last.index + 1, "seals are stored without gaps");
-        let registry_at = if seal.registry.is_some() { index } else { self.registry_at };
-        let voters_at = if seal.voters.is_some() { index } else { self.voters_at };
+        let registry_at = if seal.registry.is_some() { index } else { self.registry_seal_index };
+        let voters_at = if seal.voters.is_some() { index } else { self.voters_seal_index };
         let electorate = match &seal.voters {
             Some(voters) => Rc::new(Electorate::new(voters)),
             None => self.electorate.clone(),
         };
         // Later seals may refer to the lists of a row that exists, so only its certificate is set.
-        let stored = match self.end.and_then(|_| tables::seal(db, index)) {
+        let stored = match self.backfill_end_index.and_then(|_| tables::seal(db, index)) {
             Some(held) if held.is_certified() => held,
             Some(held) => {
                 StoredSeal { seal: Seal { certificate: seal.certificate, ..held.seal }, ..held }
@@ -319,17 +328,17 @@ impl Certificates {
     }
 
     fn set_last(&mut self, stored: &StoredSeal, electorate: Rc<Electorate>) {
-        self.is_compared = false;
+        self.has_checked_network_file = false;
         self.last = *stored.checkpoint();
-        self.is_certified = stored.is_certified();
-        self.registry_at = stored.registry_at;
-        self.voters_at = stored.voters_at;
+        self.is_last_certified = stored.is_certified();
+        self.registry_seal_index = stored.registry_at;
+        self.voters_seal_index = stored.voters_at;
         self.electorate = electorate;
         self.fetch.wake();
     }
 
     /// The checkpoint that we hold for an index.
-    fn held(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+    fn stored_checkpoint(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
         if index == self.last.index {
             return Some(self.last);
         }
@@ -350,32 +359,36 @@ impl Certificates {
         &mut self,
         db: &dyn Reader,
     ) -> Option<(Checkpoint, Checkpoint)> {
-        if std::mem::replace(&mut self.is_compared, true) {
+        if std::mem::replace(&mut self.has_checked_network_file, true) {
             return None;
         }
         let last = self.last;
         self.network.checkpoints.iter().map(|listed| listed.checkpoint).find_map(|listed| {
-            let held = if listed.index <= last.index { self.held(listed.index, db)? } else { last };
+            let held = if listed.index <= last.index {
+                self.stored_checkpoint(listed.index, db)?
+            } else {
+                last
+            };
             let same = held.index == listed.index && held == listed;
-            let below = held.index < listed.index && is_before(&held, &listed);
+            let below = held.index < listed.index && can_precede(&held, &listed);
             (!same && !below).then_some((listed, held))
         })
     }
 
     /// A listed checkpoint that forbids this one as our next seal: another one for the same index,
     /// or one of a later index whose round or height is not later than this one's.
-    fn listed_against(&self, next: &Checkpoint) -> Option<&Checkpoint> {
+    fn conflicting_listed_seal(&self, next: &Checkpoint) -> Option<&Checkpoint> {
         let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         listed.filter(|listed| listed.index >= next.index).find(|listed| {
             let same = listed.index == next.index && *listed == next;
-            !same && (listed.index == next.index || !is_before(next, listed))
+            !same && (listed.index == next.index || !can_precede(next, listed))
         })
     }
 
     /// The listed checkpoint for the next index, if it can be taken without a certificate. The file
     /// may hold its voters but never its registry, so the registry must be the present one, and so
     /// must the voters if the file does not hold them.
-    fn listed_next(&self) -> Option<&Listed> {
+    fn next_listed_checkpoint(&self) -> Option<&Listed> {
         let listed = self.network.listed(self.last.index + 1)?;
         let Checkpoint { registry, voters, .. } = listed.checkpoint;
         let has_voters = listed.voters.is_some() || voters == self.last.voters;
@@ -384,8 +397,8 @@ impl Certificates {
     }
 
     /// Takes the listed checkpoint as the next seal, with an empty certificate.
-    fn store_listed(&mut self, db: &mut Overlay) {
-        let Some(listed) = self.listed_next() else { return };
+    fn store_listed_checkpoint(&mut self, db: &mut Overlay) {
+        let Some(listed) = self.next_listed_checkpoint() else { return };
         let checkpoint = listed.checkpoint;
         let changed = checkpoint.voters != self.last.voters;
         let voters = listed.voters.clone().filter(|_| changed);
@@ -395,7 +408,7 @@ impl Certificates {
 
     /// The index of the newest listed checkpoint that we hold without a certificate, although there
     /// may be one.
-    fn lacking_certificate(&self, db: &dyn Reader) -> Option<u64> {
+    fn newest_uncertified_index(&self, db: &dyn Reader) -> Option<u64> {
         let listed = self.network.checkpoints.iter().filter(|listed| listed.voters.is_none());
         let is_lacking =
             |index: &u64| tables::seal(db, *index).is_some_and(|it| !it.is_certified());
@@ -408,7 +421,7 @@ impl Certificates {
         let Some(mut stored) = tables::seal(db, index) else { return };
         stored.seal.certificate = certificate;
         db.put(Table::Seals, tables::index_key(index), &stored);
-        self.is_certified |= index == self.last.index;
+        self.is_last_certified |= index == self.last.index;
     }
 
     /// A second verifier, with which an archive node fetches the old seals `after + 1..=end`.
@@ -419,25 +432,25 @@ impl Certificates {
         after: u64,
         end: u64,
     ) -> Certificates {
-        let fetch = SealFetcher::new(network.clock.slot_ms, FIRST_OLDER_REQUEST);
+        let fetch = SealFetcher::new(network.clock.slot_ms, BACKFILL_REQUEST_NUMBER_BASE);
         let mut older = Certificates::at_genesis(network, verifier, fetch);
         // If the seal `after` cannot be read, fetching starts at genesis.
         let _ = tables::seal(db, after).map(|stored| older.load_at(db, &stored));
-        older.end = Some(end);
+        older.backfill_end_index = Some(end);
         older
     }
 
     /// Whether a fetched old seal agrees with our stored blocks and seals. True for new seals.
     fn matches_stored_history(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
         let is_other = |held: StoredSeal| held.checkpoint() != seal;
-        self.end.is_none()
+        self.backfill_end_index.is_none()
             || tables::main_hash(db, seal.height) == Some(seal.block)
                 && !tables::seal(db, seal.index).is_some_and(is_other)
     }
 }
 
 /// Whether `held` can come before `listed` on one chain, judging by their rounds and heights.
-fn is_before(held: &Checkpoint, listed: &Checkpoint) -> bool {
+fn can_precede(held: &Checkpoint, listed: &Checkpoint) -> bool {
     held.round < listed.round && held.height < listed.height
         || held.is_quick() && held.may_precede(listed)
 }

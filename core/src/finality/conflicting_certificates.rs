@@ -22,7 +22,7 @@ use crate::types::seal::Quorum;
 /// This many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any
 /// number of them: whoever gets the old keys of two thirds can certify one false past after
 /// another. Those of the newest indices are enough to see that.
-const KEPT_MAX: usize = 8;
+const STORED_CONFLICTS_MAX: usize = 8;
 
 /// What the disk holds of one conflict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ impl ConflictKeeper {
     ) -> bool {
         let index = conflict.certificate.checkpoint.index;
         let oldest = self.kept.keys().next().copied();
-        let is_full = self.kept.len() >= KEPT_MAX;
+        let is_full = self.kept.len() >= STORED_CONFLICTS_MAX;
         if self.kept.contains_key(&index) || is_full && oldest > Some(index) {
             return false;
         }
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn first_conflict_of_each_of_the_newest_indices_is_kept_over_restarts() {
         let (mut disk, mut keeper) = (Disk::default(), ConflictKeeper::default());
-        for index in 10..10 + KEPT_MAX as u64 {
+        for index in 10..10 + STORED_CONFLICTS_MAX as u64 {
             assert!(keep(&mut keeper, &mut disk, &conflict(index, 1, 3)));
         }
         assert!(!keep(&mut keeper, &mut disk, &conflict(12, 2, 3)), "the first of an index stays");
@@ -137,7 +137,7 @@ mod tests {
             assert_eq!(indices, [90, 17, 16, 15, 14, 13, 12, 11]);
             assert_eq!(shown[6], conflict(12, 1, 3).status());
         }
-        assert_eq!(disk.entries.len(), KEPT_MAX);
+        assert_eq!(disk.entries.len(), STORED_CONFLICTS_MAX);
         // Conflicts share a table with the evidence of double signatures.
         let evidence = EvidenceKeeper::open(&disk);
         assert_eq!(evidence.count(), 0);

@@ -25,7 +25,7 @@ use crate::types::hash::Hash;
 use crate::types::seal::Quorum;
 
 /// The only key in the table.
-const KEY: &[u8] = b"halt";
+const HALT_ROW_KEY: &[u8] = b"halt";
 
 /// Whether we have halted.
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ impl Halt {
     /// must not go on because of it.
     pub fn open(db: &dyn Reader) -> Result<Halt, &'static str> {
         let record = read(db);
-        let is_there = db.get(Table::Halt, KEY).is_some();
+        let is_there = db.get(Table::Halt, HALT_ROW_KEY).is_some();
         if is_there && record.is_none() { Err("the record of a halt") } else { Ok(Halt { record }) }
     }
 
@@ -82,7 +82,7 @@ impl Halt {
             return;
         }
         let record = HaltRecord { at: ctx.now.wall, reason, voters: voters.to_vec() };
-        ctx.db.put(Table::Halt, KEY.to_vec(), &record);
+        ctx.db.put(Table::Halt, HALT_ROW_KEY.to_vec(), &record);
         ctx.out.note(Note::Halted { code: record.reason.code(), index: record.reason.index() });
         self.record = Some(record);
     }
@@ -100,12 +100,12 @@ impl Halt {
 
 /// Reads the record of a halt, if there is one that can be read.
 pub fn read(db: &dyn Reader) -> Option<HaltRecord> {
-    db.get(Table::Halt, KEY).as_deref().and_then(tables::parse)
+    db.get(Table::Halt, HALT_ROW_KEY).as_deref().and_then(tables::parse)
 }
 
 /// The write that clears a halt. It is for `hypernode halt clear`, while the node does not run.
 pub fn clear() -> Batch {
-    Batch([((Table::Halt, KEY.to_vec()), None)].into())
+    Batch([((Table::Halt, HALT_ROW_KEY.to_vec()), None)].into())
 }
 
 impl HaltReason {
@@ -238,7 +238,7 @@ mod tests {
         assert_eq!((status.code.as_str(), status.index), ("certificates", 7));
         disk.write(clear());
         assert!(Halt::open(&disk).is_ok_and(|halt| !halt.is_halted()));
-        disk.entries.insert((Table::Halt, KEY.to_vec()), vec![1]);
+        disk.entries.insert((Table::Halt, HALT_ROW_KEY.to_vec()), vec![1]);
         assert!(Halt::open(&disk).is_err());
     }
 
@@ -249,7 +249,7 @@ mod tests {
         let (held, other) = (certificate(1, REGISTRY_MAX), certificate(2, REGISTRY_MAX));
         let reason = HaltReason::Certificates { held, other };
         halt_and_persist(&mut Halt::default(), &mut disk, reason, &voters);
-        let bytes = disk.get(Table::Halt, KEY).map(|value| value.len());
+        let bytes = disk.get(Table::Halt, HALT_ROW_KEY).map(|value| value.len());
         assert!(bytes.is_some_and(|bytes| bytes < 750_000), "{bytes:?}");
         assert!(Halt::open(&disk).is_ok_and(|halt| halt.is_halted()));
     }

@@ -12,39 +12,44 @@ use crate::types::network::Network;
 
 /// The most links in a row. A network needs many only if most of its members are replaced again and
 /// again.
-pub(crate) const LINKS_MAX: usize = 64;
+pub(crate) const LINKS_PER_PROOF_MAX: usize = 64;
 /// How many unusable seals in a row are skipped before the search for a link gives up.
-const SKIPPED_MAX: usize = 10;
+const SKIPPED_SEALS_MAX: usize = 10;
 
 /// The search for an intermediate link. It halves the distance from the trusted seal on each miss.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct LinkProbe {
-    trusted: u64,
-    goal: u64,
-    distance: u64,
-    skipped: usize,
+pub(crate) struct SealBisection {
+    trusted_index: u64,
+    target_index: u64,
+    distance_from_trusted: u64,
+    skipped_seals: usize,
 }
 
-impl LinkProbe {
-    pub(crate) fn new(trusted: u64, goal: u64) -> LinkProbe {
-        LinkProbe { trusted, goal, distance: (goal.saturating_sub(trusted) / 2).max(1), skipped: 0 }
+impl SealBisection {
+    pub(crate) fn new(trusted_index: u64, target_index: u64) -> SealBisection {
+        SealBisection {
+            trusted_index,
+            target_index,
+            distance_from_trusted: (target_index.saturating_sub(trusted_index) / 2).max(1),
+            skipped_seals: 0,
+        }
     }
 
     /// The seal index from which to look for the next candidate link.
     pub(crate) fn next_index(&self) -> u64 {
-        self.trusted + self.distance
+        self.trusted_index + self.distance_from_trusted
     }
 
     /// Moves on after the link at index `found` was unusable. False if no candidate is left.
     pub(crate) fn try_next(&mut self, found: u64) -> bool {
-        if self.skipped == 0 && self.distance > 1 {
-            self.distance /= 2;
+        if self.skipped_seals == 0 && self.distance_from_trusted > 1 {
+            self.distance_from_trusted /= 2;
             return true;
         }
         // Try later seals: those just below a jump's seal may not connect to earlier ones.
-        self.skipped += 1;
-        self.distance = found.saturating_sub(self.trusted).saturating_add(1);
-        found < self.goal && self.skipped <= SKIPPED_MAX
+        self.skipped_seals += 1;
+        self.distance_from_trusted = found.saturating_sub(self.trusted_index).saturating_add(1);
+        found < self.target_index && self.skipped_seals <= SKIPPED_SEALS_MAX
     }
 }
 
@@ -61,10 +66,11 @@ pub(crate) fn find_links(
     }
     let goal = signed_seal(db, network, newest)?;
     while !trusted.leads_to(&goal) {
-        let mut probe = LinkProbe::new(trusted.checkpoint.index, newest);
+        let mut probe = SealBisection::new(trusted.checkpoint.index, newest);
         let link = loop {
             // There is no link above the last round seal, so the goal stands in.
-            let link = first_from(db, network, probe.next_index()).unwrap_or_else(|| goal.clone());
+            let link = first_signed_seal_from(db, network, probe.next_index())
+                .unwrap_or_else(|| goal.clone());
             if link.index() < newest && trusted.leads_to(&link) {
                 break link;
             }
@@ -72,18 +78,22 @@ pub(crate) fn find_links(
         };
         trusted.advance(&link);
         links.push(link);
-        (links.len() < LINKS_MAX).then_some(())?;
+        (links.len() < LINKS_PER_PROOF_MAX).then_some(())?;
     }
     links.push(goal);
     Some(links)
 }
 
 /// The first round seal from an index on that can be shown with its voters.
-pub(crate) fn first_from(db: &dyn Reader, network: &Network, from: u64) -> Option<SignedSeal> {
+pub(crate) fn first_signed_seal_from(
+    db: &dyn Reader,
+    network: &Network,
+    from: u64,
+) -> Option<SignedSeal> {
     let kept = pruned::rows::<SignedSeal>(db, RowKind::Link, &from.to_be_bytes()).next();
     let kept = kept.map(|(_, link)| link);
     let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
-    let stored = tables::round_seals(db, from).take(SKIPPED_MAX);
+    let stored = tables::round_seals(db, from).take(SKIPPED_SEALS_MAX);
     let mut stored = stored.take_while(|it| it.checkpoint().index < end);
     stored.find_map(|it| with_voters(db, network, it)).or(kept)
 }

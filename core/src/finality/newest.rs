@@ -21,24 +21,27 @@ pub(crate) struct NewestSeals {
     /// The checkpoint of `anchor`, or a quick seal after it.
     adopted: Checkpoint,
     /// The seal after the adopted one, if it is certified.
-    next: Option<Checkpoint>,
+    next_to_adopt: Option<Checkpoint>,
     certified: Checkpoint,
-    certified_round: Checkpoint,
+    certified_round_seal: Checkpoint,
     /// The newest checkpoint that the network file lists.
-    listed: Option<Checkpoint>,
+    listed_in_network_file: Option<Checkpoint>,
 }
 
 impl NewestSeals {
     pub(crate) fn new(anchor: Rc<Anchor>, network: &Network) -> NewestSeals {
-        let listed = network.checkpoints.last().map(|listed| listed.checkpoint);
+        let listed_in_network_file = network
+            .checkpoints
+            .last()
+            .map(|listed_in_network_file| listed_in_network_file.checkpoint);
         let adopted = anchor.checkpoint;
         NewestSeals {
             anchor,
             adopted,
-            next: None,
+            next_to_adopt: None,
             certified: adopted,
-            certified_round: adopted,
-            listed,
+            certified_round_seal: adopted,
+            listed_in_network_file,
         }
     }
 
@@ -52,8 +55,8 @@ impl NewestSeals {
         &self.adopted
     }
 
-    pub(crate) fn certified_round(&self) -> &Checkpoint {
-        &self.certified_round
+    pub(crate) fn certified_round_seal(&self) -> &Checkpoint {
+        &self.certified_round_seal
     }
 
     pub(crate) fn certified(&self) -> &Checkpoint {
@@ -61,22 +64,24 @@ impl NewestSeals {
     }
 
     /// The seal that is to be adopted next.
-    pub(crate) fn next(&self) -> Option<&Checkpoint> {
-        self.next.as_ref()
+    pub(crate) fn next_to_adopt(&self) -> Option<&Checkpoint> {
+        self.next_to_adopt.as_ref()
     }
 
     /// The newest listed checkpoint, as long as it is not adopted.
-    pub(crate) fn listed(&self) -> Option<&Checkpoint> {
-        self.listed.as_ref().filter(|listed| listed.index > self.adopted.index)
+    pub(crate) fn unadopted_listed_seal(&self) -> Option<&Checkpoint> {
+        self.listed_in_network_file.as_ref().filter(|listed| listed.index > self.adopted.index)
     }
 
     /// The newest seal that the chain must contain: certified or listed.
-    pub(crate) fn awaited(&self) -> &Checkpoint {
-        self.listed().filter(|it| it.index > self.certified.index).unwrap_or(&self.certified)
+    pub(crate) fn newest_required(&self) -> &Checkpoint {
+        self.unadopted_listed_seal()
+            .filter(|it| it.index > self.certified.index)
+            .unwrap_or(&self.certified)
     }
 
     /// The certified seal after an index.
-    pub(crate) fn after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+    pub(crate) fn certified_after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
         let stored = (index < self.certified.index).then(|| tables::seal(db, index + 1))??;
         Some(*stored.checkpoint())
     }
@@ -87,11 +92,14 @@ impl NewestSeals {
         // Heights ascend with the index.
         while high - low > 1 {
             let middle = low.midpoint(high);
-            let seal = self.after(middle - 1, db)?;
+            let seal = self.certified_after(middle - 1, db)?;
             match seal.height.cmp(&height) {
                 Ordering::Less => low = middle,
                 Ordering::Equal if seal.is_quick() => {
-                    return self.after(middle, db).filter(|it| it.height == height).or(Some(seal));
+                    return self
+                        .certified_after(middle, db)
+                        .filter(|it| it.height == height)
+                        .or(Some(seal));
                 }
                 Ordering::Equal => return Some(seal),
                 Ordering::Greater => high = middle,
@@ -101,13 +109,13 @@ impl NewestSeals {
     }
 
     /// Adds a certified seal. False, and nothing changes, if it is not the one after the newest.
-    pub(crate) fn certify(&mut self, seal: &Checkpoint) -> bool {
+    pub(crate) fn add_certified(&mut self, seal: &Checkpoint) -> bool {
         let follows = seal.index == self.certified.index + 1;
         if follows {
             self.certified = *seal;
-            self.next.get_or_insert(*seal);
+            self.next_to_adopt.get_or_insert(*seal);
             if !seal.is_quick() {
-                self.certified_round = *seal;
+                self.certified_round_seal = *seal;
             }
         }
         follows
@@ -115,16 +123,16 @@ impl NewestSeals {
 
     /// Marks the next certified seal as adopted. `anchor` is its state, if it is a round seal.
     pub(crate) fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
-        debug_assert_eq!(self.next, Some(seal), "seals are adopted in order");
-        (self.adopted, self.next) = (seal, self.after(seal.index, db));
+        debug_assert_eq!(self.next_to_adopt, Some(seal), "seals are adopted in order");
+        (self.adopted, self.next_to_adopt) = (seal, self.certified_after(seal.index, db));
         if let Some(anchor) = anchor {
             self.anchor = anchor;
         }
     }
 
     /// Forgets the certified seals above the adopted one.
-    pub(crate) fn forget_certified(&mut self) {
-        (self.certified, self.certified_round) = (self.adopted, self.anchor.checkpoint);
-        self.next = None;
+    pub(crate) fn forget_unadopted(&mut self) {
+        (self.certified, self.certified_round_seal) = (self.adopted, self.anchor.checkpoint);
+        self.next_to_adopt = None;
     }
 }

@@ -1,8 +1,8 @@
 //! Works out how far the admission of a newcomer is, and which seal will carry it out.
 //!
 //! The sealed state shows a vote only when its round is over, and by then the newcomer is usually
-//! in. So a [`Forecast`] also counts the ballots that are on their way. It finds the round by
-//! letting `rules::decisions` make the next seals in advance, since each seal admits only one
+//! in. So a [`AdmissionForecast`] also counts the ballots that are on their way. It finds the round
+//! by letting `rules::decisions` make the next seals in advance, since each seal admits only one
 //! member.
 
 use std::cmp::Reverse;
@@ -17,22 +17,22 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::{DAY_MS, Round, Timestamp, words};
 use crate::types::decision::{BALLOT_MAX, Decision};
-use crate::types::extension::join::{JoinReport, JoinStage, NAMED_MAX};
+use crate::types::extension::join::{JoinReport, JoinStage, MEMBERS_PER_LIST_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::network::Network;
 
-use super::join_requests::{Ending, JoinRequests};
+use super::join_requests::{JoinEndReason, JoinRequests};
 
 /// How many future seals a forecast simulates. A ballot holds a limited number of decisions, so no
 /// admission waits longer.
-const SEALS_AHEAD: u64 = 2 * BALLOT_MAX as u64;
+const FORECAST_SEALS_MAX: u64 = 2 * BALLOT_MAX as u64;
 const MINUTE_MS: u64 = 60_000;
 
 /// How far the admission of a newcomer has come, with members given by their display names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Admission {
+pub struct AdmissionProgress {
     /// The key of the newcomer.
     pub public_key: PublicKey,
     pub stage: JoinStage,
@@ -57,7 +57,7 @@ pub struct Admission {
 }
 
 /// A ballot that no seal shows yet.
-pub(crate) struct PendingBallot {
+pub(crate) struct UnsealedBallot {
     /// The first round whose seal will count the ballot.
     pub round: Round,
     pub member: PublicKey,
@@ -65,29 +65,29 @@ pub(crate) struct PendingBallot {
 }
 
 /// Predicts admissions from the sealed ballots and those that are not sealed yet.
-pub(crate) struct Forecast<'a> {
+pub(crate) struct AdmissionForecast<'a> {
     network: &'a Network,
     state: &'a SealedState,
-    decided: Decided,
+    decided_state: Decided,
     ballots: Ballots,
     /// The newcomers that have enough votes: the round whose seal will register each, and the
     /// ballots that it will count. A vote that is in a block counts there even if it is taken back.
-    accepted: BTreeMap<Address, (Round, Ballots)>,
+    accepted_newcomers: BTreeMap<Address, (Round, Ballots)>,
 }
 
-impl Admission {
+impl AdmissionProgress {
     /// Converts a report for display. `title` gives the name of a member.
     pub(crate) fn new(
         public_key: PublicKey,
         report: &JoinReport,
         title: impl Fn(&Address) -> String,
-    ) -> Admission {
+    ) -> AdmissionProgress {
         let titles = |members: &[Address]| {
             let mut titles: Vec<String> = members.iter().map(&title).collect();
             titles.sort();
             titles
         };
-        Admission {
+        AdmissionProgress {
             public_key,
             stage: report.stage,
             name: report.name,
@@ -120,7 +120,7 @@ impl Admission {
 
     /// When the newcomer will be admitted, as in "at about 14:05 UTC, in 40 s". `None` while no
     /// seal is expected.
-    pub fn time_in_words(&self, now: Timestamp) -> Option<String> {
+    pub fn expected_time_in_words(&self, now: Timestamp) -> Option<String> {
         let at = self.expected_at?;
         let minutes = at.plus(MINUTE_MS / 2).0 % DAY_MS / MINUTE_MS;
         let wait = match at.since(now) {
@@ -133,23 +133,29 @@ impl Admission {
     }
 }
 
-impl<'a> Forecast<'a> {
+impl<'a> AdmissionForecast<'a> {
     /// The next seal is of the round `next`. Of two `coming` ballots of one member, the one that is
     /// listed later replaces the other.
     pub(crate) fn new(
         network: &'a Network,
         state: &'a SealedState,
         next: Round,
-        coming: &[PendingBallot],
-    ) -> Forecast<'a> {
+        coming: &[UnsealedBallot],
+    ) -> AdmissionForecast<'a> {
         let sealed: Ballots =
             state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
         let mut ballots = sealed.clone();
         for it in coming {
             decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
         }
-        let decided = Decided::from(state);
-        let mut forecast = Forecast { network, state, decided, ballots, accepted: BTreeMap::new() };
+        let decided_state = Decided::from(state);
+        let mut forecast = AdmissionForecast {
+            network,
+            state,
+            decided_state,
+            ballots,
+            accepted_newcomers: BTreeMap::new(),
+        };
         forecast.simulate_seals(sealed, next, coming);
         forecast
     }
@@ -167,21 +173,21 @@ impl<'a> Forecast<'a> {
         if self.state.registered(&address).is_some() {
             return JoinReport::with_stage(JoinStage::Admitted);
         }
-        let accepted = self.accepted.get(&address);
+        let accepted = self.accepted_newcomers.get(&address);
         let ballots = accepted.map_or(&self.ballots, |(_, ballots)| ballots);
         let (admission, request) =
-            (self.leading_admission(&address, ballots), requests.undecided(applicant));
+            (self.leading_admission(&address, ballots), requests.undecided_request(applicant));
         let mut report = self.tally_voters(admission, ballots, &requests.decliners(applicant, own));
         report.name = match admission {
             Some(Decision::Admit { name, .. }) => Some(name),
             _ => request.map(|it| it.name),
         };
-        match (requests.ending(applicant), request) {
+        match (requests.end_reason(applicant), request) {
             _ if report.stage == JoinStage::Accepted => {
                 report.expected = accepted.and_then(|(round, _)| sealed_at(*round));
                 report
             }
-            (Some(Ending::Revoked { by }), None) => JoinReport {
+            (Some(JoinEndReason::Revoked { by }), None) => JoinReport {
                 no: vec![self.network.address_of(&by)],
                 is_revoked: true,
                 ..JoinReport::with_stage(JoinStage::Declined)
@@ -194,13 +200,13 @@ impl<'a> Forecast<'a> {
 
     /// Simulates the next seals, from the sealed `ballots` on, to find the round in which each
     /// newcomer is admitted.
-    fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[PendingBallot]) {
-        let (mut decided, voters) = (self.decided.clone(), &self.state.voters);
+    fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[UnsealedBallot]) {
+        let (mut decided, voters) = (self.decided_state.clone(), &self.state.voters);
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
         let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
         let mut newcomers: BTreeSet<Address> =
             all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect();
-        for round in (next.0..next.0.saturating_add(SEALS_AHEAD)).map(Round) {
+        for round in (next.0..next.0.saturating_add(FORECAST_SEALS_MAX)).map(Round) {
             if newcomers.is_empty() {
                 return;
             }
@@ -210,15 +216,16 @@ impl<'a> Forecast<'a> {
             let counted = ballots.clone();
             (decided, ballots) = decisions::decide(ballots, voters, decided, round, self.network);
             let admitted = newcomers.iter().filter(|it| decided.is_registered(it));
-            self.accepted.extend(admitted.map(|address| (*address, (round, counted.clone()))));
-            newcomers.retain(|it| !self.accepted.contains_key(it));
+            self.accepted_newcomers
+                .extend(admitted.map(|address| (*address, (round, counted.clone()))));
+            newcomers.retain(|it| !self.accepted_newcomers.contains_key(it));
         }
     }
 
     /// The admission of an address that has most votes. Voters may differ on its name or weight,
     /// and those votes do not add up.
     fn leading_admission(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
-        let all = decisions::tally(ballots, &self.state.voters, &self.decided, self.network);
+        let all = decisions::tally(ballots, &self.state.voters, &self.decided_state, self.network);
         let all = all.into_iter().filter(|it| admitted_member(&it.decision) == Some(*address));
         all.max_by_key(|it| it.weight).map(|it| it.decision)
     }
@@ -249,7 +256,8 @@ impl<'a> Forecast<'a> {
                 (reached, needed) = (reached + u64::from(voter.weight), needed + 1);
             }
         }
-        let named = |voters: &[&Voter]| voters.iter().take(NAMED_MAX).map(address).collect();
+        let named =
+            |voters: &[&Voter]| voters.iter().take(MEMBERS_PER_LIST_MAX).map(address).collect();
         let report = |stage| JoinReport {
             yes: named(&yes),
             no: named(&no),

@@ -10,7 +10,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::upgrade::Upgrade;
+use super::upgrade::UpgradeVotes;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
 use crate::rules::decisions::{Choice, is_fresh};
@@ -21,14 +21,14 @@ use crate::types::clock::Round;
 use crate::types::decision::BALLOT_MAX;
 use crate::types::decision::{Decision, is_ballot};
 use crate::types::key::PublicKey;
-use crate::types::network::{BEAT_ROUNDS, SWITCH, Setting};
+use crate::types::network::{BEAT_ROUNDS, SWITCH_PARAMETER_ID, Setting};
 use crate::types::network::{Network, Source};
 
 /// The key of our ballot, which is the only row of `Table::Ballot`.
-const KEY: &[u8] = b"own";
+const OWN_BALLOT_KEY: &[u8] = b"own";
 /// During this many first seals, the founders' votes for the network's profile go before other
 /// decisions. Adopting the profile takes two seals.
-pub(crate) const FOUNDING_SEALS: u64 = 4;
+pub(crate) const FOUNDING_PERIOD_SEALS: u64 = 4;
 
 /// Our ballot as the database keeps it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -54,20 +54,27 @@ pub struct BallotKeeper {
     /// Our stored ballot. `None` until we have voted, or found our votes in a seal.
     ballot: Option<OwnBallot>,
     /// The round of our last ballot since the start. Blocks take only one for a round.
-    sent_in: Option<Round>,
+    last_sent_round: Option<Round>,
     /// Index of the seal with which the votes were compared last.
-    compared_seal: Option<u64>,
-    pub(crate) upgrade: Upgrade,
+    last_compared_seal_index: Option<u64>,
+    pub(crate) upgrade: UpgradeVotes,
     /// The admissions that cold keys ask for, each with the member that it replaces.
-    pub(crate) replacements: Vec<(Address, Decision)>,
+    pub(crate) key_replacements: Vec<(Address, Decision)>,
 }
 
 impl BallotKeeper {
     /// Reads our ballot from the database.
     pub fn open(own: PublicKey, db: &dyn Reader) -> BallotKeeper {
-        let ballot = db.get(Table::Ballot, KEY).and_then(|bytes| tables::parse(&bytes));
-        let (upgrade, replacements) = (Upgrade::open(db), Vec::new());
-        BallotKeeper { own, ballot, sent_in: None, compared_seal: None, upgrade, replacements }
+        let ballot = db.get(Table::Ballot, OWN_BALLOT_KEY).and_then(|bytes| tables::parse(&bytes));
+        let (upgrade, key_replacements) = (UpgradeVotes::open(db), Vec::new());
+        BallotKeeper {
+            own,
+            ballot,
+            last_sent_round: None,
+            last_compared_seal_index: None,
+            upgrade,
+            key_replacements,
+        }
     }
 
     /// The decisions that our operator is for.
@@ -83,11 +90,14 @@ impl BallotKeeper {
         round: Round,
         network: &Network,
     ) -> Vec<Decision> {
-        let upgrade = self.upgrade.decisions(&sealed.state, round, network);
+        let upgrade = self.upgrade.decisions_to_vote_for(&sealed.state, round, network);
         let switch = self.upgrade.switch_vote(&sealed.state, round);
         // The profile goes first: newcomers do not vote for it, and would soon outnumber the
         // founders.
-        if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
+        if network.profile.is_some()
+            && sealed.seal.index < FOUNDING_PERIOD_SEALS
+            && !upgrade.is_empty()
+        {
             // Under rules 2, the seal that carries out the rest of the profile has room for one
             // decision on members. Seals take the lowest first.
             let on_members = self.decisions().into_iter().filter(|it| it.member().is_some());
@@ -102,7 +112,7 @@ impl BallotKeeper {
             sealed.state.registered(old).is_some()
                 && whole.iter().all(|it| it.member() != Some(old))
         };
-        let asked = self.replacements.iter().filter(|(old, _)| is_free(old)).map(|it| it.1);
+        let asked = self.key_replacements.iter().filter(|(old, _)| is_free(old)).map(|it| it.1);
         for decision in asked.chain(upgrade).chain(switch).collect::<Vec<_>>() {
             if whole.len() < BALLOT_MAX && !whole.iter().any(|it| it.excludes(&decision)) {
                 whole.push(decision);
@@ -139,7 +149,7 @@ impl BallotKeeper {
     /// The keys that our votes are about, and that this seal has taken out of the registry. Empty
     /// once `follow` has seen the seal.
     pub(crate) fn departed_members(&self, sealed: &Anchor) -> Vec<Address> {
-        if self.compared_seal == Some(sealed.seal.index) {
+        if self.last_compared_seal_index == Some(sealed.seal.index) {
             return Vec::new();
         }
         let shown = self.sealed_choices(&sealed.state);
@@ -182,10 +192,10 @@ impl BallotKeeper {
         round: Round,
         network: &Network,
     ) {
-        if self.compared_seal == Some(sealed.seal.index) {
+        if self.last_compared_seal_index == Some(sealed.seal.index) {
             return;
         }
-        self.compared_seal = Some(sealed.seal.index);
+        self.last_compared_seal_index = Some(sealed.seal.index);
         let state = &sealed.state;
         let shown = self.sealed_choices(state);
         // With a new database we do not know what our operator is for, but the others do.
@@ -193,13 +203,15 @@ impl BallotKeeper {
             Some(ballot) => ballot.votes.clone(),
             None => shown.iter().map(counted_vote).collect(),
         };
-        votes.retain(|it| !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH, .. })));
+        votes.retain(|it| {
+            !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, .. }))
+        });
         if let Some(at) = votes
             .iter()
             .position(is_for_rules_2)
             .filter(|_| self.ballot.is_none() && !state.has_rules_2())
         {
-            self.upgrade.vote(&mut ctx.db, true, votes.remove(at).since, network);
+            self.upgrade.vote_on_rules_2(&mut ctx.db, true, votes.remove(at).since, network);
             self.store(ctx, votes.clone(), None);
         }
         if !state.may_send(&network.address_of(&self.own), network) {
@@ -239,10 +251,10 @@ impl BallotKeeper {
         let is_shown =
             self.sealed_choices(state).iter().map(|choice| &choice.decision).eq(&decisions);
         let is_sent = self.ballot.as_ref().map_or(decisions.is_empty(), |it| it.sent == decisions);
-        if self.sent_in == Some(round) || is_shown && is_sent {
+        if self.last_sent_round == Some(round) || is_shown && is_sent {
             return None;
         }
-        self.sent_in = Some(round);
+        self.last_sent_round = Some(round);
         if !is_sent {
             self.store(ctx, self.votes().to_vec(), Some(decisions.clone()));
         }
@@ -259,7 +271,7 @@ impl BallotKeeper {
         let ballot = self.ballot.get_or_insert_default();
         ballot.votes = votes;
         ballot.sent = sent.unwrap_or_else(|| std::mem::take(&mut ballot.sent));
-        ctx.db.put(Table::Ballot, KEY.to_vec(), ballot);
+        ctx.db.put(Table::Ballot, OWN_BALLOT_KEY.to_vec(), ballot);
     }
 }
 
@@ -306,7 +318,7 @@ mod tests {
         let admit = Decision::Admit { member, name: "ben".parse().unwrap(), weight: 1 };
         let (mut keeper, sealed) =
             (BallotKeeper::open(key(1).public(), &disk), Anchor::genesis(&network));
-        keeper.replacements = vec![(old, admit)];
+        keeper.key_replacements = vec![(old, admit)];
         assert_eq!(keeper.full_ballot(&sealed, Round(1), &network), [admit]);
         let (drop, mut ctx) =
             (Decision::Drop { member: old }, fixture::event_context(&network, 0, &disk));
@@ -321,11 +333,12 @@ mod tests {
         let (own, mut sealed) = (PublicKey([1; 32]), Anchor::genesis(&network));
         let decision = Decision::Drop { member: network.address_of(&own) };
         let votes = vec![OwnVote { decision, since: Round(0), is_counted: false }];
-        let (ballot, upgrade) = (Some(OwnBallot { votes, sent: Vec::new() }), Upgrade::default());
+        let (ballot, upgrade) =
+            (Some(OwnBallot { votes, sent: Vec::new() }), UpgradeVotes::default());
         let keeper = BallotKeeper { ballot, upgrade, ..BallotKeeper::open(own, &Disk::default()) };
-        let switch = Decision::Set(Profile::Friends.beat_setting(&network.clock));
+        let switch = Decision::Set(Profile::Friends.beat_rounds_setting(&network.clock));
         assert_eq!(keeper.full_ballot(&sealed, Round(0), &network), [switch]);
-        sealed.seal.index = FOUNDING_SEALS;
+        sealed.seal.index = FOUNDING_PERIOD_SEALS;
         assert_eq!(keeper.full_ballot(&sealed, Round(9), &network), [decision, switch]);
     }
 }

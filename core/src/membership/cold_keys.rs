@@ -19,21 +19,21 @@ use crate::types::network::Network;
 /// The cold key of each member, which can replace the key of the member's node.
 #[derive(Default)]
 pub(crate) struct ColdKeys {
-    seats: Vec<Seat>,
+    seats: Vec<MemberSeat>,
     /// The index in `seats` for each key that is or was a cold key or a node's key. No key is used
     /// twice.
     seat_of: BTreeMap<PublicKey, usize>,
 }
 
 /// One membership, followed through its changes of keys.
-struct Seat {
-    cold: PublicKey,
+struct MemberSeat {
+    cold_key: PublicKey,
     /// The number of the last order that was applied. Orders count up from 1 without gaps.
-    number: u64,
+    last_order_number: u64,
     /// The keys that the member's node has been given, oldest first. Never empty.
     node_keys: Vec<PublicKey>,
     /// The round in which the newest node key was named.
-    since: Round,
+    node_key_since: Round,
 }
 
 impl ColdKeys {
@@ -54,16 +54,21 @@ impl ColdKeys {
         let at = if is_first { Ok(self.seats.len()) } else { self.check(order) };
         let Some(at) = at.ok().filter(|_| order.is_signed(&network.id(), verifier)) else { return };
         if is_first {
-            self.seats.push(Seat { cold, number, node_keys: Vec::new(), since: round });
+            self.seats.push(MemberSeat {
+                cold_key: cold,
+                last_order_number: number,
+                node_keys: Vec::new(),
+                node_key_since: round,
+            });
         }
         self.seat_of.extend([(cold, at), (named, at)]);
         let seat = &mut self.seats[at];
-        seat.number = number;
+        seat.last_order_number = number;
         match role {
-            Role::Cold => seat.cold = named,
+            Role::Cold => seat.cold_key = named,
             Role::Board => {
                 seat.node_keys.push(named);
-                seat.since = round;
+                seat.node_key_since = round;
             }
         }
         debug_assert!(!seat.node_keys.is_empty());
@@ -73,13 +78,14 @@ impl ColdKeys {
     /// checked.
     pub(crate) fn check(&self, order: &ColdOrder) -> Result<usize, ColdRefusal> {
         let at = self.seat_of.get(&order.cold).copied();
-        let at = at.filter(|at| self.seats[*at].cold == order.cold).ok_or(ColdRefusal::Unknown)?;
+        let at =
+            at.filter(|at| self.seats[*at].cold_key == order.cold).ok_or(ColdRefusal::Unknown)?;
         let seat = &self.seats[at];
         // Votes last a week, so the newest key may be named again.
         let is_repeated = order.role == Role::Board && seat.node_keys.last() == Some(&order.named);
-        if seat.number >= ORDERS_MAX {
+        if seat.last_order_number >= ORDERS_MAX {
             Err(ColdRefusal::TooMany)
-        } else if order.number != seat.number + 1 {
+        } else if order.number != seat.last_order_number + 1 {
             Err(ColdRefusal::Invalid)
         } else if self.seat_of.contains_key(&order.named) && !is_repeated {
             Err(ColdRefusal::Used)
@@ -95,7 +101,7 @@ impl ColdKeys {
         state: &SealedState,
         network: &Network,
     ) -> Option<Address> {
-        let addresses = |seat: &Seat| -> Vec<Address> {
+        let addresses = |seat: &MemberSeat| -> Vec<Address> {
             seat.node_keys.iter().map(|key| network.address_of(key)).collect()
         };
         let node_keys =
@@ -114,10 +120,14 @@ impl ColdKeys {
         self.seats.iter().filter_map(move |seat| {
             let mut node_keys = seat.node_keys.iter().rev();
             let (board, member) = node_keys.find_map(|key| Some((*key, registered(key)?)))?;
-            let is_open =
-                |last: &PublicKey| *last != board && is_fresh(seat.since, state.round, network);
-            let (key, wanted) = (seat.cold, seat.node_keys.last().copied().filter(is_open));
-            Some((ColdKey { key, number: seat.number, name: member.name, board, wanted }, member))
+            let is_open = |last: &PublicKey| {
+                *last != board && is_fresh(seat.node_key_since, state.round, network)
+            };
+            let (key, wanted) = (seat.cold_key, seat.node_keys.last().copied().filter(is_open));
+            Some((
+                ColdKey { key, number: seat.last_order_number, name: member.name, board, wanted },
+                member,
+            ))
         })
     }
 }

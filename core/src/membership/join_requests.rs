@@ -34,15 +34,15 @@ use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation,
 };
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::{Message, REVOCATIONS_MAX};
+use crate::types::message::{Message, REVOCATIONS_PER_MESSAGE_MAX};
 use crate::types::name::Name;
 use crate::types::network::Network;
 
-use endings::Endings;
+use endings::EndedJoinRequests;
 
 mod endings;
 
-pub(crate) use endings::Ending;
+pub(crate) use endings::JoinEndReason;
 
 /// The most requests that are kept.
 pub const REQUESTS_MAX: usize = 32;
@@ -56,8 +56,8 @@ pub struct JoinRequests {
     requests: BTreeMap<PublicKey, Invited>,
     /// The other voters who have declined each of these requests. They tell us again after a
     /// restart.
-    declines: BTreeMap<PublicKey, BTreeSet<PublicKey>>,
-    endings: Endings,
+    declining_voters: BTreeMap<PublicKey, BTreeSet<PublicKey>>,
+    endings: EndedJoinRequests,
 }
 
 /// A request, and the member who has invited its sender.
@@ -77,7 +77,11 @@ impl JoinRequests {
             .filter_map(|(_, value)| tables::parse::<Invited>(&value))
             .map(|invited| (invited.request.invitation, invited))
             .collect();
-        JoinRequests { requests, declines: BTreeMap::new(), endings: Endings::open(db) }
+        JoinRequests {
+            requests,
+            declining_voters: BTreeMap::new(),
+            endings: EndedJoinRequests::open(db),
+        }
     }
 
     /// All open requests.
@@ -87,7 +91,7 @@ impl JoinRequests {
 
     /// The request of an applicant that the members can still grant. It is open, or only our
     /// operator has declined it.
-    pub(crate) fn undecided(&self, applicant: &PublicKey) -> Option<&JoinRequest> {
+    pub(crate) fn undecided_request(&self, applicant: &PublicKey) -> Option<&JoinRequest> {
         let all = self.requests.values().filter(|it| it.request.applicant == *applicant);
         let undecided = all.filter(|it| self.is_undecided(it));
         undecided
@@ -96,7 +100,7 @@ impl JoinRequests {
     }
 
     /// How the last request of an applicant has ended, unless it was granted.
-    pub(crate) fn ending(&self, applicant: &PublicKey) -> Option<Ending> {
+    pub(crate) fn end_reason(&self, applicant: &PublicKey) -> Option<JoinEndReason> {
         self.endings.get(applicant)
     }
 
@@ -105,7 +109,7 @@ impl JoinRequests {
         for Invited { request, .. } in self.list() {
             ctx.out.send(peer.id, Message::Join(Box::new(*request)));
         }
-        let revoked: Vec<_> = self.revocations().take(REVOCATIONS_MAX).collect();
+        let revoked: Vec<_> = self.revocations().take(REVOCATIONS_PER_MESSAGE_MAX).collect();
         if !revoked.is_empty() {
             ctx.out.send(peer.id, Message::Revoked(revoked));
         }
@@ -168,7 +172,7 @@ impl JoinRequests {
         for invited in self.requests.values().copied().collect::<Vec<_>>() {
             let until: Timestamp = invited.request.voucher.until().plus(INVITATION_MS);
             if !is_member(&invited.inviter) || now >= until {
-                self.record_ending(&mut ctx.db, &invited, Ending::Expired);
+                self.record_ending(&mut ctx.db, &invited, JoinEndReason::Expired);
                 self.remove(&mut ctx.db, &invited.request.invitation);
             } else if !invited.is_admitted && is_member(&invited.request.applicant) {
                 self.store(&mut ctx.db, Invited { is_admitted: true, ..invited });
@@ -178,13 +182,14 @@ impl JoinRequests {
     }
 
     fn is_undecided(&self, invited: &Invited) -> bool {
-        !invited.is_admitted || self.ending(&invited.request.applicant) == Some(Ending::Declined)
+        !invited.is_admitted
+            || self.end_reason(&invited.request.applicant) == Some(JoinEndReason::Declined)
     }
 
     /// Records why a request ends, unless it is over already.
-    fn record_ending(&mut self, db: &mut Overlay, invited: &Invited, ending: Ending) {
+    fn record_ending(&mut self, db: &mut Overlay, invited: &Invited, ending: JoinEndReason) {
         let JoinRequest { invitation, applicant, voucher, .. } = invited.request;
-        if self.undecided(&applicant).is_some_and(|it| it.invitation == invitation) {
+        if self.undecided_request(&applicant).is_some_and(|it| it.invitation == invitation) {
             self.endings.add(db, applicant, ending, voucher.until());
         }
     }
@@ -214,7 +219,7 @@ impl JoinRequests {
 
     fn remove(&mut self, db: &mut Overlay, invitation: &PublicKey) {
         self.requests.remove(invitation);
-        self.declines.remove(invitation);
+        self.declining_voters.remove(invitation);
         db.delete(Table::JoinRequests, invitation.0.to_vec());
     }
 
@@ -243,7 +248,7 @@ impl JoinRequests {
     pub(crate) fn revoke(&mut self, db: &mut Overlay, revocation: Revocation, inviter: PublicKey) {
         let Revocation { invitation, voucher } = revocation;
         if let Some(held) = self.requests.get(&invitation).copied() {
-            self.record_ending(db, &held, Ending::Revoked { by: inviter });
+            self.record_ending(db, &held, JoinEndReason::Revoked { by: inviter });
         }
         let name = Name::parse("revoked").expect("it is a name");
         let signature = voucher.signature;
@@ -264,7 +269,7 @@ impl JoinRequests {
     /// Hides the request that was made with an invitation.
     pub(crate) fn decline(&mut self, db: &mut Overlay, invitation: &PublicKey) {
         if let Some(invited) = self.requests.get(invitation).copied() {
-            self.record_ending(db, &invited, Ending::Declined);
+            self.record_ending(db, &invited, JoinEndReason::Declined);
             self.store(db, Invited { is_admitted: true, ..invited });
         }
     }
@@ -277,14 +282,14 @@ impl JoinRequests {
     /// Records that another voter has declined the request that was made with an invitation.
     pub(crate) fn record_decline(&mut self, invitation: &PublicKey, voter: PublicKey) {
         if self.requests.get(invitation).is_some_and(|it| self.is_undecided(it)) {
-            self.declines.entry(*invitation).or_default().insert(voter);
+            self.declining_voters.entry(*invitation).or_default().insert(voter);
         }
     }
 
     /// Who has declined the request of an applicant. `own` is our key.
     pub(crate) fn decliners(&self, applicant: &PublicKey, own: &PublicKey) -> BTreeSet<PublicKey> {
-        let Some(request) = self.undecided(applicant) else { return BTreeSet::new() };
-        let others = self.declines.get(&request.invitation).into_iter().flatten();
+        let Some(request) = self.undecided_request(applicant) else { return BTreeSet::new() };
+        let others = self.declining_voters.get(&request.invitation).into_iter().flatten();
         others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect()
     }
 

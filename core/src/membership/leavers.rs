@@ -48,17 +48,17 @@ pub fn of_period(
     (from, to): (Round, Round),
     before: &Figures,
 ) -> Option<Period> {
-    let seals = Seals { db, network };
+    let seals = StoredSeals { db, network };
     let start = if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
     let mut end = seal_index_of(db, to)?;
     let mut after = seals.counters_at(end)?;
     let members = after.members.iter().map(|member| member.address).collect();
-    let (entries, figures) = (seals.entries(end, members)?, after.since(before));
+    let (entries, figures) = (seals.newest_registry_entries(end, members)?, after.since(before));
     let mut period = Period { entries, figures, leavers: Vec::new() };
     // Members join only when the registry changes. So the counters at those seals and at the start
     // name every member of the period.
     while end > start {
-        let begin = seals.registry_index(end - 1)?.max(start);
+        let begin = seals.registry_seal_index(end - 1)?.max(start);
         let earlier = seals.counters_at(begin)?;
         for member in
             earlier.members.iter().filter(|member| !continues_counters(&after, member, begin))
@@ -66,18 +66,18 @@ pub fn of_period(
             let gone = first_index(begin + 1, end, |index| {
                 Some(!continues_counters(&seals.counters_at(index)?, member, begin))
             })?;
-            period.leavers.push(seals.leaver(member.address, gone, before)?);
+            period.leavers.push(seals.final_figures_of_leaver(member.address, gone, before)?);
         }
-        period.leavers.extend(seals.reward_changes(end, &after, before)?);
+        period.leavers.extend(seals.reward_address_changes(end, &after, before)?);
         (end, after) = (begin, earlier);
     }
-    Some(period.split_figures())
+    Some(period.split_repeated_members())
 }
 
 impl Period {
     /// Gives each entry of a member that appears several times only the figures of its own part of
     /// the period.
-    fn split_figures(mut self) -> Period {
+    fn split_repeated_members(mut self) -> Period {
         self.leavers.sort_by_key(|leaver| leaver.until);
         // Counters go on when the reward address changes. So each part is what was added since the
         // part before.
@@ -101,18 +101,25 @@ fn continues_counters(reading: &Figures, member: &MemberFigures, earlier: u64) -
 }
 
 /// The stored seals, with genesis as number 0.
-struct Seals<'a> {
+struct StoredSeals<'a> {
     db: &'a dyn Reader,
     network: &'a Network,
 }
 
-impl Seals<'_> {
+impl StoredSeals<'_> {
     /// Works out the final figures of a member that has left. `gone` is the first seal without it.
-    fn leaver(&self, address: Address, gone: u64, before: &Figures) -> Option<Leaver> {
-        let entry = self.entries(gone - 1, BTreeSet::from([address]))?.remove(&address)?;
+    fn final_figures_of_leaver(
+        &self,
+        address: Address,
+        gone: u64,
+        before: &Figures,
+    ) -> Option<Leaver> {
+        let entry =
+            self.newest_registry_entries(gone - 1, BTreeSet::from([address]))?.remove(&address)?;
         let mut figures = *self.counters_at(gone - 1)?.since(before).of(&address)?;
-        let above = if gone == 1 { Height(0) } else { checkpoint(self.db, gone - 1)?.height };
-        let seal = checkpoint(self.db, gone)?;
+        let above =
+            if gone == 1 { Height(0) } else { last_round_seal_up_to(self.db, gone - 1)?.height };
+        let seal = last_round_seal_up_to(self.db, gone)?;
         let mut rounds = BTreeSet::new();
         // Only beats, the rounds in which every member must be heard, count for the figures.
         let beats =
@@ -138,24 +145,27 @@ impl Seals<'_> {
 
     /// The members to whom a seal has given another reward address, with their old entries. Anybody
     /// can register a node that was unregistered, and must not get what it has earned before.
-    fn reward_changes(
+    fn reward_address_changes(
         &self,
         index: u64,
         reading: &Figures,
         before: &Figures,
     ) -> Option<Vec<Leaver>> {
-        if self.registry_index(index)? != index {
+        if self.registry_seal_index(index)? != index {
             return Some(Vec::new());
         }
         let earlier = self.counters_at(index - 1)?;
         let staying =
             earlier.members.iter().filter(|it| continues_counters(reading, it, index - 1));
         let staying: BTreeSet<Address> = staying.map(|it| it.address).collect();
-        let (old, new) = (self.entries(index - 1, staying.clone())?, self.entries(index, staying)?);
+        let (old, new) = (
+            self.newest_registry_entries(index - 1, staying.clone())?,
+            self.newest_registry_entries(index, staying)?,
+        );
         let changed = old
             .into_values()
             .filter(|it| new.get(&it.address).is_some_and(|new| new.reward != it.reward));
-        let (done, until) = (reading.since(before), checkpoint(self.db, index)?.round);
+        let (done, until) = (reading.since(before), last_round_seal_up_to(self.db, index)?.round);
         changed
             .map(|entry| Some(Leaver { entry, figures: *done.of(&entry.address)?, until }))
             .collect()
@@ -164,7 +174,9 @@ impl Seals<'_> {
     /// The counters of all members at a seal.
     fn counters_at(&self, index: u64) -> Option<Figures> {
         if tables::round_seal_up_to(self.db, index) > 0 {
-            return Some(tables::figures_from(self.db, checkpoint(self.db, index)?.round)?.1);
+            return Some(
+                tables::figures_from(self.db, last_round_seal_up_to(self.db, index)?.round)?.1,
+            );
         }
         let founders = genesis_state(self.network).registry.into_iter();
         let zero = |hn: Registered| MemberFigures::new(hn.address, self.network.first_round);
@@ -172,19 +184,19 @@ impl Seals<'_> {
     }
 
     /// The index of the seal that brought the registry which is in force at a seal.
-    fn registry_index(&self, index: u64) -> Option<u64> {
+    fn registry_seal_index(&self, index: u64) -> Option<u64> {
         if index == 0 { Some(0) } else { Some(tables::seal(self.db, index)?.registry_at) }
     }
 
     /// The newest entries of these members, up to a seal.
-    fn entries(
+    fn newest_registry_entries(
         &self,
         mut index: u64,
         mut wanted: BTreeSet<Address>,
     ) -> Option<BTreeMap<Address, Registered>> {
         let mut found = BTreeMap::new();
         loop {
-            let at = self.registry_index(index)?;
+            let at = self.registry_seal_index(index)?;
             let registry = match at {
                 0 => genesis_state(self.network).registry,
                 _ => tables::registry_at(self.db, at)?.1,
@@ -201,7 +213,7 @@ impl Seals<'_> {
 
 /// The index of the first round seal of this round or a later one. `None` if that may be pruned.
 fn seal_index_of(db: &dyn Reader, round: Round) -> Option<u64> {
-    let from = |index: u64| tables::seal_from(db, index).map(|stored| *stored.checkpoint());
+    let from = |index: u64| tables::first_seal_from(db, index).map(|stored| *stored.checkpoint());
     let last = tables::last_seal(db).ok()??.checkpoint().index;
     let first = first_index(1, last, |index| Some(from(index)?.round >= round))?;
     let found = from(first).filter(|it| it.index == first || it.round == round)?;
@@ -222,7 +234,7 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
 }
 
 /// The last round seal up to an index. Quick seals change no figures.
-fn checkpoint(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+fn last_round_seal_up_to(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
     tables::seal(db, tables::round_seal_up_to(db, index)).map(|stored| *stored.checkpoint())
 }
 
@@ -241,7 +253,7 @@ pub fn of_pruned_period(
     let (mut period, mut last) = (Period::default(), (start, Figures::default()));
     if is_first {
         period.entries.extend(by_address(genesis_state(network).registry));
-        last.1 = Seals { db, network }.counters_at(0)?;
+        last.1 = StoredSeals { db, network }.counters_at(0)?;
     }
     for (round, seal) in stops {
         let (until, earlier) = last;
@@ -250,7 +262,7 @@ pub fn of_pruned_period(
         }
         let reading = tables::figures_from(db, round)?.1;
         let registry = match seal {
-            Some(index) => pruned::registry_after(db, network, index)?.1,
+            Some(index) => pruned::seal_and_registry(db, network, index)?.1,
             None => pruned::registry_of_day(db, round)?,
         };
         let entries: BTreeMap<_, _> = by_address(registry).collect();
@@ -275,7 +287,7 @@ pub fn of_pruned_period(
         period.entries.retain(|address, _| reading.of(address).is_some());
         (period.figures, last) = (done, (round, reading));
     }
-    Some(period.split_figures())
+    Some(period.split_repeated_members())
 }
 
 /// The rounds whose counters are compared, with the seal's index if it is still stored: one per day
@@ -287,7 +299,7 @@ fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Op
     let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
     while let Some((index, stored)) = next.and_then(|it| Some((it, tables::seal(db, it)?))) {
         let first = stored.registry_at.max(lowest);
-        let stop = |index: u64| Some((checkpoint(db, index)?.round, Some(index)));
+        let stop = |index: u64| Some((last_round_seal_up_to(db, index)?.round, Some(index)));
         stops.extend([first, index].into_iter().filter_map(stop));
         next = (first > lowest).then(|| first - 1);
     }

@@ -35,14 +35,14 @@ use crate::types::checkpoint::Registered;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
-use crate::types::network::{LEDGER_SPAN_MAX, Network, Source};
+use crate::types::network::{LEDGER_DEPTH_PLUS_STEP_MAX, Network, Source};
 use crate::types::pow::{AddressForms, PowAddress, PowBlock};
 
 pub use crate::types::pow::PowBlockRef;
 
-/// How many blocks can be taken back. The cut-off lies up to `LEDGER_SPAN_MAX` blocks below the
-/// last one in time; there is as much room again for the blocks after that one.
-const JOURNAL_MAX: usize = 2 * LEDGER_SPAN_MAX;
+/// How many blocks can be taken back. The cut-off lies up to `LEDGER_DEPTH_PLUS_STEP_MAX` blocks
+/// below the last one in time; there is as much room again for the blocks after that one.
+const UNDO_JOURNAL_BLOCKS_MAX: usize = 2 * LEDGER_DEPTH_PLUS_STEP_MAX;
 /// The longest summary, in bytes: enough for over a million addresses.
 pub const SUMMARY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
@@ -84,22 +84,22 @@ pub struct LedgerFollower {
     registry: Registry,
     /// The newest block below the journal. `None` while the journal reaches down to the start of
     /// the ledger.
-    base: Option<PowBlockRef>,
-    /// The newest blocks in ascending height, at most [`JOURNAL_MAX`].
+    block_below_journal: Option<PowBlockRef>,
+    /// The newest blocks in ascending height, at most [`UNDO_JOURNAL_BLOCKS_MAX`].
     journal: VecDeque<JournalEntry>,
     /// The height of a block with an unreadable amount, and a description of the damage. No block
     /// from there on is applied.
-    damage: Option<(u64, String)>,
+    damaged_block: Option<(u64, String)>,
     /// Why the ledger cannot be read at present.
     fault: Option<LedgerFault>,
     /// Whether we have caught up with the ledger since the start or the last rollback. Before that
     /// no round is answered.
-    is_current: bool,
+    is_caught_up: bool,
     /// Grows whenever an answer may have changed, so that callers can keep an answer as long as it
     /// stays the same.
     revision: u64,
-    /// Blocks taken back that `take_undone` has not reported yet.
-    undone: u32,
+    /// Blocks taken back that `take_undone_block_count` has not reported yet.
+    unreported_undone_blocks: u32,
 }
 
 impl LedgerFollower {
@@ -108,13 +108,13 @@ impl LedgerFollower {
         LedgerFollower {
             registry: Registry::of(&network),
             network,
-            base: None,
+            block_below_journal: None,
             journal: VecDeque::new(),
-            damage: None,
+            damaged_block: None,
             fault: None,
-            is_current: false,
+            is_caught_up: false,
             revision: 0,
-            undone: 0,
+            unreported_undone_blocks: 0,
         }
     }
 
@@ -135,15 +135,15 @@ impl LedgerFollower {
         }
         let Summary { block, balances, registered, .. } = summary;
         let Some(registry) = Registry::restore(scope, balances, registered) else { return };
-        self.registry = registry.with_texts(forms, &texts);
-        self.base = Some(block);
+        self.registry = registry.with_address_texts(forms, &texts);
+        self.block_below_journal = Some(block);
         self.revision += 1;
     }
 
     /// The summary to save for the next start. `None` while the journal reaches down to the start
     /// of the ledger.
     pub fn summary(&self) -> Option<Vec<u8>> {
-        let block = self.base?;
+        let block = self.block_below_journal?;
         let mut registry = self.registry.clone();
         self.journal.iter().rev().for_each(|entry| registry.undo(&entry.undo));
         let summary = Summary {
@@ -154,13 +154,15 @@ impl LedgerFollower {
         };
         Some(match self.network.address_forms() {
             AddressForms::Hex => codec::encode(&summary),
-            AddressForms::All => codec::encode(&(summary, registry.texts().collect::<Vec<_>>())),
+            AddressForms::All => {
+                codec::encode(&(summary, registry.address_texts().collect::<Vec<_>>()))
+            }
         })
     }
 
     /// The newest block that was applied. The ledger's reader continues after it.
     pub fn tip(&self) -> Option<PowBlockRef> {
-        self.journal.back().map(|entry| entry.block).or(self.base)
+        self.journal.back().map(|entry| entry.block).or(self.block_below_journal)
     }
 
     /// Handles news from the ledger's reader, and returns the effects of the new blocks. News that
@@ -173,8 +175,8 @@ impl LedgerFollower {
                 }
                 self.revision += u64::from(self.fault.take().is_some());
                 let applied = self.apply_blocks(blocks);
-                if *end && !self.is_current {
-                    self.is_current = true;
+                if *end && !self.is_caught_up {
+                    self.is_caught_up = true;
                     self.revision += 1;
                 }
                 return applied;
@@ -200,36 +202,36 @@ impl LedgerFollower {
         let mut all = Vec::new();
         // A damaged block was not applied, so the reader sends it again each time. If it is not
         // among these, it was replaced.
-        let before = self.damage.take();
+        let before = self.damaged_block.take();
         for block in blocks {
             if self.tip().is_some_and(|tip| tip.height >= block.height) {
                 break;
             }
             if let Some(what) = &block.damage {
-                self.damage = Some((block.height, what.clone()));
+                self.damaged_block = Some((block.height, what.clone()));
                 break;
             }
             self.revision += 1;
             let (undo, applied) = self.registry.apply(block);
             let (block, mined_at) = (block.block_ref(), block.mined_at);
             self.journal.push_back(JournalEntry { block, mined_at, undo });
-            if self.journal.len() > JOURNAL_MAX {
-                self.base = self.journal.pop_front().map(|entry| entry.block);
+            if self.journal.len() > UNDO_JOURNAL_BLOCKS_MAX {
+                self.block_below_journal = self.journal.pop_front().map(|entry| entry.block);
             }
             all.push(applied);
         }
-        self.revision += u64::from(self.damage != before);
+        self.revision += u64::from(self.damaged_block != before);
         all
     }
 
     fn roll_back_tip(&mut self) {
-        self.damage = None;
+        self.damaged_block = None;
         match self.journal.pop_back() {
             Some(entry) => self.registry.undo(&entry.undo),
             None => self.reset(),
         }
-        self.is_current = false;
-        self.undone += 1;
+        self.is_caught_up = false;
+        self.unreported_undone_blocks += 1;
         self.revision += 1;
     }
 
@@ -250,14 +252,14 @@ impl LedgerFollower {
     /// The cut-off height of a round: the last block whose registrations count. `None` as long as
     /// our ledger cannot tell.
     pub(crate) fn cutoff_height(&self, round: Round) -> Option<u64> {
-        if self.network.source != Source::Ledger || self.fault.is_some() || !self.is_current {
+        if self.network.source != Source::Ledger || self.fault.is_some() || !self.is_caught_up {
             return None;
         }
         let mut cutoff = RegistryCutoff::new(&self.network, round);
         self.journal.iter().for_each(|entry| cutoff.observe(entry.block.height, entry.mined_at));
         let height = cutoff.height(&self.network.ledger);
         // The registry cannot be taken back to a height below the journal.
-        (cutoff.is_settled() && self.base.is_none_or(|base| base.height <= height))
+        (cutoff.is_settled() && self.block_below_journal.is_none_or(|base| base.height <= height))
             .then_some(height)
     }
 
@@ -293,11 +295,11 @@ impl LedgerFollower {
 
     /// How many blocks a rollback has taken back. Reported once, when the ledger is caught up with
     /// again.
-    pub(crate) fn take_undone(&mut self) -> Option<u32> {
-        if !self.is_current {
+    pub(crate) fn take_undone_block_count(&mut self) -> Option<u32> {
+        if !self.is_caught_up {
             return None;
         }
-        Some(std::mem::take(&mut self.undone)).filter(|undone| *undone > 0)
+        Some(std::mem::take(&mut self.unreported_undone_blocks)).filter(|undone| *undone > 0)
     }
 
     /// Why the ledger cannot be read at present.
@@ -308,12 +310,12 @@ impl LedgerFollower {
     /// The height of a block with an unreadable amount, and a description of the damage. Nothing is
     /// known from this block on.
     pub fn damage(&self) -> Option<(u64, &str)> {
-        self.damage.as_ref().map(|(height, what)| (*height, what.as_str()))
+        self.damaged_block.as_ref().map(|(height, what)| (*height, what.as_str()))
     }
 
     /// Whether we have caught up with the ledger.
     pub fn is_current(&self) -> bool {
-        self.is_current
+        self.is_caught_up
     }
 
     /// How far the ledger is followed, and for which round its registry is known: the next one, if
@@ -328,17 +330,17 @@ impl LedgerFollower {
             return None;
         }
         let tip = self.tip();
-        let state = match (&self.fault, &self.damage) {
+        let state = match (&self.fault, &self.damaged_block) {
             (Some(_), _) => LedgerState::Fault,
             (None, Some(_)) => LedgerState::Damaged,
-            (None, None) if self.is_current => LedgerState::Following,
+            (None, None) if self.is_caught_up => LedgerState::Following,
             (None, None) if tip.is_some() => LedgerState::Reading,
             (None, None) => LedgerState::None,
         };
         let damage = |(height, what): &(u64, String)| {
             LedgerFault::Damaged(format!("from block {height} on: {what}"))
         };
-        let wrong = self.fault.clone().or(self.damage.as_ref().map(damage));
+        let wrong = self.fault.clone().or(self.damaged_block.as_ref().map(damage));
         let known = |round: Round| self.cutoff_height(round).map(|height| (round, height));
         let known = round.and_then(|round| known(round.next()).or_else(|| known(round)));
         Some(LedgerStatus {

@@ -9,11 +9,11 @@ use crate::types::name::Name;
 use crate::types::network::{Founder, Network};
 
 /// The most registries that one lookup reads. That of a large network takes 400 KiB.
-const REGISTRIES_MAX: usize = 64;
+const REGISTRIES_PER_LOOKUP_MAX: usize = 64;
 
 /// What a member was called at a seal.
 pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address) -> Option<Name> {
-    match pruned::registry_after(db, network, index) {
+    match pruned::seal_and_registry(db, network, index) {
         Some((_, registry)) => registry.iter().find(|hn| hn.address == *member)?.name,
         None => founder(network, member)?.name,
     }
@@ -21,7 +21,8 @@ pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address)
 
 /// Whether an address was registered at any time up to a seal.
 pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: &Address) -> bool {
-    let kept = pruned::rows::<Vec<Registered>>(db, RowKind::Registry, &[]).take(REGISTRIES_MAX);
+    let kept =
+        pruned::rows::<Vec<Registered>>(db, RowKind::Registry, &[]).take(REGISTRIES_PER_LOOKUP_MAX);
     founder(network, member).is_some()
         || was_registered(db, 0, last, member)
         || kept.flat_map(|(_, registry)| registry).any(|hn| hn.address == *member)
@@ -31,7 +32,8 @@ pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: 
 pub(crate) fn was_registered(db: &dyn Reader, after: u64, last: u64, member: &Address) -> bool {
     let earlier = |(at, _): &(u64, _)| tables::registry_at(db, at.checked_sub(1)?);
     let registries = std::iter::successors(tables::registry_at(db, last), earlier);
-    let mut registries = registries.take(REGISTRIES_MAX).take_while(|(at, _)| *at > after);
+    let mut registries =
+        registries.take(REGISTRIES_PER_LOOKUP_MAX).take_while(|(at, _)| *at > after);
     registries.any(|(_, registry)| registry.iter().any(|hn| hn.address == *member))
 }
 

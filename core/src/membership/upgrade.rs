@@ -11,43 +11,53 @@ use crate::rules::sealed::SealedState;
 use crate::types::clock::Round;
 use crate::types::decision::Decision;
 use crate::types::network::{
-    Network, PACE_MS, PRIVATE, Parameter, Profile, SWITCH, Setting, Source,
+    Network, PACE_MS, PRIVATE, Parameter, Profile, SWITCH_PARAMETER_ID, Setting, Source,
 };
 
 /// The key suffix of the row with the operator's vote on the switch. That on rules 2 has none.
-const SWITCH_ROW: &[u8] = b"switch";
+const SWITCH_VOTE_KEY_SUFFIX: &[u8] = b"switch";
 
 /// Whether our operator wants rules 2, and the switch.
 #[derive(Default)]
-pub(crate) struct Upgrade {
+pub(crate) struct UpgradeVotes {
     /// The round in which the operator's vote for rules 2 expires. Without a vote the network file
     /// decides.
-    until: Option<Round>,
+    rules_2_vote_expiry: Option<Round>,
     /// The round in which the operator's vote for the switch expires. `Round(0)` is a no, which
     /// also stops our automatic vote.
-    switch_until: Option<Round>,
+    switch_vote_expiry: Option<Round>,
     /// Whether this process has run since the first seals of a network that was founded with a
     /// profile.
-    pub has_seen_founding: bool,
+    pub has_run_since_founding: bool,
     /// Whether this process has been connected with a node that does not know the switch.
     pub has_met_old_node: bool,
     /// The round in which we have last looked at the members' versions, and whether they were ready
     /// for the switch.
-    pub readiness: Option<(Round, bool)>,
+    pub last_readiness_check: Option<(Round, bool)>,
 }
 
-impl Upgrade {
+impl UpgradeVotes {
     /// Reads the operator's votes from the database.
-    pub(crate) fn open(db: &dyn Reader) -> Upgrade {
+    pub(crate) fn open(db: &dyn Reader) -> UpgradeVotes {
         let read = |row| tables::parse(&db.get(Table::OwnRecords, &RowKind::Upgrade.key(row))?);
-        Upgrade { until: read(&[]), switch_until: read(SWITCH_ROW), ..Upgrade::default() }
+        UpgradeVotes {
+            rules_2_vote_expiry: read(&[]),
+            switch_vote_expiry: read(SWITCH_VOTE_KEY_SUFFIX),
+            ..UpgradeVotes::default()
+        }
     }
 
     /// Stores the operator's vote for or against rules 2.
-    pub(crate) fn vote(&mut self, db: &mut Overlay, is_for: bool, round: Round, network: &Network) {
+    pub(crate) fn vote_on_rules_2(
+        &mut self,
+        db: &mut Overlay,
+        is_for: bool,
+        round: Round,
+        network: &Network,
+    ) {
         let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
         db.put(Table::OwnRecords, RowKind::Upgrade.key(&[]), &until);
-        self.until = Some(until);
+        self.rules_2_vote_expiry = Some(until);
     }
 
     /// Stores the operator's vote for or against the switch.
@@ -59,42 +69,43 @@ impl Upgrade {
         network: &Network,
     ) {
         let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
-        db.put(Table::OwnRecords, RowKind::Upgrade.key(SWITCH_ROW), &until);
-        self.switch_until = Some(until);
+        db.put(Table::OwnRecords, RowKind::Upgrade.key(SWITCH_VOTE_KEY_SUFFIX), &until);
+        self.switch_vote_expiry = Some(until);
     }
 
     /// Our vote for the switch, if it is open and we are for it.
     pub(crate) fn switch_vote(&self, state: &SealedState, round: Round) -> Option<Decision> {
-        let is_for = match self.switch_until {
+        let is_for = match self.switch_vote_expiry {
             Some(Round(0)) => false,
             Some(until) if round < until => true,
-            Some(_) | None => self.readiness.is_some_and(|(_, are_ready)| are_ready),
+            Some(_) | None => self.last_readiness_check.is_some_and(|(_, are_ready)| are_ready),
         };
-        let is_open = state.has_rules_2() && state.switch_height().is_none();
-        (is_for && is_open).then_some(Decision::Set(Setting { parameter: SWITCH, value: 1 }))
+        let is_open = state.has_rules_2() && state.rule_switch_height().is_none();
+        (is_for && is_open)
+            .then_some(Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, value: 1 }))
     }
 
     /// Whether the operator has never voted on rules 2.
-    pub(crate) fn is_undecided(&self) -> bool {
-        self.until.is_none()
+    pub(crate) fn has_no_operator_vote(&self) -> bool {
+        self.rules_2_vote_expiry.is_none()
     }
 
     /// The settings of the wanted profile that we still vote for. Empty once the pace is decided:
     /// from then on members change single values.
-    pub(crate) fn decisions(
+    pub(crate) fn decisions_to_vote_for(
         &self,
         state: &SealedState,
         round: Round,
         network: &Network,
     ) -> Vec<Decision> {
-        let Some(profile) = self.profile(state, round, network) else { return Vec::new() };
+        let Some(profile) = self.wanted_profile(state, round, network) else { return Vec::new() };
         let is_open = |it: &Setting| match Parameter::of(it.parameter) {
             Some(known) => u64::from(state.parameters.value(known)) < it.value,
-            None => state.later_parameter(it.parameter).is_none(),
+            None => state.extension_parameter(it.parameter).is_none(),
         };
         let settings = match state.has_rules_2() {
-            true => profile.settings(),
-            false => vec![profile.beat_setting(&network.clock)],
+            true => profile.settings_to_vote_for(),
+            false => vec![profile.beat_rounds_setting(&network.clock)],
         };
         settings.into_iter().filter(is_open).map(Decision::Set).collect()
     }
@@ -106,20 +117,26 @@ impl Upgrade {
         round: Round,
         network: &Network,
     ) -> bool {
-        let settings = self.profile(state, round, network).map(Profile::settings);
-        state.later_parameter(PRIVATE).is_none()
+        let settings =
+            self.wanted_profile(state, round, network).map(Profile::settings_to_vote_for);
+        state.extension_parameter(PRIVATE).is_none()
             && settings.iter().flatten().any(|it| it.parameter == PRIVATE)
     }
 
-    fn profile(&self, state: &SealedState, round: Round, network: &Network) -> Option<Profile> {
+    fn wanted_profile(
+        &self,
+        state: &SealedState,
+        round: Round,
+        network: &Network,
+    ) -> Option<Profile> {
         let usual = match network.source {
             Source::Members => Profile::Friends,
             Source::Ledger => Profile::Ledger,
         };
-        let profile = match self.until {
+        let profile = match self.rules_2_vote_expiry {
             Some(until) => (round < until).then(|| network.profile.unwrap_or(usual)),
             None => network.profile,
         };
-        profile.filter(|_| state.later_parameter(PACE_MS).is_none())
+        profile.filter(|_| state.extension_parameter(PACE_MS).is_none())
     }
 }

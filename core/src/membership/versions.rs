@@ -10,12 +10,12 @@ use crate::types::tx::{Body, Tx};
 
 /// The version of each member, and since when we know of it.
 #[derive(Default)]
-pub(crate) struct Versions(BTreeMap<PublicKey, (u32, Monotonic)>);
+pub(crate) struct MemberVersions(BTreeMap<PublicKey, (u32, Monotonic)>);
 
-impl Versions {
+impl MemberVersions {
     /// Reads the versions from the heartbeats in recent blocks, when the node starts.
-    pub(crate) fn from_blocks(recent: &[BlockBody], now: Monotonic) -> Versions {
-        let mut versions = Versions::default();
+    pub(crate) fn from_blocks(recent: &[BlockBody], now: Monotonic) -> MemberVersions {
+        let mut versions = MemberVersions::default();
         recent.iter().for_each(|body| versions.on_block_applied(now, &body.messages));
         versions
     }
@@ -33,7 +33,7 @@ impl Versions {
     }
 
     /// Since when a member runs this version or a later one.
-    pub(crate) fn since(&self, member: &PublicKey, least: u32) -> Option<Monotonic> {
+    pub(crate) fn runs_version_since(&self, member: &PublicKey, least: u32) -> Option<Monotonic> {
         self.0.get(member).filter(|(version, _)| *version >= least).map(|(_, since)| *since)
     }
 }

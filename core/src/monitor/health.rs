@@ -43,17 +43,17 @@ mod tests;
 const STARTUP_GRACE_MS: u64 = 30_000;
 /// A seal comes at the end of its round, so the newest one is at most one round old. From this age
 /// on, in rounds, a whole round or more should have been sealed and was not.
-const SEAL_AGE_MAX: u64 = 3;
+const SEAL_OVERDUE_ROUNDS: u64 = 3;
 /// Peers may have a different tip for this many slots before we report it. Blocks take time to
 /// spread, and a fork usually ends with the next block.
 const TIPS_DIFFER_SLOTS_MAX: u64 = 2;
 /// A syncing node counts as stuck when no block has arrived for this long, or for a round if that
 /// is longer.
-const STUCK_MS: u64 = 60_000;
+const SYNC_STUCK_MS: u64 = 60_000;
 /// A voter should have cast its first vote within this many rounds of its start.
-const FIRST_VOTE_ROUNDS: u64 = 4;
+const FIRST_VOTE_GRACE_ROUNDS: u64 = 4;
 /// The owner is warned this long before the disk is expected to be full.
-const DISK_WARNING_MS: u64 = 30 * DAY_MS;
+const DISK_FULL_WARNING_LEAD_MS: u64 = 30 * DAY_MS;
 
 /// The health of a node, ordered from good to bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -135,10 +135,10 @@ pub fn judge(status: &Status) -> Verdict {
     reasons.extend(clock.or_else(|| check_late_clock(status)));
     reasons.extend(check_peers(status));
     reasons.extend(check_version(status));
-    if is_outdated(status) {
+    if is_software_outdated(status) {
         // The node cannot judge blocks any more, so it knows nothing of the network. To wait for
         // blocks does not help.
-    } else if standing::is_shut_out(status) {
+    } else if standing::is_dropped_and_refused(status) {
         // The node gets no blocks, and `lost_membership` below says why.
     } else if is_fetching(status) {
         // An old tip and an old seal say nothing about the network while newer ones are being
@@ -146,15 +146,16 @@ pub fn judge(status: &Status) -> Verdict {
         // not hide that sealing has stopped.
         reasons.push(sync_reason(status));
         if !is_clock_wrong && grows_without_seals(status) {
-            reasons.extend(check_progress(status));
+            reasons.extend(check_seal_progress(status));
         }
     } else if !is_clock_wrong {
         // With a wrong clock these checks would blame others for being late or silent.
         reasons.extend(check_shared_tip(status));
-        let ahead = check_sealed_ahead(status).or_else(|| check_prepared_ahead(status));
+        let ahead =
+            check_future_round_sealed(status).or_else(|| check_future_round_prepared(status));
         reasons.extend(
             ahead
-                .or_else(|| check_progress(status))
+                .or_else(|| check_seal_progress(status))
                 .or_else(|| check_voters_online(status))
                 .or_else(|| check_first_vote(status)),
         );
@@ -167,7 +168,7 @@ pub fn judge(status: &Status) -> Verdict {
         }
     }
     // While blocks are fetched, the newest seal here may be older than a later admission.
-    let is_known = !is_fetching(status) || standing::is_shut_out(status);
+    let is_known = !is_fetching(status) || standing::is_dropped_and_refused(status);
     reasons.extend(standing::lost_membership(status).filter(|_| is_known));
     Verdict::new(reasons)
 }
@@ -177,7 +178,7 @@ pub fn why_unsigned(status: &Status) -> Option<String> {
     if !status.masternode {
         return None;
     }
-    let outdated = || check_version(status).filter(|_| is_outdated(status));
+    let outdated = || check_version(status).filter(|_| is_software_outdated(status));
     let reason = check_halt(status)
         .or_else(|| check_sign_state(status))
         .or_else(outdated)
@@ -186,7 +187,7 @@ pub fn why_unsigned(status: &Status) -> Option<String> {
 }
 
 /// The codes of reasons that keep seals from coming, or from reaching this node.
-const NO_SEAL_CODES: [&str; 8] = [
+const NO_SEAL_REASON_CODES: [&str; 8] = [
     "votes_missing",
     "no_seal",
     "no_blocks",
@@ -199,8 +200,9 @@ const NO_SEAL_CODES: [&str; 8] = [
 
 /// Why no seal can be expected at present, if that is so.
 pub fn why_no_seal(verdict: &Verdict) -> Option<&str> {
-    let reason =
-        NO_SEAL_CODES.iter().find_map(|code| verdict.reasons.iter().find(|it| it.code == *code));
+    let reason = NO_SEAL_REASON_CODES
+        .iter()
+        .find_map(|code| verdict.reasons.iter().find(|it| it.code == *code));
     reason.map(|reason| reason.text.as_str())
 }
 
@@ -230,8 +232,8 @@ fn is_fetching(status: &Status) -> bool {
 
 /// Whether our newest block is recent, and our newest seal is several rounds older than that block.
 fn grows_without_seals(status: &Status) -> bool {
-    let ages = tip_age(status).zip(seal_age(status));
-    ages.is_some_and(|(tip, seal)| tip < SEAL_AGE_MAX && seal >= tip + SEAL_AGE_MAX)
+    let ages = tip_age_rounds(status).zip(seal_age(status));
+    ages.is_some_and(|(tip, seal)| tip < SEAL_OVERDUE_ROUNDS && seal >= tip + SEAL_OVERDUE_ROUNDS)
 }
 
 fn check_halt(status: &Status) -> Option<Reason> {
@@ -244,7 +246,7 @@ fn check_halt(status: &Status) -> Option<Reason> {
 }
 
 /// Whether the present round has a parameter that this version does not know.
-fn is_outdated(status: &Status) -> bool {
+fn is_software_outdated(status: &Status) -> bool {
     let since = status.update.and_then(|update| update.since);
     since.is_some_and(|since| since <= status.time)
 }
@@ -257,7 +259,7 @@ fn check_version(status: &Status) -> Option<Reason> {
         let text = "members vote on a parameter that this version does not know: update hypernode before they have decided";
         return Some(Reason::new("update_needed", Health::Healthy, text));
     };
-    let when = match is_outdated(status) {
+    let when = match is_software_outdated(status) {
         true => "the node signs nothing and follows no blocks".to_owned(),
         false => {
             let left = words(since.since(status.time));
@@ -298,7 +300,7 @@ fn check_sign_state(status: &Status) -> Option<Reason> {
 
 fn check_clock(status: &Status) -> Option<Reason> {
     let why = status.clock.distrust?;
-    if let Some(behind_ms) = behind_ms(status, why) {
+    if let Some(behind_ms) = clock_behind_ms(status, why) {
         let behind = words(behind_ms);
         let text = format!("nothing is signed: the clock is {behind} behind its peers; set it");
         return Some(Reason::new("clock", Health::Degraded, text));
@@ -324,7 +326,7 @@ fn check_clock(status: &Status) -> Option<Reason> {
 }
 
 /// How far the clock is behind its peers, where that explains why it is not trusted.
-fn behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
+fn clock_behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
     let is_explained = match why {
         ClockDistrust::BeforeOrigin | ClockDistrust::BeforeBuild => true,
         ClockDistrust::BeforeLastSignature => status.masternode,
@@ -388,7 +390,7 @@ fn sync_reason(status: &Status) -> Reason {
     let target = status.sync.target.map_or(String::new(), |target| format!(" of {target}"));
     let at = format!("at height {height}{target}");
     let minutes = status.sync.still_ms / 60_000;
-    if status.sync.still_ms >= STUCK_MS.max(status.round_ms) {
+    if status.sync.still_ms >= SYNC_STUCK_MS.max(status.round_ms) {
         let text = format!(
             "blocks that others have do not arrive: {at} for {minutes} min; restart the node if this lasts, and compare \
              `hypernode heights` with other operators"
@@ -415,7 +417,7 @@ fn check_shared_tip(status: &Status) -> Option<Reason> {
 
 /// Reports a sealed round that is still in the future by our clock. Every new block must be of a
 /// later round, so nobody forges until then. The seal looks recent, so no other check notices.
-fn check_sealed_ahead(status: &Status) -> Option<Reason> {
+fn check_future_round_sealed(status: &Status) -> Option<Reason> {
     let (now, sealed) = (status.round?, status.seal.round);
     let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
     let wait = words(rounds.saturating_mul(status.round_ms));
@@ -430,7 +432,7 @@ fn check_sealed_ahead(status: &Status) -> Option<Reason> {
 /// Whether the voters have prepared a round that is not over by the clock, and were interrupted
 /// before they sealed it. They must propose its checkpoint again and again, and cannot accept that
 /// checkpoint before the round is over (§3).
-fn check_prepared_ahead(status: &Status) -> Option<Reason> {
+fn check_future_round_prepared(status: &Status) -> Option<Reason> {
     let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
     let rounds = prepared.0.checked_sub(now.0)?;
     // The present round is prepared in its seal slot as a matter of course, and a moment before
@@ -450,7 +452,7 @@ fn check_prepared_ahead(status: &Status) -> Option<Reason> {
 
 /// Reports that rounds are not being sealed. A node whose network stands still is degraded even if
 /// it does everything right itself.
-fn check_progress(status: &Status) -> Option<Reason> {
+fn check_seal_progress(status: &Status) -> Option<Reason> {
     let seal = &status.seal;
     let age = seal_age(status)?;
     // Votes go to masternodes only, so an observer cannot say who is missing.
@@ -468,15 +470,15 @@ fn check_progress(status: &Status) -> Option<Reason> {
     // Before the first seal the age counts from the beginning of the network, whenever its nodes
     // were started.
     let watched = status.uptime_ms / status.round_ms.max(1);
-    if seal.index == 0 && watched < SEAL_AGE_MAX {
+    if seal.index == 0 && watched < SEAL_OVERDUE_ROUNDS {
         let text = "no round is sealed yet: the network begins, or this node has not heard of its seals; wait for a round";
         return Some(Reason::new("first_seal", Health::Starting, text));
     }
-    if age < SEAL_AGE_MAX {
+    if age < SEAL_OVERDUE_ROUNDS {
         return None;
     }
-    let tip_age = tip_age(status).unwrap_or(age);
-    if tip_age >= SEAL_AGE_MAX {
+    let tip_age = tip_age_rounds(status).unwrap_or(age);
+    if tip_age >= SEAL_OVERDUE_ROUNDS {
         let text = format!(
             "no block for {tip_age} rounds: the network stands still, or this node is cut off from it; ask other operators, \
              and look at `hypernode peers`"
@@ -523,7 +525,7 @@ pub fn seal_age(status: &Status) -> Option<u64> {
 
 /// While the network has nothing to do: the milliseconds from the start of this slot to the next
 /// beat.
-pub fn idle_ms(status: &Status) -> Option<u64> {
+pub fn idle_ms_until_next_beat(status: &Status) -> Option<u64> {
     let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
     let (round, slot) = status.round.zip(status.slot)?;
     let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
@@ -536,7 +538,7 @@ pub fn idle_ms(status: &Status) -> Option<u64> {
 }
 
 /// Rounds since our newest block, not counting idle ones. `None` before the first block.
-fn tip_age(status: &Status) -> Option<u64> {
+fn tip_age_rounds(status: &Status) -> Option<u64> {
     let last = status.tip.round?;
     Some(status.round?.0.saturating_sub(last.0).saturating_sub(idle_rounds_after(status, last)))
 }
@@ -563,7 +565,7 @@ fn check_voters_online(status: &Status) -> Option<Reason> {
 fn check_first_vote(status: &Status) -> Option<Reason> {
     status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
     Some(match status.uptime_ms / status.round_ms.max(1) {
-        0..=FIRST_VOTE_ROUNDS => {
+        0..=FIRST_VOTE_GRACE_ROUNDS => {
             let text =
                 "this node has not voted on a seal since its start; it does within two rounds";
             Reason::new("first_vote", Health::Starting, text)
@@ -681,7 +683,7 @@ fn storage_reasons(status: &Status) -> Vec<Reason> {
         let text = format!("pruning waits until {member} is updated, whose program needs the old blocks; it goes on if room gets short");
         hint("pruning_waits", text)
     });
-    [check_jump(kept), disk_space_hint(status, kept), records, blocks, waits]
+    [check_failed_jump_to_seal(kept), disk_space_hint(status, kept), records, blocks, waits]
         .into_iter()
         .flatten()
         .collect()
@@ -689,7 +691,7 @@ fn storage_reasons(status: &Status) -> Vec<Reason> {
 
 /// Reports why the node cannot jump to a peer's newest seal. Any peer can start a jump, so only a
 /// proven conflict between seals makes the node degraded.
-fn check_jump(kept: &KeptStatus) -> Option<Reason> {
+fn check_failed_jump_to_seal(kept: &KeptStatus) -> Option<Reason> {
     match kept.jump? {
         JumpState::Asking => None,
         JumpState::Unconnected => Some(Reason::new(
@@ -708,7 +710,10 @@ fn check_jump(kept: &KeptStatus) -> Option<Reason> {
 
 fn disk_space_hint(status: &Status, kept: &KeptStatus) -> Option<Reason> {
     let disk = status.disk?;
-    let left = disk.full_at.map(|at| at.since(status.time)).filter(|ms| *ms <= DISK_WARNING_MS)?;
+    let left = disk
+        .full_at
+        .map(|at| at.since(status.time))
+        .filter(|ms| *ms <= DISK_FULL_WARNING_LEAD_MS)?;
     let (what, remedy) = match disk.limit {
         DiskLimit::Disk => ("the disk", "make room, or move the database to a larger disk"),
         DiskLimit::Map => {

@@ -9,7 +9,7 @@
 //!    spoil the test.
 //! 2. When the block of the slot has had time to spread, the tester sends a question. The tested
 //!    member answers it from its own data, and the tester compares that with the answer from its
-//!    data ([`LocalData::solve`]).
+//!    data ([`MemberTestInputs::solve`]).
 //! 3. The slot ends. Each side notes how the test went.
 //! 4. In the next round each side sends all its notes in one message, beside its heartbeat.
 //!
@@ -47,38 +47,38 @@ use crate::types::rng::Rng;
 
 /// The tester asks when this percentage of the slot has passed. The block is forged at 10 %, and
 /// clocks differ a little.
-const ASK_PERCENT: u64 = 30;
+const ASK_AT_SLOT_PERCENT: u64 = 30;
 /// The tester repeats an unanswered question when this percentage of the slot has passed. The
 /// connection may have ended, or the slot had not begun by the other member's clock.
-const ASK_AGAIN_PERCENT: u64 = 70;
+const ASK_AGAIN_AT_SLOT_PERCENT: u64 = 70;
 /// How many questions one test may have.
-const QUESTIONS_MAX: u8 = 2;
+const QUESTIONS_PER_TEST_MAX: u8 = 2;
 /// A node sends the data of a bandwidth test at most once in this time, and receives it as seldom.
 /// With short slots the plan has thousands of such tests in a day.
-const BANDWIDTH_PAUSE_MS: u64 = 60 * 60_000;
+const BANDWIDTH_TEST_INTERVAL_MS: u64 = 60 * 60_000;
 /// A ledger sample is drawn from this many blocks up to the cut-off height of the round. Every node
 /// with a ledger remembers these.
-const LEDGER_SAMPLE_BLOCKS: u64 = 1_000;
+const LEDGER_SAMPLE_WINDOW_BLOCKS: u64 = 1_000;
 
 /// Our tests of the present slot, and our reports on earlier ones.
 pub(crate) struct MemberTests {
-    own: Address,
+    own_address: Address,
     /// A secret that is hashed again for each question. From one stream of `Rng`, the tested member
     /// could work out our next questions.
-    seed: Hash,
-    slot: Option<CurrentSlot>,
+    question_seed: Hash,
+    slot: Option<CurrentTestSlot>,
     running: Vec<RunningTest>,
     /// Our reports on this round and the one before. They are kept by round and by anchor, the seal
     /// from which the plan was drawn: a fork with another anchor has other tests.
     reports: BTreeMap<(Round, SealRef), BTreeMap<(TestRole, TestId), TestReport>>,
     /// When we may next ask for the data of a bandwidth test. On a metered connection, never.
-    next_download: Monotonic,
-    next_upload: Monotonic,
+    next_download_test_at: Monotonic,
+    next_upload_test_at: Monotonic,
 }
 
 /// The slot whose tests are running.
 #[derive(Clone, Copy)]
-struct CurrentSlot {
+struct CurrentTestSlot {
     round: Round,
     anchor: SealRef,
     start: Timestamp,
@@ -87,7 +87,7 @@ struct CurrentSlot {
     end: Timestamp,
     /// Whether we were running before it was time to ask. If not, we do not report the other side
     /// as absent.
-    is_watched_from_start: bool,
+    was_running_at_ask_time: bool,
 }
 
 struct RunningTest {
@@ -97,7 +97,7 @@ struct RunningTest {
     role: TestRole,
     partner: Address,
     /// How many questions we have asked or answered.
-    questions: u8,
+    question_count: u8,
     /// The question whose answer we are waiting for.
     asked: Option<OpenQuestion>,
     report: Option<TestReport>,
@@ -108,29 +108,29 @@ struct RunningTest {
 struct OpenQuestion {
     peer: PeerId,
     nonce: u64,
-    at: Monotonic,
-    expected: Vec<u8>,
+    asked_at: Monotonic,
+    expected_answer: Vec<u8>,
 }
 
 /// The data of this node that tests are about.
 #[derive(Clone, Copy)]
-pub(crate) struct LocalData<'a> {
+pub(crate) struct MemberTestInputs<'a> {
     pub chain: &'a Chain,
     pub ledger: &'a LedgerFollower,
 }
 
 impl MemberTests {
     /// Starts without tests. If `is_metered`, the node takes part in no bandwidth test.
-    pub(crate) fn new(own: Address, is_metered: bool, seed: Hash) -> MemberTests {
+    pub(crate) fn new(own_address: Address, is_metered: bool, question_seed: Hash) -> MemberTests {
         let first = Monotonic(if is_metered { u64::MAX } else { 0 });
         MemberTests {
-            own,
-            seed,
+            own_address,
+            question_seed,
             slot: None,
             running: Vec::new(),
             reports: BTreeMap::new(),
-            next_download: first,
-            next_upload: first,
+            next_download_test_at: first,
+            next_upload_test_at: first,
         }
     }
 
@@ -153,7 +153,7 @@ impl MemberTests {
         &mut self,
         now: Timestamp,
         peers: &Peers,
-        data: LocalData<'_>,
+        data: MemberTestInputs<'_>,
     ) -> bool {
         if self.slot.is_some_and(|slot| (slot.start..slot.end).contains(&now)) {
             return false;
@@ -163,55 +163,69 @@ impl MemberTests {
         let Some((round, slot)) = clock.at(now) else { return false };
         self.reports.retain(|(of, _), _| *of == round || of.next() == round);
         let (start, end) = (clock.start_of(round, slot), clock.end_of(round, slot));
-        let [ask_at, ask_again_at] = [ASK_PERCENT, ASK_AGAIN_PERCENT]
+        let [ask_at, ask_again_at] = [ASK_AT_SLOT_PERCENT, ASK_AGAIN_AT_SLOT_PERCENT]
             .map(|percent| start.plus(clock.slot_ms * percent / 100));
-        let (anchor, is_watched_from_start) = (data.chain.anchor_of(round).seal, now < ask_at);
-        self.slot = Some(CurrentSlot {
+        let (anchor, was_running_at_ask_time) = (data.chain.anchor_of(round).seal, now < ask_at);
+        self.slot = Some(CurrentTestSlot {
             round,
             anchor,
             start,
             ask_at,
             ask_again_at,
             end,
-            is_watched_from_start,
+            was_running_at_ask_time,
         });
         self.running = self.own_tests(round, slot, data);
         true
     }
 
     /// Sends the questions that are due, to those tested members that are connected.
-    pub(crate) fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, data: LocalData<'_>) {
+    pub(crate) fn send_due_questions(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        data: MemberTestInputs<'_>,
+    ) {
         let Some(slot) = self.slot else { return };
         for test in &mut self.running {
             if test.next_question_at(&slot).is_none_or(|at| ctx.now.wall < at) {
                 continue;
             }
             let is_download = test.kind == TestKind::Bandwidth;
-            if is_download && ctx.now.mono < self.next_download {
+            if is_download && ctx.now.mono < self.next_download_test_at {
                 test.is_skipped = true;
                 continue;
             }
             let Some(peer) = peers.all().find(|it| it.address == Some(test.partner)) else {
                 continue;
             };
-            self.seed = hash("next question", &[&self.seed.0]);
-            let mut rng = Rng::new(&self.seed);
+            self.question_seed = hash("next question", &[&self.question_seed.0]);
+            let mut rng = Rng::new(&self.question_seed);
             let nonce = rng.next_u64();
-            let floor = Floor::of(&ctx.db).height.max(peer.floor.unwrap_or_default());
-            let prepared =
-                data.choose_height(test.kind, slot.round, floor, &mut rng).and_then(|height| {
+            let floor = Floor::of(&ctx.db).height.max(peer.has_blocks_from.unwrap_or_default());
+            let prepared = data
+                .choose_question_height(test.kind, slot.round, floor, &mut rng)
+                .and_then(|height| {
                     let question = Question { round: slot.round, test: test.id, nonce, height };
-                    Some((question, data.solve(test.kind, &question, &test.partner, &ctx.db)?))
+                    Some((
+                        question,
+                        data.compute_answer(test.kind, &question, &test.partner, &ctx.db)?,
+                    ))
                 });
-            let Some((question, expected)) = prepared else {
+            let Some((question, expected_answer)) = prepared else {
                 test.is_skipped = true;
                 continue;
             };
             if is_download {
-                self.next_download = ctx.now.mono.plus(BANDWIDTH_PAUSE_MS);
+                self.next_download_test_at = ctx.now.mono.plus(BANDWIDTH_TEST_INTERVAL_MS);
             }
-            test.questions += 1;
-            test.asked = Some(OpenQuestion { peer: peer.id, nonce, at: ctx.now.mono, expected });
+            test.question_count += 1;
+            test.asked = Some(OpenQuestion {
+                peer: peer.id,
+                nonce,
+                asked_at: ctx.now.mono,
+                expected_answer,
+            });
             ctx.out.send(peer.id, Message::Test(TestMessage::Question(question)));
         }
     }
@@ -223,23 +237,23 @@ impl MemberTests {
         ctx: &mut EventContext,
         from: &Peer,
         question: &Question,
-        data: LocalData<'_>,
+        data: MemberTestInputs<'_>,
     ) {
         let is_of_round = self.slot.is_some_and(|slot| slot.round == question.round);
         let Some(test) = self.running.iter_mut().find(|it| it.id == question.test) else { return };
         let is_from_tester = test.role == TestRole::Tested && from.address == Some(test.partner);
-        if !is_of_round || !is_from_tester || test.questions >= QUESTIONS_MAX {
+        if !is_of_round || !is_from_tester || test.question_count >= QUESTIONS_PER_TEST_MAX {
             return;
         }
-        test.questions += 1;
+        test.question_count += 1;
         let is_upload = test.kind == TestKind::Bandwidth;
-        let answer = if is_upload && ctx.now.mono < self.next_upload {
+        let answer = if is_upload && ctx.now.mono < self.next_upload_test_at {
             TestAnswer::Declined
         } else {
             if is_upload {
-                self.next_upload = ctx.now.mono.plus(BANDWIDTH_PAUSE_MS);
+                self.next_upload_test_at = ctx.now.mono.plus(BANDWIDTH_TEST_INTERVAL_MS);
             }
-            data.solve(test.kind, question, &self.own, &ctx.db)
+            data.compute_answer(test.kind, question, &self.own_address, &ctx.db)
                 .map_or(TestAnswer::Missing, TestAnswer::Solution)
         };
         // In the tested member's report, `Passed` only means that it admits no fault.
@@ -264,12 +278,12 @@ impl MemberTests {
             };
             if *answer == TestAnswer::Declined && test.kind == TestKind::Bandwidth {
                 // No data has come, so we may ask somebody else.
-                (test.is_skipped, self.next_download) = (true, now);
+                (test.is_skipped, self.next_download_test_at) = (true, now);
                 continue;
             }
-            let is_right = *answer == TestAnswer::Solution(asked.expected);
+            let is_right = *answer == TestAnswer::Solution(asked.expected_answer);
             let outcome = if is_right { Outcome::Passed } else { Outcome::Failed };
-            let took_ms = u16::try_from(now.since(asked.at)).unwrap_or(u16::MAX);
+            let took_ms = u16::try_from(now.since(asked.asked_at)).unwrap_or(u16::MAX);
             test.report = Some(TestReport { test: test.id, outcome, took_ms });
         }
     }
@@ -289,10 +303,10 @@ impl MemberTests {
     }
 
     /// The tests of a slot in which we are the tester or the tested member.
-    fn own_tests(&self, round: Round, slot: Slot, data: LocalData<'_>) -> Vec<RunningTest> {
+    fn own_tests(&self, round: Round, slot: Slot, data: MemberTestInputs<'_>) -> Vec<RunningTest> {
         let plan = data.chain.plan(round);
         let own = plan.tests_of(slot).filter_map(|(id, test)| {
-            let role = plan.role_in(id, &self.own)?;
+            let role = plan.role_in(id, &self.own_address)?;
             let partner = if role == TestRole::Tester { test.tested } else { test.tester };
             let kind = test.kind;
             Some(RunningTest {
@@ -300,7 +314,7 @@ impl MemberTests {
                 kind,
                 role,
                 partner,
-                questions: 0,
+                question_count: 0,
                 asked: None,
                 report: None,
                 is_skipped: false,
@@ -317,7 +331,7 @@ impl MemberTests {
         let grace_ms = slot.end.since(slot.start) / 4;
         let ends_in_time = (slot.end..slot.end.plus(grace_ms)).contains(&now);
         let is_online = peers.ready().any(|peer| peer.masternode);
-        let was_listening = slot.is_watched_from_start && ends_in_time && is_online;
+        let was_listening = slot.was_running_at_ask_time && ends_in_time && is_online;
         for test in self.running.drain(..).filter(|test| !test.is_skipped) {
             let absent = TestReport { test: test.id, outcome: Outcome::Absent, took_ms: 0 };
             if let Some(report) = test.report.or(was_listening.then_some(absent)) {
@@ -333,18 +347,18 @@ impl MemberTests {
 impl RunningTest {
     /// When our next question is due, if there is to be one. The data of a bandwidth test is asked
     /// for only once.
-    fn next_question_at(&self, slot: &CurrentSlot) -> Option<Timestamp> {
+    fn next_question_at(&self, slot: &CurrentTestSlot) -> Option<Timestamp> {
         let is_open = self.role == TestRole::Tester && self.report.is_none() && !self.is_skipped;
-        let most = if self.kind == TestKind::Bandwidth { 1 } else { QUESTIONS_MAX };
-        let at = if self.questions == 0 { slot.ask_at } else { slot.ask_again_at };
-        (is_open && self.questions < most).then_some(at)
+        let most = if self.kind == TestKind::Bandwidth { 1 } else { QUESTIONS_PER_TEST_MAX };
+        let at = if self.question_count == 0 { slot.ask_at } else { slot.ask_again_at };
+        (is_open && self.question_count < most).then_some(at)
     }
 }
 
-impl LocalData<'_> {
+impl MemberTestInputs<'_> {
     /// Chooses the height for a question. `floor` is the height from which both sides have all
     /// blocks. `None` if there is no block to ask about.
-    fn choose_height(
+    fn choose_question_height(
         &self,
         kind: TestKind,
         round: Round,
@@ -366,7 +380,7 @@ impl LocalData<'_> {
             }
             TestKind::LedgerSample => {
                 let cutoff = self.ledger.cutoff_height(round).filter(|height| *height > 0)?;
-                Some(cutoff - rng.below(cutoff.min(LEDGER_SAMPLE_BLOCKS)))
+                Some(cutoff - rng.below(cutoff.min(LEDGER_SAMPLE_WINDOW_BLOCKS)))
             }
         }
     }
@@ -374,7 +388,7 @@ impl LocalData<'_> {
     /// The right answer according to our data. `None` if we do not have the block. The address of
     /// the tested member goes into it, or that member could put the same question to somebody else
     /// and pass the answer on.
-    fn solve(
+    fn compute_answer(
         &self,
         kind: TestKind,
         question: &Question,

@@ -29,40 +29,40 @@ use crate::contract::tables::Reader;
 use crate::types::address::Address;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::codec;
-use crate::types::extension::Extension;
-use crate::types::extension::outage::{ENTRIES_MAX, Log, OutageMessage};
+use crate::types::extension::ExtensionMessage;
+use crate::types::extension::outage::{LOG_ENTRIES_MAX, Log, OutageMessage};
 use crate::types::hash::{Hash, hash};
 
-pub use history::{Cause, History, Outage, Tally, Undecided};
-use recorder::Recorder;
-pub(crate) use recorder::{LostConnection, Observation, Observations};
-pub(crate) use review::Review;
+pub use history::{History, Outage, OutageCause, Tally, UnattributedOutage};
+use recorder::OutageRecorder;
+pub(crate) use recorder::{LostConnection, Observations, PresenceObservation};
+pub(crate) use review::OutageLogReview;
 
 /// For how long outages are kept.
-pub const KEEP_MS: u64 = 90 * DAY_MS;
+pub const OUTAGE_RETENTION_MS: u64 = 90 * DAY_MS;
 /// The most memory that the logs take: an entry with all its links has less than 160 bytes.
-pub const MEMORY_BYTES: usize = (LOGS_MAX + 1) * ENTRIES_MAX * 160;
+pub const MEMORY_BYTES: usize = (PEER_LOGS_MAX + 1) * LOG_ENTRIES_MAX * 160;
 
 /// The most logs of other members that we hold. In a larger network the rest are treated like
 /// members that keep no log.
-const LOGS_MAX: usize = 32;
-/// The log is updated at most once in `UPDATE_MIN_MS`, and once in `UPDATE_IDLE_MS` if nothing has
-/// changed.
-const UPDATE_MIN_MS: u64 = 1_000;
-const UPDATE_IDLE_MS: u64 = 10_000;
+const PEER_LOGS_MAX: usize = 32;
+/// The log is updated at most once in `UPDATE_INTERVAL_MIN_MS`, and once in
+/// `IDLE_UPDATE_INTERVAL_MS` if nothing has changed.
+const UPDATE_INTERVAL_MIN_MS: u64 = 1_000;
+const IDLE_UPDATE_INTERVAL_MS: u64 = 10_000;
 /// This many changes to a log are stored without delay. After that, a member that keeps coming and
-/// going causes only one write in `WRITE_MS`.
+/// going causes only one write in `WRITE_INTERVAL_MS`.
 const WRITE_BURST: u64 = 20;
-const WRITE_MS: u64 = 5 * 60_000;
+const WRITE_INTERVAL_MS: u64 = 5 * 60_000;
 
 /// Our own log of outages, and those that other members have sent us.
 pub(crate) struct Outages {
-    own: Address,
-    recorder: Recorder,
-    /// The logs of other members, by their writers. We accept at most `LOGS_MAX`.
-    peer_logs: BTreeMap<Address, PeerLog>,
+    own_address: Address,
+    recorder: OutageRecorder,
+    /// The logs of other members, by their writers. We accept at most `PEER_LOGS_MAX`.
+    peer_logs: BTreeMap<Address, PeerOutageLog>,
     /// The state of the exchange of logs on each open connection.
-    exchanges: BTreeMap<PeerId, Exchange>,
+    exchanges: BTreeMap<PeerId, OutageLogExchange>,
     /// Our own log has a separate write limit, so that other members' logs cannot keep it from the
     /// disk.
     own_writes: WriteLimiter,
@@ -70,28 +70,28 @@ pub(crate) struct Outages {
     /// When we last updated our log, and `Peers::changes` at that time.
     last_update: Option<(Monotonic, u64)>,
     /// Whether something may have happened since the last update of our log.
-    has_news: bool,
+    needs_update: bool,
 }
 
 /// A log that another member has given us.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct PeerLog {
+struct PeerOutageLog {
     log: Log,
-    /// The log says nothing about the time after this, unless it has a `source`.
-    until: Timestamp,
+    /// The log says nothing about the time after this, unless it has a `live_connection`.
+    complete_until: Timestamp,
     /// The open connection on which its writer tells us of each change.
-    source: Option<PeerId>,
+    live_connection: Option<PeerId>,
 }
 
 /// How far the exchange of logs on one connection has got.
 #[derive(Debug, Default)]
-struct Exchange {
+struct OutageLogExchange {
     has_offered: bool,
     /// Whether the peer may request our log. Each of our offers allows one request.
-    may_ask: bool,
+    peer_may_request_log: bool,
     /// The peer's newest offer, until we have acted on it.
-    offer: Option<Hash>,
-    is_asked: bool,
+    offered_log_digest: Option<Hash>,
+    has_requested_log: bool,
 }
 
 /// Spaces out writes to the database.
@@ -99,29 +99,30 @@ struct Exchange {
 struct WriteLimiter {
     has_changes: bool,
     /// When the full `WRITE_BURST` is available again.
-    full_at: Monotonic,
+    burst_refilled_at: Monotonic,
 }
 
 impl Outages {
     /// Reads the logs. `newest_block` is the time of the newest block in the database: the node ran
     /// at least until then.
     pub(crate) fn open(
-        own: Address,
+        own_address: Address,
         now: Monotonic,
         newest_block: Timestamp,
         db: &dyn Reader,
     ) -> Outages {
         let mut held = rows::load(db);
-        let stored = held.remove(&own).map(|it| (it.log, it.until.max(newest_block)));
+        let stored =
+            held.remove(&own_address).map(|it| (it.log, it.complete_until.max(newest_block)));
         Outages {
-            own,
-            recorder: Recorder::new(stored, now),
+            own_address,
+            recorder: OutageRecorder::new(stored, now),
             peer_logs: held,
             exchanges: BTreeMap::new(),
             own_writes: WriteLimiter::default(),
             peer_writes: WriteLimiter::default(),
             last_update: None,
-            has_news: false,
+            needs_update: false,
         }
     }
 
@@ -130,14 +131,23 @@ impl Outages {
     pub(crate) fn is_update_due(&mut self, now: Monotonic, peer_changes: u64) -> bool {
         let Some((at, seen)) = self.last_update else { return true };
         let is_due = self.recorder.due().is_some_and(|at| at <= now);
-        self.has_news |= is_due || seen != peer_changes || self.recorder.misses_somebody();
-        now >= at.plus(if self.has_news { UPDATE_MIN_MS } else { UPDATE_IDLE_MS })
+        self.needs_update |=
+            is_due || seen != peer_changes || self.recorder.is_any_member_missing();
+        now >= at.plus(if self.needs_update {
+            UPDATE_INTERVAL_MIN_MS
+        } else {
+            IDLE_UPDATE_INTERVAL_MS
+        })
     }
 
     /// When to wake for the next update. While nothing changes, pings wake the node often enough.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        let earliest = self.last_update?.0.plus(UPDATE_MIN_MS);
-        if self.has_news { Some(earliest) } else { self.recorder.due().map(|at| at.max(earliest)) }
+        let earliest = self.last_update?.0.plus(UPDATE_INTERVAL_MIN_MS);
+        if self.needs_update {
+            Some(earliest)
+        } else {
+            self.recorder.due().map(|at| at.max(earliest))
+        }
     }
 
     /// Records what has changed, stores it, and exchanges logs with the members that are connected.
@@ -148,7 +158,7 @@ impl Outages {
         connected: &[(PeerId, Address)],
         sights: &Observations,
     ) {
-        (self.last_update, self.has_news) = (Some((ctx.now.mono, peer_changes)), false);
+        (self.last_update, self.needs_update) = (Some((ctx.now.mono, peer_changes)), false);
         let before = self.recorder.log().clone();
         self.recorder.update(ctx.now, sights, !connected.is_empty());
         for (member, held) in &self.peer_logs {
@@ -157,15 +167,15 @@ impl Outages {
         self.own_writes.has_changes |= *self.recorder.log() != before;
         let horizon = retention_start(ctx.now.wall);
         self.peer_logs.retain(|member, held| {
-            sights.contains_key(member) && held.until(ctx.now.wall) >= horizon
+            sights.contains_key(member) && held.complete_until(ctx.now.wall) >= horizon
         });
         let has_changed = self.own_writes.try_write(ctx.now.mono);
         if has_changed || self.peer_writes.try_write(ctx.now.mono) {
             self.save(ctx);
         }
-        self.offer(ctx, connected, has_changed);
+        self.offer_own_log(ctx, connected, has_changed);
         for (peer, member) in connected {
-            self.consider_offer(ctx, *peer, member);
+            self.request_offered_log(ctx, *peer, member);
         }
     }
 
@@ -181,22 +191,30 @@ impl Outages {
         let exchange = self.exchanges.entry(from).or_default();
         match message {
             // A new member may learn of its admission before we do. Its offer waits until then.
-            OutageMessage::Offer(digest) => (exchange.offer, self.has_news) = (Some(*digest), true),
+            OutageMessage::Offer(digest) => {
+                (exchange.offered_log_digest, self.needs_update) = (Some(*digest), true)
+            }
             OutageMessage::Want => {
-                if std::mem::take(&mut exchange.may_ask) {
+                if std::mem::take(&mut exchange.peer_may_request_log) {
                     send(ctx, vec![from], OutageMessage::Log(self.recorder.log().clone()));
                 }
             }
             OutageMessage::Log(log) => {
-                let is_wanted = std::mem::take(&mut exchange.is_asked) && has_room;
+                let is_wanted = std::mem::take(&mut exchange.has_requested_log) && has_room;
                 let Some(member) = member.filter(|_| is_wanted) else { return };
                 let mut log = log.clone();
                 // The database keeps equal entries only once.
                 log.entries.sort();
                 log.entries.dedup();
-                self.peer_logs
-                    .insert(member, PeerLog { log, until: ctx.now.wall, source: Some(from) });
-                (self.peer_writes.has_changes, self.has_news) = (true, true);
+                self.peer_logs.insert(
+                    member,
+                    PeerOutageLog {
+                        log,
+                        complete_until: ctx.now.wall,
+                        live_connection: Some(from),
+                    },
+                );
+                (self.peer_writes.has_changes, self.needs_update) = (true, true);
             }
         }
     }
@@ -204,38 +222,45 @@ impl Outages {
     /// Handles the end of a connection. `loss` is given if the peer was a member.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId, loss: Option<LostConnection>) {
         self.exchanges.remove(&peer);
-        for held in self.peer_logs.values_mut().filter(|it| it.source == Some(peer)) {
-            held.source = None;
-            held.until = loss.map_or(held.until, |loss| loss.heard_at);
+        for held in self.peer_logs.values_mut().filter(|it| it.live_connection == Some(peer)) {
+            held.live_connection = None;
+            held.complete_until = loss.map_or(held.complete_until, |loss| loss.heard_at);
         }
         if let Some(loss) = loss {
             self.recorder.on_connection_lost(loss);
-            self.has_news = true;
+            self.needs_update = true;
         }
     }
 
     /// Records and stores that the node is shutting down cleanly.
-    pub(crate) fn stop(&mut self, ctx: &mut EventContext) {
-        if self.recorder.stop(ctx.now) {
+    pub(crate) fn record_shutdown(&mut self, ctx: &mut EventContext) {
+        if self.recorder.record_shutdown(ctx.now) {
             self.save(ctx);
         }
     }
 
     /// All logs, ready to be weighed against each other.
-    pub(crate) fn review(&self, now: Now) -> Review<'_> {
-        let own = (self.own, self.recorder.log(), self.recorder.until(now.wall));
-        let others =
-            self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.until(now.wall)));
-        Review::new(self.own, std::iter::once(own).chain(others), now.wall)
+    pub(crate) fn review(&self, now: Now) -> OutageLogReview<'_> {
+        let own = (self.own_address, self.recorder.log(), self.recorder.complete_until(now.wall));
+        let others = self
+            .peer_logs
+            .iter()
+            .map(|(member, it)| (*member, &it.log, it.complete_until(now.wall)));
+        OutageLogReview::new(self.own_address, std::iter::once(own).chain(others), now.wall)
     }
 
     /// Offers our log on each new connection, and on all if it has changed.
-    fn offer(&mut self, ctx: &mut EventContext, to: &[(PeerId, Address)], has_changed: bool) {
+    fn offer_own_log(
+        &mut self,
+        ctx: &mut EventContext,
+        to: &[(PeerId, Address)],
+        has_changed: bool,
+    ) {
         let mut peers = Vec::new();
         for (peer, _) in to {
             let exchange = self.exchanges.entry(*peer).or_default();
             if has_changed || !exchange.has_offered {
-                (exchange.has_offered, exchange.may_ask) = (true, true);
+                (exchange.has_offered, exchange.peer_may_request_log) = (true, true);
                 peers.push(*peer);
             }
         }
@@ -245,48 +270,53 @@ impl Outages {
     }
 
     /// Asks for the log that a member has offered, unless we hold it already.
-    fn consider_offer(&mut self, ctx: &mut EventContext, peer: PeerId, member: &Address) {
+    fn request_offered_log(&mut self, ctx: &mut EventContext, peer: PeerId, member: &Address) {
         let has_room = self.has_room_for(member);
         // An offer that comes while we wait for the log stays until the log is here.
-        let Some(exchange) = self.exchanges.get_mut(&peer).filter(|it| !it.is_asked) else {
+        let Some(exchange) = self.exchanges.get_mut(&peer).filter(|it| !it.has_requested_log)
+        else {
             return;
         };
-        let Some(offer) = exchange.offer.take().filter(|_| has_room) else { return };
+        let Some(offer) = exchange.offered_log_digest.take().filter(|_| has_room) else { return };
         match self.peer_logs.get_mut(member).filter(|held| digest(&held.log) == offer) {
-            Some(held) => held.source = Some(peer),
+            Some(held) => held.live_connection = Some(peer),
             None => {
-                exchange.is_asked = true;
+                exchange.has_requested_log = true;
                 send(ctx, vec![peer], OutageMessage::Want);
             }
         }
     }
 
     fn has_room_for(&self, member: &Address) -> bool {
-        self.peer_logs.len() < LOGS_MAX || self.peer_logs.contains_key(member)
+        self.peer_logs.len() < PEER_LOGS_MAX || self.peer_logs.contains_key(member)
     }
 
     fn save(&mut self, ctx: &mut EventContext) {
         let now = ctx.now.wall;
-        let others = self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.until(now)));
-        rows::save(&mut ctx.db, others.chain([(self.own, self.recorder.log(), now)]));
+        let others =
+            self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.complete_until(now)));
+        rows::save(&mut ctx.db, others.chain([(self.own_address, self.recorder.log(), now)]));
         self.peer_writes.has_changes = false;
     }
 }
 
-impl PeerLog {
+impl PeerOutageLog {
     /// Up to when the log is complete.
-    fn until(&self, now: Timestamp) -> Timestamp {
-        if self.source.is_some() { now } else { self.until.min(now) }
+    fn complete_until(&self, now: Timestamp) -> Timestamp {
+        if self.live_connection.is_some() { now } else { self.complete_until.min(now) }
     }
 }
 
 impl WriteLimiter {
     /// Whether there are changes and they may be written now. If so, the write is counted.
     fn try_write(&mut self, now: Monotonic) -> bool {
-        let may_write = self.has_changes && self.full_at < now.plus(WRITE_BURST * WRITE_MS);
+        let may_write =
+            self.has_changes && self.burst_refilled_at < now.plus(WRITE_BURST * WRITE_INTERVAL_MS);
         if may_write {
-            *self =
-                WriteLimiter { has_changes: false, full_at: self.full_at.max(now).plus(WRITE_MS) };
+            *self = WriteLimiter {
+                has_changes: false,
+                burst_refilled_at: self.burst_refilled_at.max(now).plus(WRITE_INTERVAL_MS),
+            };
         }
         may_write
     }
@@ -294,7 +324,7 @@ impl WriteLimiter {
 
 /// The time before which outages are neither kept nor shown.
 fn retention_start(now: Timestamp) -> Timestamp {
-    Timestamp(now.0.saturating_sub(KEEP_MS))
+    Timestamp(now.0.saturating_sub(OUTAGE_RETENTION_MS))
 }
 
 fn digest(log: &Log) -> Hash {
@@ -302,5 +332,5 @@ fn digest(log: &Log) -> Hash {
 }
 
 fn send(ctx: &mut EventContext, to: Vec<PeerId>, message: OutageMessage) {
-    ctx.out.send_extension(to, Extension::Outage(message));
+    ctx.out.send_extension(to, ExtensionMessage::Outage(message));
 }

@@ -7,13 +7,13 @@
 //!
 //! So a lost connection is only the beginning:
 //!
-//! 1. For [`GRACE_MS`] we wait: most connections come back.
+//! 1. For [`GRACE_BEFORE_SEARCH_MS`] we wait: most connections come back.
 //! 2. Then we send a *search* to all connected members, and they pass it on, until it reaches the
 //!    missing member, or one that has heard of it since. The missing member answers with a *life
 //!    sign*: a signed statement that it is online. Each member that has passed the search on passes
 //!    the life sign on, too. So a member counts as online as long as anybody can reach it, and
 //!    nobody can fake that.
-//! 3. If there is no life sign within [`ANSWER_MS`], the member is *away*.
+//! 3. If there is no life sign within [`SEARCH_TIMEOUT_MS`], the member is *away*.
 //!
 //! A node that is shut down in order says goodbye with a signed message. It may only be restarting,
 //! so it has more time to come back.
@@ -45,78 +45,78 @@ pub use crate::types::watch::AHEAD_MS;
 use crate::types::watch::{LifeSign, WatchMessage};
 
 /// How long a member may be without a connection until it is searched for.
-const GRACE_MS: u64 = 15_000;
+const GRACE_BEFORE_SEARCH_MS: u64 = 15_000;
 /// How long an answer to a search may take.
-const ANSWER_MS: u64 = 45_000;
+const SEARCH_TIMEOUT_MS: u64 = 45_000;
 /// A member that runs answers a search long before this time is over. Until then its silence is no
 /// sign of any trouble: a member that we reach only through others is searched for again and again.
-const QUICK_ANSWER_MS: u64 = 15_000;
+const SEARCH_UNANSWERED_AFTER_MS: u64 = 15_000;
 /// An absence begins when the member was last heard, if that was within this time. Otherwise we had
 /// not been listening to it.
-const RECENT_MS: u64 = 3 * 60_000;
+const RECENTLY_HEARD_MS: u64 = 3 * 60_000;
 /// A search is repeated after this time.
 const SEARCH_AGAIN_MS: u64 = 20_000;
 /// How long a member that has said goodbye has to come back. A board restarts in less.
-const RESTART_MS: u64 = 5 * 60_000;
+const RESTART_GRACE_MS: u64 = 5 * 60_000;
 /// A life sign is ignored if it is dated less than this after the one before, unless somebody
 /// searches for the member.
-const RENEWAL_MS: u64 = 5_000;
+const LIFE_SIGN_INTERVAL_MIN_MS: u64 = 5_000;
 /// The least time between two life signs if the second says something new, such as a goodbye.
-const CHANGE_MS: u64 = 1_000;
+const CHANGED_LIFE_SIGN_GAP_MIN_MS: u64 = 1_000;
 /// A node that has missed more than half of the others for this long, and is connected with some
 /// member, is not cut off: perhaps a whole street has lost its power.
-const CUT_OFF_MS: u64 = 2 * 60_000;
+const ASSUME_CUT_OFF_MAX_MS: u64 = 2 * 60_000;
 /// If `tick` was not called for this long, the machine was suspended, or our process was stopped:
 /// normally events are much more frequent.
-const FROZEN_MS: u64 = 40_000;
+const SUSPEND_DETECTION_GAP_MS: u64 = 40_000;
 /// How many searches we take from one member in a minute, counting those that it passes on.
 /// Otherwise a hostile member could keep all others busy with life signs.
-const SEARCHES_MAX: u32 = 256;
+const SEARCHES_PER_MINUTE_MAX: u32 = 256;
 /// How many life signs of one member we pass on in a minute, apart from answers to searches and
 /// those that end an absence. Their dates are no limit: a member can sign millions for the past.
-const FORWARDS_MAX: u32 = 12;
+const FORWARDS_PER_MINUTE_MAX: u32 = 12;
 const MINUTE_MS: u64 = 60_000;
 
 /// Tracks which members are online. At the start nobody counts as missing.
 #[derive(Debug, Default)]
 pub struct Presence {
-    members: BTreeMap<PublicKey, Member>,
+    members: BTreeMap<PublicKey, MemberPresence>,
     /// Since when our own internet connection seems to be down, if it does.
-    cut_off: Option<Timestamp>,
+    own_uplink_down_since: Option<Timestamp>,
     /// Whether no member was connected at the last check.
     is_alone: bool,
     /// Since when some member has been connected without a break.
     connected_since: Option<Monotonic>,
     /// Whether we or a connected member had an open port at the last check.
     has_open_port: bool,
-    own_sign: Option<LifeSign>,
+    own_life_sign: Option<LifeSign>,
     /// Whether a client of this node can send messages to owners.
-    can_tell: bool,
+    can_notify_owners: bool,
     /// How many searches each member has sent in the current minute.
-    searches: BTreeMap<PublicKey, MinuteCounter>,
+    search_counts_by_sender: BTreeMap<PublicKey, MinuteCounter>,
     ticked_at: Monotonic,
     /// `Peers::changes` at the last check.
-    peer_changes: Option<u64>,
+    last_peer_change_count: Option<u64>,
     /// When to check again even if no connection has changed.
     due: Monotonic,
 }
 
 /// What this node knows about one other member.
 #[derive(Debug, Default)]
-struct Member {
+struct MemberPresence {
     sign: Option<LifeSign>,
     absence: Option<Absence>,
     /// How we last reached the member.
     route: Option<Route>,
     /// When we last heard from the member, if we have been without any connection since. 0 if we
     /// have not heard from it since our start.
-    gap_since: Option<Timestamp>,
+    last_heard_before_own_outage: Option<Timestamp>,
     /// When the member was last known to be online.
     seen_at: Option<Timestamp>,
     /// When we last sent or forwarded a search for the member. We then forward its next life sign.
     searched_at: Option<Monotonic>,
     /// How many of the member's life signs we have forwarded in the current minute.
-    forwarded: MinuteCounter,
+    forwarded_life_signs: MinuteCounter,
 }
 
 /// How we reach a member.
@@ -131,7 +131,7 @@ enum Route {
 /// Counts how often something happens in a minute, which begins with the first time.
 #[derive(Debug, Default)]
 struct MinuteCounter {
-    until: Monotonic,
+    window_end: Monotonic,
     count: u32,
 }
 
@@ -140,29 +140,30 @@ struct MinuteCounter {
 struct Absence {
     /// When the member was last known to be online. If it was offline before we started, this is
     /// the time of our start.
-    since: Timestamp,
+    last_online_at: Timestamp,
     /// When we began to miss the member. Only a life sign from then on ends the absence. Never
     /// before `since`.
-    lost_at: Timestamp,
-    is_leaving: bool,
+    noticed_at: Timestamp,
+    has_said_goodbye: bool,
     /// When we next search for the member.
-    search_at: Monotonic,
-    /// When the member counts as not answering: [`QUICK_ANSWER_MS`] after our first search.
-    unanswered_at: Monotonic,
+    next_search_at: Monotonic,
+    /// When the member counts as not answering: [`SEARCH_UNANSWERED_AFTER_MS`] after our first
+    /// search.
+    counts_as_unanswered_at: Monotonic,
     is_unanswered: bool,
     /// When the member's time to answer our search is over.
-    overdue_at: Monotonic,
+    answer_deadline: Monotonic,
     is_overdue: bool,
-    /// When the member counts as away, unless a life sign arrives first. Never before `overdue_at`,
-    /// and later only if we have been cut off.
-    away_at: Monotonic,
+    /// When the member counts as away, unless a life sign arrives first. Never before
+    /// `answer_deadline`, and later only if we have been cut off.
+    counts_as_away_at: Monotonic,
     is_away: bool,
     /// Whether we have reported the member as away. Unlike `is_away`, this stays set while we
     /// search again.
     is_reported: bool,
     /// Whether the member had no open port to reach us through at some time in this absence. It may
     /// need a while to find one that has just come back.
-    was_stranded: bool,
+    had_no_way_to_reach_us: bool,
 }
 
 /// Since when a member has been offline, and whether it announced that.
@@ -178,56 +179,61 @@ impl Presence {
     /// Since when a member is away. `None` while it is online, or only missing.
     pub fn away(&self, member: &PublicKey) -> Option<Away> {
         let absence = self.members.get(member)?.absence.filter(|absence| absence.is_away)?;
-        Some(Away { since: absence.since, is_leaving: absence.is_leaving })
+        Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
     }
 
     /// Since when a member has been missing. Unlike [`Presence::away`], this does not wait for the
     /// answer to a search.
     pub fn missing(&self, member: &PublicKey) -> Option<Away> {
         let absence = self.members.get(member)?.absence?;
-        Some(Away { since: absence.since, is_leaving: absence.is_leaving })
+        Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
     }
 
     /// Since when a member has been silent, if we hold back from calling it away only because our
     /// own connection may be down.
-    pub fn suspected(&self, member: &PublicKey) -> Option<Away> {
+    pub fn suspected_away(&self, member: &PublicKey) -> Option<Away> {
         let member = self.members.get(member).filter(|it| it.route == Some(Route::Direct))?;
         let absence = member.absence.filter(|absence| absence.is_overdue && !absence.is_away)?;
-        Some(Away { since: absence.since, is_leaving: absence.is_leaving })
+        Some(Away { since: absence.last_online_at, is_leaving: absence.has_said_goodbye })
     }
 
     /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, or
     /// does not answer.
     pub fn not_up_since(&self, member: &PublicKey) -> Option<Timestamp> {
         let absence = self.members.get(member)?.absence?;
-        (absence.is_reported || absence.is_leaving || absence.is_unanswered)
-            .then_some(absence.since)
+        (absence.is_reported || absence.has_said_goodbye || absence.is_unanswered)
+            .then_some(absence.last_online_at)
     }
 
     /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or
     /// we are cut off, or it is stranded.
-    pub fn is_unknown(&self, member: &PublicKey) -> bool {
+    pub fn is_state_unknown(&self, member: &PublicKey) -> bool {
         let absence = self.members.get(member).and_then(|member| member.absence);
-        absence
-            .is_some_and(|it| (it.is_unanswered || it.is_reported) && !it.is_away && !it.is_leaving)
+        absence.is_some_and(|it| {
+            (it.is_unanswered || it.is_reported) && !it.is_away && !it.has_said_goodbye
+        })
     }
 
     /// Whether a silent member could not reach us even if it were running: we reached it only
     /// through others, and no open port is left.
-    pub fn is_stranded(&self, member: &PublicKey) -> bool {
-        let is_silent = self.is_unknown(member);
-        is_silent && self.members.get(member).is_some_and(|it| it.is_stranded(self.has_open_port))
+    pub fn has_no_way_to_reach_us(&self, member: &PublicKey) -> bool {
+        let is_silent = self.is_state_unknown(member);
+        is_silent
+            && self
+                .members
+                .get(member)
+                .is_some_and(|it| it.has_no_way_to_reach_us(self.has_open_port))
     }
 
     /// When we last heard from a member, if we have been off or without any connection since.
-    pub(crate) fn gap_since(&self, member: &PublicKey) -> Option<Timestamp> {
-        self.members.get(member)?.gap_since
+    pub(crate) fn last_heard_before_own_outage(&self, member: &PublicKey) -> Option<Timestamp> {
+        self.members.get(member)?.last_heard_before_own_outage
     }
 
     /// Whether a missing member may be running without any way to get its messages to us.
-    pub(crate) fn is_unheard(&self, member: &PublicKey) -> bool {
+    pub(crate) fn may_be_up_but_unreachable(&self, member: &PublicKey) -> bool {
         let absence = self.members.get(member).and_then(|member| member.absence);
-        absence.is_some_and(|it| it.was_stranded && !it.is_away)
+        absence.is_some_and(|it| it.had_no_way_to_reach_us && !it.is_away)
     }
 
     /// Whether we are alone, and have lost a member that we reached directly. It is down if our own
@@ -258,7 +264,7 @@ impl Presence {
         let is_routine = |it: Absence| {
             member.route == Some(Route::Gossip)
                 && !it.is_unanswered
-                && !it.is_leaving
+                && !it.has_said_goodbye
                 && !it.is_reported
         };
         member.seen_at.is_some() && member.absence.is_none_or(is_routine)
@@ -266,7 +272,7 @@ impl Presence {
 
     /// Since when this node is cut off. As long as it is, it cannot know who is away.
     pub fn cut_off(&self) -> Option<Timestamp> {
-        self.cut_off
+        self.own_uplink_down_since
     }
 
     /// Whether this node is cut off, or so many active members are away that the others cannot
@@ -275,13 +281,14 @@ impl Presence {
         let is_away = |key: PublicKey| self.away(&key).is_some();
         let away = || state.active().filter(|it| is_away(it.public_key)).count();
         // A look at the dial list usually saves going through hundreds of members.
-        self.cut_off.is_some()
+        self.own_uplink_down_since.is_some()
             || peers.dial_list().any(is_away) && 3 * away() >= state.active().count()
     }
 
     /// Whether a member has said that it can send messages to owners, and is not away.
     pub fn can_tell(&self, member: &PublicKey) -> bool {
-        let Some(Member { sign: Some(sign), absence, .. }) = self.members.get(member) else {
+        let Some(MemberPresence { sign: Some(sign), absence, .. }) = self.members.get(member)
+        else {
             return false;
         };
         sign.can_tell && !absence.is_some_and(|absence| absence.is_away)
@@ -295,8 +302,8 @@ impl Presence {
         can_tell: bool,
         (peers, identity): (&Peers, Identity<'_>),
     ) {
-        if self.can_tell != can_tell {
-            self.can_tell = can_tell;
+        if self.can_notify_owners != can_tell {
+            self.can_notify_owners = can_tell;
             let sign = self.life_sign(ctx.now, identity);
             send_to_all(ctx, peers, None, WatchMessage::LifeSign(sign));
         }
@@ -310,26 +317,26 @@ impl Presence {
 
     /// The goodbye that this node sends to everybody before it ends.
     pub fn farewell(&self, now: Now, identity: Identity<'_>) -> LifeSign {
-        LifeSign::sign(identity, self.next_sign_time(now), true, false)
+        LifeSign::sign(identity, self.next_life_sign_time(now), true, false)
     }
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self, peers: &Peers) -> Monotonic {
-        if self.peer_changes == Some(peers.changes()) { self.due } else { Monotonic(0) }
+        if self.last_peer_change_count == Some(peers.changes()) { self.due } else { Monotonic(0) }
     }
 
     /// Checks who is connected, searches for those who should be and are not, and reports who is
     /// away.
     pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, state: &SealedState) {
         let before = std::mem::replace(&mut self.ticked_at, ctx.now.mono);
-        if ctx.now.mono.since(before) > FROZEN_MS {
+        if ctx.now.mono.since(before) > SUSPEND_DETECTION_GAP_MS {
             // The process was suspended and could not receive answers, so restart the deadlines.
-            self.absences_mut().for_each(|it| it.restart_deadlines(ctx.now.mono, 0));
+            self.unconfirmed_absences_mut().for_each(|it| it.restart_deadlines(ctx.now.mono, 0));
         }
         if ctx.now.mono < self.due(peers) {
             return;
         }
-        self.peer_changes = Some(peers.changes());
+        self.last_peer_change_count = Some(peers.changes());
         let mut is_alone = true;
         for peer in peers.masternodes() {
             let Some(key) = peer.key else { continue };
@@ -337,14 +344,14 @@ impl Presence {
             let member = self.members.entry(key).or_default();
             member.route =
                 Some(if peer.relayed.is_some() { Route::Relayed } else { Route::Direct });
-            member.gap_since = None;
+            member.last_heard_before_own_outage = None;
             let mut at = ctx.now.wall;
             if let Some(absence) = member.absence {
                 // Members that are not connected with this one may miss it too, so forward the life
                 // sign that it sends as a greeting.
                 member.searched_at = Some(ctx.now.mono);
                 // Our clock may have been ahead when we lost the member.
-                at = at.max(absence.lost_at);
+                at = at.max(absence.noticed_at);
             }
             self.mark_online(ctx, &key, at);
         }
@@ -355,13 +362,13 @@ impl Presence {
             for member in self.members.values_mut() {
                 let Some(absence) = &mut member.absence else { continue };
                 absence.is_away = false;
-                member.gap_since.get_or_insert(absence.since);
-                absence.restart_deadlines(ctx.now.mono, GRACE_MS);
+                member.last_heard_before_own_outage.get_or_insert(absence.last_online_at);
+                absence.restart_deadlines(ctx.now.mono, GRACE_BEFORE_SEARCH_MS);
             }
         }
         // Missing are members that should be connected and are not, and those that have said
         // goodbye and are gone.
-        let leaving = self.members.iter().filter(|(_, member)| member.is_leaving());
+        let leaving = self.members.iter().filter(|(_, member)| member.has_said_goodbye());
         let wanted = peers.wanted_members().filter(|key| {
             peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
         });
@@ -372,17 +379,17 @@ impl Presence {
                 member.route = Some(Route::Direct);
             }
             if member.seen_at.is_none() {
-                member.gap_since = Some(Timestamp(0));
+                member.last_heard_before_own_outage = Some(Timestamp(0));
             }
-            let since = member.last_seen(ctx.now);
+            let last_online_at = member.last_seen(ctx.now);
             let absence = match member.sign.is_some_and(|sign| sign.is_leaving) {
                 true => Absence::after_goodbye(ctx.now),
-                false => Absence::new(ctx.now, GRACE_MS),
+                false => Absence::new(ctx.now, GRACE_BEFORE_SEARCH_MS),
             };
-            member.absence.get_or_insert(Absence { since, ..absence });
+            member.absence.get_or_insert(Absence { last_online_at, ..absence });
         }
         self.has_open_port = peers.reaches_open_port();
-        self.update_cut_off(ctx.now, state);
+        self.check_own_uplink(ctx.now, state);
         self.check_missing_members(ctx, peers);
     }
 
@@ -393,44 +400,45 @@ impl Presence {
         let heard_at = peer.heard_at(now);
         member.seen_at = Some(heard_at);
         // `tick` may have missed the member already, earlier in this event.
-        if let Some(absence) = member.absence.as_mut().filter(|it| heard_at <= it.lost_at) {
-            absence.since = heard_at;
+        if let Some(absence) = member.absence.as_mut().filter(|it| heard_at <= it.noticed_at) {
+            absence.last_online_at = heard_at;
         }
     }
 
     /// The absences of the members that are not away yet.
-    fn absences_mut(&mut self) -> impl Iterator<Item = &mut Absence> {
+    fn unconfirmed_absences_mut(&mut self) -> impl Iterator<Item = &mut Absence> {
         self.members.values_mut().filter_map(|it| it.absence.as_mut()).filter(|it| !it.is_away)
     }
 
     /// Checks whether so many active members are missing at once that our own internet connection
     /// is the more likely cause.
-    fn update_cut_off(&mut self, now: Now, state: &SealedState) {
+    fn check_own_uplink(&mut self, now: Now, state: &SealedState) {
         let mut is_restarting = false;
-        for absence in self.absences_mut() {
-            absence.is_unanswered |= now.mono >= absence.unanswered_at;
-            is_restarting |= absence.is_leaving && !absence.is_unanswered;
+        for absence in self.unconfirmed_absences_mut() {
+            absence.is_unanswered |= now.mono >= absence.counts_as_unanswered_at;
+            is_restarting |= absence.has_said_goodbye && !absence.is_unanswered;
         }
         if self.members.values().all(|member| member.absence.is_none()) {
             // This is the usual case, and saves going through hundreds of members.
-            self.cut_off = None;
+            self.own_uplink_down_since = None;
             return;
         }
         let members = || state.active().filter_map(|it| self.members.get(&it.public_key));
         // While the member with the open port restarts, it is no wonder that those behind it are
         // silent.
-        let is_excused = |it: &&Member| is_restarting && it.is_stranded(self.has_open_port);
+        let is_excused =
+            |it: &&MemberPresence| is_restarting && it.has_no_way_to_reach_us(self.has_open_port);
         let missing = || {
             let absences = members().filter(|it| !is_excused(it)).filter_map(|it| it.absence);
             absences.filter(|it| it.is_unanswered && !it.is_away)
         };
         let away = members().filter(|it| it.absence.is_some_and(|it| it.is_away)).count();
         let others = state.active().count().saturating_sub(1 + away);
-        let since = self.cut_off.or(missing().map(|it| it.lost_at).min());
-        let is_long = since.is_some_and(|since| now.wall >= since.plus(CUT_OFF_MS));
+        let since = self.own_uplink_down_since.or(missing().map(|it| it.noticed_at).min());
+        let is_long = since.is_some_and(|since| now.wall >= since.plus(ASSUME_CUT_OFF_MAX_MS));
         let missing = missing().count();
         let is_cut_off = missing >= 2 && (self.is_alone || 2 * missing > others && !is_long);
-        self.cut_off = since.filter(|_| is_cut_off);
+        self.own_uplink_down_since = since.filter(|_| is_cut_off);
     }
 
     /// Searches for missing members, and reports those as away that have not answered in time.
@@ -438,39 +446,49 @@ impl Presence {
         let now = ctx.now.mono;
         self.due = now.plus(MINUTE_MS);
         for (key, member) in &mut self.members {
-            let is_stranded = member.is_stranded(self.has_open_port);
+            let is_stranded = member.has_no_way_to_reach_us(self.has_open_port);
             let Some(absence) = member.absence.as_mut().filter(|it| !it.is_away) else { continue };
-            debug_assert!(absence.since <= absence.lost_at);
-            debug_assert!(absence.overdue_at <= absence.away_at);
+            debug_assert!(absence.last_online_at <= absence.noticed_at);
+            debug_assert!(absence.answer_deadline <= absence.counts_as_away_at);
             if is_stranded {
-                absence.was_stranded = true;
+                absence.had_no_way_to_reach_us = true;
                 // When a port is open again, the member needs time to find it. The next search
                 // comes before this time is over.
-                absence.postpone(now.plus(SEARCH_AGAIN_MS + GRACE_MS + ANSWER_MS));
+                absence.postpone_deadlines(
+                    now.plus(SEARCH_AGAIN_MS + GRACE_BEFORE_SEARCH_MS + SEARCH_TIMEOUT_MS),
+                );
             }
-            if self.cut_off.is_some() {
+            if self.own_uplink_down_since.is_some() {
                 // We go on searching. The members that we still reach learn from it who is missing
                 // here, and so find out that they are cut off, too.
-                absence.away_at = absence.away_at.max(now.plus(ANSWER_MS));
+                absence.counts_as_away_at =
+                    absence.counts_as_away_at.max(now.plus(SEARCH_TIMEOUT_MS));
             }
-            if absence.away_at <= now {
+            if absence.counts_as_away_at <= now {
                 absence.is_away = true;
-                let (member, is_leaving) = (*key, absence.is_leaving);
+                let (member, is_leaving) = (*key, absence.has_said_goodbye);
                 if !std::mem::replace(&mut absence.is_reported, true) {
-                    ctx.out.note(Note::MemberAway { member, since: absence.since, is_leaving });
+                    ctx.out.note(Note::MemberAway {
+                        member,
+                        since: absence.last_online_at,
+                        is_leaving,
+                    });
                 }
                 continue;
             }
-            if absence.search_at <= now {
-                absence.search_at = now.plus(SEARCH_AGAIN_MS);
+            if absence.next_search_at <= now {
+                absence.next_search_at = now.plus(SEARCH_AGAIN_MS);
                 member.searched_at = Some(now);
-                let search = WatchMessage::Search { member: *key, lost_at: absence.lost_at };
+                let search = WatchMessage::Search { member: *key, lost_at: absence.noticed_at };
                 send_to_all(ctx, peers, None, search);
             }
-            absence.is_overdue = absence.overdue_at <= now;
-            let deadlines = [absence.overdue_at, absence.unanswered_at];
+            absence.is_overdue = absence.answer_deadline <= now;
+            let deadlines = [absence.answer_deadline, absence.counts_as_unanswered_at];
             let next = deadlines.into_iter().filter(|at| *at > now);
-            self.due = next.fold(self.due.min(absence.search_at).min(absence.away_at), Ord::min);
+            self.due = next.fold(
+                self.due.min(absence.next_search_at).min(absence.counts_as_away_at),
+                Ord::min,
+            );
         }
     }
 
@@ -487,12 +505,12 @@ impl Presence {
         let (key, network, _) = identity;
         let is_member = state.member(&network.address_of(&sought)).is_some();
         let Some(searcher) = peers.get(from).and_then(|peer| peer.key) else { return };
-        if !self.may_search(ctx.now.mono, searcher) || lost_at > ctx.now.wall.plus(AHEAD_MS) {
+        if !self.admit_search(ctx.now.mono, searcher) || lost_at > ctx.now.wall.plus(AHEAD_MS) {
             return;
         }
-        // An honest search begins `GRACE_MS` after the loss. A hostile one may name a time for
-        // which the member cannot have a life sign yet.
-        let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_MS)));
+        // An honest search begins `GRACE_BEFORE_SEARCH_MS` after the loss. A hostile one may name a
+        // time for which the member cannot have a life sign yet.
+        let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_BEFORE_SEARCH_MS)));
         if sought == key.public() {
             let sign = self.life_sign(ctx.now, identity);
             return send(ctx, from, WatchMessage::LifeSign(sign));
@@ -517,11 +535,11 @@ impl Presence {
         // A hostile member may send any time.
         let lost_at = lost_at.max(member.seen_at.unwrap_or_default());
         member.absence.get_or_insert(Absence {
-            since: lost_at,
-            lost_at,
+            last_online_at: lost_at,
+            noticed_at: lost_at,
             // We repeat the search ourselves, because a hostile member would not. If the missing
             // member's clock is behind ours, only a later life sign will count.
-            search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
+            next_search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
             ..Absence::new(ctx.now, 0)
         });
         self.due = Monotonic(0);
@@ -549,8 +567,8 @@ impl Presence {
             let wait = match says_the_same(held) {
                 // The answer to a search may follow the last life sign at once.
                 true if member.absence.is_some() || member.searched_at.is_some() => 1,
-                true => RENEWAL_MS,
-                false => CHANGE_MS,
+                true => LIFE_SIGN_INTERVAL_MIN_MS,
+                false => CHANGED_LIFE_SIGN_GAP_MIN_MS,
             };
             if sign.at < held.at.plus(wait) {
                 // If the member's clock is ahead of ours, the sign that we hold already is the
@@ -566,21 +584,23 @@ impl Presence {
             return false;
         }
         let is_sought =
-            member.searched_at.take().is_some_and(|at| ctx.now.mono < at.plus(ANSWER_MS));
+            member.searched_at.take().is_some_and(|at| ctx.now.mono < at.plus(SEARCH_TIMEOUT_MS));
         // A first life sign that only says "I am online" is no news. If it were, every greeting
         // would cross every connection of the network.
         let has_changed = match &member.sign {
             Some(held) => !says_the_same(held),
             None => sign.is_leaving || sign.can_tell,
         };
-        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.lost_at);
+        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.noticed_at);
         let is_news = member.absence.is_some() || has_changed;
-        let should_forward =
-            is_sought || is_back || is_news && member.forwarded.count(ctx.now.mono) <= FORWARDS_MAX;
+        let should_forward = is_sought
+            || is_back
+            || is_news
+                && member.forwarded_life_signs.increment(ctx.now.mono) <= FORWARDS_PER_MINUTE_MAX;
         member.sign = Some(*sign);
         if !sign.is_leaving {
             if is_back && peers.member(&sign.member).is_none() {
-                (member.route, member.gap_since) = (Some(Route::Gossip), None);
+                (member.route, member.last_heard_before_own_outage) = (Some(Route::Gossip), None);
             }
             self.mark_online(ctx, &sign.member, sign.at);
         } else if peers.member(&sign.member).is_none()
@@ -611,66 +631,75 @@ impl Presence {
     fn mark_online(&mut self, ctx: &mut EventContext, key: &PublicKey, at: Timestamp) {
         let Some(member) = self.members.get_mut(key) else { return };
         member.seen_at = member.seen_at.max(Some(at));
-        let Some(absence) = member.absence.filter(|absence| at >= absence.lost_at) else { return };
+        let Some(absence) = member.absence.filter(|absence| at >= absence.noticed_at) else {
+            return;
+        };
         member.absence = None;
         if absence.is_reported {
-            ctx.out.note(Note::MemberBack { member: *key, since: absence.since });
+            ctx.out.note(Note::MemberBack { member: *key, since: absence.last_online_at });
         }
     }
 
     /// Returns our last life sign if it is still fresh, and otherwise signs a new one.
     fn life_sign(&mut self, now: Now, identity: Identity<'_>) -> LifeSign {
-        let can_tell = self.can_tell;
+        let can_tell = self.can_notify_owners;
         let is_new = |sign: &LifeSign| {
-            sign.can_tell == can_tell && now.wall < sign.at.plus(RENEWAL_MS) && sign.at <= now.wall
+            sign.can_tell == can_tell
+                && now.wall < sign.at.plus(LIFE_SIGN_INTERVAL_MIN_MS)
+                && sign.at <= now.wall
         };
-        if let Some(sign) = self.own_sign.filter(is_new) {
+        if let Some(sign) = self.own_life_sign.filter(is_new) {
             return sign;
         }
-        let sign = LifeSign::sign(identity, self.next_sign_time(now), false, can_tell);
-        self.own_sign = Some(sign);
+        let sign = LifeSign::sign(identity, self.next_life_sign_time(now), false, can_tell);
+        self.own_life_sign = Some(sign);
         sign
     }
 
     /// The time for our next life sign: later than that of the last one, or others would ignore it.
-    fn next_sign_time(&self, now: Now) -> Timestamp {
-        let last = self.own_sign.map_or(Timestamp(0), |sign| sign.at.plus(CHANGE_MS));
+    fn next_life_sign_time(&self, now: Now) -> Timestamp {
+        let last = self
+            .own_life_sign
+            .map_or(Timestamp(0), |sign| sign.at.plus(CHANGED_LIFE_SIGN_GAP_MIN_MS));
         // A sign from when our clock was far ahead was ignored by all.
         if last > now.wall.plus(AHEAD_MS) { now.wall } else { last.max(now.wall) }
     }
 
-    fn may_search(&mut self, now: Monotonic, from: PublicKey) -> bool {
-        self.searches.retain(|_, searches| now < searches.until);
-        self.searches.entry(from).or_default().count(now) <= SEARCHES_MAX
+    fn admit_search(&mut self, now: Monotonic, from: PublicKey) -> bool {
+        self.search_counts_by_sender.retain(|_, searches| now < searches.window_end);
+        self.search_counts_by_sender.entry(from).or_default().increment(now)
+            <= SEARCHES_PER_MINUTE_MAX
     }
 }
 
 impl MinuteCounter {
     /// Counts one more, and returns how many there are in this minute.
-    fn count(&mut self, now: Monotonic) -> u32 {
-        if now >= self.until {
-            *self = MinuteCounter { until: now.plus(MINUTE_MS), count: 0 };
+    fn increment(&mut self, now: Monotonic) -> u32 {
+        if now >= self.window_end {
+            *self = MinuteCounter { window_end: now.plus(MINUTE_MS), count: 0 };
         }
         self.count = self.count.saturating_add(1);
         self.count
     }
 }
 
-impl Member {
+impl MemberPresence {
     /// Whether the member has no way to reach us, even if it is running.
-    fn is_stranded(&self, has_open_port: bool) -> bool {
+    fn has_no_way_to_reach_us(&self, has_open_port: bool) -> bool {
         !has_open_port && self.route != Some(Route::Direct)
     }
 
     /// When an absence that we notice now has begun.
     fn last_seen(&self, now: Now) -> Timestamp {
-        let is_recent = |at: &Timestamp| *at <= now.wall && now.wall < at.plus(RECENT_MS);
+        let is_recent = |at: &Timestamp| *at <= now.wall && now.wall < at.plus(RECENTLY_HEARD_MS);
         self.seen_at.filter(is_recent).unwrap_or(now.wall)
     }
 
     /// Whether the last thing that we heard from the member is its goodbye.
-    fn is_leaving(&self) -> bool {
-        let is_last = |sign: &LifeSign| self.seen_at.is_none_or(|at| at < sign.at.plus(RENEWAL_MS));
+    fn has_said_goodbye(&self) -> bool {
+        let is_last = |sign: &LifeSign| {
+            self.seen_at.is_none_or(|at| at < sign.at.plus(LIFE_SIGN_INTERVAL_MIN_MS))
+        };
         self.sign.is_some_and(|sign| sign.is_leaving && is_last(&sign))
     }
 }
@@ -679,38 +708,39 @@ impl Absence {
     /// An absence that begins now. The search for the member starts after `grace_ms`.
     fn new(now: Now, grace_ms: u64) -> Absence {
         Absence {
-            since: now.wall,
-            lost_at: now.wall,
-            is_leaving: false,
-            search_at: now.mono.plus(grace_ms),
-            unanswered_at: now.mono.plus(grace_ms + QUICK_ANSWER_MS),
+            last_online_at: now.wall,
+            noticed_at: now.wall,
+            has_said_goodbye: false,
+            next_search_at: now.mono.plus(grace_ms),
+            counts_as_unanswered_at: now.mono.plus(grace_ms + SEARCH_UNANSWERED_AFTER_MS),
             is_unanswered: false,
-            overdue_at: now.mono.plus(grace_ms + ANSWER_MS),
+            answer_deadline: now.mono.plus(grace_ms + SEARCH_TIMEOUT_MS),
             is_overdue: false,
-            away_at: now.mono.plus(grace_ms + ANSWER_MS),
+            counts_as_away_at: now.mono.plus(grace_ms + SEARCH_TIMEOUT_MS),
             is_away: false,
             is_reported: false,
-            was_stranded: false,
+            had_no_way_to_reach_us: false,
         }
     }
 
     /// The absence of a member that has just said goodbye, which leaves it time to restart.
     fn after_goodbye(now: Now) -> Absence {
-        let absence = Absence::new(now, RESTART_MS - ANSWER_MS);
-        Absence { is_leaving: true, search_at: absence.away_at, ..absence }
+        let absence = Absence::new(now, RESTART_GRACE_MS - SEARCH_TIMEOUT_MS);
+        Absence { has_said_goodbye: true, next_search_at: absence.counts_as_away_at, ..absence }
     }
 
     /// Gives the member as much time as if it went missing now, since it had no chance to answer so
     /// far.
     fn restart_deadlines(&mut self, now: Monotonic, grace_ms: u64) {
-        self.unanswered_at = self.unanswered_at.max(now.plus(grace_ms + QUICK_ANSWER_MS));
+        self.counts_as_unanswered_at =
+            self.counts_as_unanswered_at.max(now.plus(grace_ms + SEARCH_UNANSWERED_AFTER_MS));
         (self.is_unanswered, self.is_overdue) = (false, false);
-        self.postpone(now.plus(grace_ms + ANSWER_MS));
+        self.postpone_deadlines(now.plus(grace_ms + SEARCH_TIMEOUT_MS));
     }
 
-    fn postpone(&mut self, until: Monotonic) {
-        self.overdue_at = self.overdue_at.max(until);
-        self.away_at = self.away_at.max(until);
+    fn postpone_deadlines(&mut self, until: Monotonic) {
+        self.answer_deadline = self.answer_deadline.max(until);
+        self.counts_as_away_at = self.counts_as_away_at.max(until);
     }
 }
 

@@ -47,32 +47,32 @@ use crate::types::watch::{
 use super::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
 
 /// How much longer each watcher waits than the one before it.
-const TURN_MS: u64 = 60_000;
+const WATCHER_STAGGER_MS: u64 = 60_000;
 /// How long we wait for an earlier watcher that may be running, but cannot tell us that it has
 /// notified the owner.
-const UNHEARD_TURN_MS: u64 = 30 * 60_000;
+const UNREACHABLE_WATCHER_WAIT_MS: u64 = 30 * 60_000;
 /// How much longer a watcher waits that has been away itself. The others may be giving a member
 /// that has said goodbye five minutes.
-const RETURNED_MS: u64 = 7 * 60_000;
+const EXTRA_WAIT_AFTER_RETURN_MS: u64 = 7 * 60_000;
 /// After a start or a time without connections, the other watchers need this long to connect and
 /// say what they have written meanwhile.
-const CATCH_UP_MS: u64 = 20_000;
+const WAIT_AFTER_RECONNECT_MS: u64 = 20_000;
 /// A client that has not polled for this long counts as stopped, and this node as one that cannot
 /// send messages.
 const CLIENT_TIMEOUT_MS: u64 = 3 * 60_000;
 /// How often we check whether we need other watchers. The first check comes so late that most
 /// members are connected.
-const REVIEW_MS: u64 = 30_000;
+const WATCHER_REVIEW_INTERVAL_MS: u64 = 30_000;
 /// A test message is sent within this time or not at all: its owner is waiting for it.
-const TEST_TIMEOUT_MS: u64 = 10 * 60_000;
+const TEST_ALERT_TIMEOUT_MS: u64 = 10 * 60_000;
 /// The most messages that this node sends about one member in a day.
-const DAILY_MAX: u32 = 20;
+const DAILY_ALERTS_PER_MEMBER_MAX: u32 = 20;
 /// How many statements that an owner was notified we accept from one member in ten minutes. An
 /// honest watcher needs far fewer.
-const STATEMENTS_MAX: usize = 32;
-const STATEMENTS_MS: u64 = 10 * 60_000;
+const ALERT_REPORTS_PER_WINDOW_MAX: usize = 32;
+const ALERT_REPORT_WINDOW_MS: u64 = 10 * 60_000;
 /// The status lists at most this many members that cannot notify our owner.
-const SHOWN_MAX: usize = 16;
+const MEMBERS_IN_STATUS_MAX: usize = 16;
 
 /// What this node stores about a member that it watches: the member's request, and which messages
 /// its owner has received.
@@ -88,27 +88,27 @@ pub struct Watched {
 
 /// Our watchers, and the members that we watch.
 pub struct Watchers {
-    own: PublicKey,
+    own_key: PublicKey,
     /// The contact of our own owner. Watchers get it only if other members may write to it.
-    contact: Option<Contact>,
+    owner_contact: Option<Contact>,
     /// Which kinds of messages our client can send, as it last reported.
-    report: Option<SendingReport>,
+    own_alert_channels: Option<SendingReport>,
     /// Which kinds of messages each member can send to our owner.
-    senders: BTreeMap<PublicKey, Sending>,
+    member_alert_channels: BTreeMap<PublicKey, Sending>,
     /// The members that we watch. There is always an entry under our own key, which holds our
     /// request to our watchers.
     watched: BTreeMap<PublicKey, Watched>,
     /// Messages that somebody should send, and since when.
-    pending_since: BTreeMap<(PublicKey, Occasion), Monotonic>,
+    alerts_pending_since: BTreeMap<(PublicKey, Occasion), Monotonic>,
     /// The latest statements of each member, and when we received them. With this list each
     /// statement is passed on once, and nobody can make too many.
-    statements: BTreeMap<PublicKey, Vec<(Monotonic, Told)>>,
+    recent_alert_reports: BTreeMap<PublicKey, Vec<(Monotonic, Told)>>,
     /// Members whose entries have changed. They are written to the database at the next check, so
     /// that no peer can cause a write with each of its messages.
-    unsaved: BTreeSet<PublicKey>,
+    unsaved_members: BTreeSet<PublicKey>,
     /// When our client counts as stopped, unless it polls before.
-    client_until: Option<Monotonic>,
-    review_at: Monotonic,
+    client_expires_at: Option<Monotonic>,
+    next_watcher_review: Monotonic,
 }
 
 impl Watched {
@@ -137,13 +137,13 @@ impl Watched {
     ) -> Option<(Occasion, Timestamp, bool)> {
         let tested_at = self.request.tested_at;
         let is_asked = tested_at > self.notified_at(Occasion::Test) && tested_at <= now;
-        if is_asked && now < tested_at.plus(TEST_TIMEOUT_MS) {
+        if is_asked && now < tested_at.plus(TEST_ALERT_TIMEOUT_MS) {
             return Some((Occasion::Test, tested_at, false));
         }
         if now < self.request.muted_until {
             return None;
         }
-        if let Some(away) = presence.away(member).or_else(|| presence.suspected(member)) {
+        if let Some(away) = presence.away(member).or_else(|| presence.suspected_away(member)) {
             let is_news = !self.is_reported_away();
             return is_news.then_some((Occasion::Away, away.since, away.is_leaving));
         }
@@ -156,8 +156,8 @@ impl Watched {
 impl Watchers {
     /// Reads the database. `contact` is that of our own owner.
     pub fn open(
-        own: PublicKey,
-        contact: Option<Contact>,
+        own_key: PublicKey,
+        owner_contact: Option<Contact>,
         now: Monotonic,
         db: &dyn Reader,
     ) -> Watchers {
@@ -166,40 +166,40 @@ impl Watchers {
             Some((PublicKey(key.try_into().ok()?), tables::parse::<Watched>(&value)?))
         });
         let mut watched: BTreeMap<PublicKey, Watched> = watched.collect();
-        watched.entry(own).or_default().request.contact =
-            contact.clone().filter(Contact::is_public);
+        watched.entry(own_key).or_default().request.contact =
+            owner_contact.clone().filter(Contact::is_public);
         Watchers {
-            own,
-            contact,
-            report: None,
-            senders: BTreeMap::new(),
+            own_key,
+            owner_contact,
+            own_alert_channels: None,
+            member_alert_channels: BTreeMap::new(),
             watched,
-            pending_since: BTreeMap::new(),
-            statements: BTreeMap::new(),
-            unsaved: BTreeSet::new(),
-            client_until: None,
-            review_at: now.plus(REVIEW_MS),
+            alerts_pending_since: BTreeMap::new(),
+            recent_alert_reports: BTreeMap::new(),
+            unsaved_members: BTreeSet::new(),
+            client_expires_at: None,
+            next_watcher_review: now.plus(WATCHER_REVIEW_INTERVAL_MS),
         }
     }
 
     /// The request that this node sends to its own watchers.
     pub fn own_request(&self) -> &Entrusted {
-        &self.watched[&self.own].request
+        &self.watched[&self.own_key].request
     }
 
     /// The contact at which our own owner wants to be notified.
     pub fn contact(&self) -> Option<&Contact> {
-        self.contact.as_ref()
+        self.owner_contact.as_ref()
     }
 
     /// The statement of the watcher that has sent the last test message to our owner.
     pub fn last_test(&self) -> Option<&Told> {
-        self.watched[&self.own].told.get(&Occasion::Test)
+        self.watched[&self.own_key].told.get(&Occasion::Test)
     }
 
     /// Whether a client that can send messages is running.
     pub fn has_client(&self, now: Monotonic) -> bool {
-        self.client_until.is_some_and(|until| now < until)
+        self.client_expires_at.is_some_and(|until| now < until)
     }
 
     /// A client polls: it reports what it has sent, and may ask for silence or for a test message.
@@ -212,41 +212,42 @@ impl Watchers {
         (peers, identity): (&Peers, Identity<'_>),
     ) -> Vec<Notice> {
         for (member, occasion) in &call.sent {
-            self.record_sent(ctx, *member, *occasion, peers, identity);
+            self.record_alert_sent(ctx, *member, *occasion, peers, identity);
         }
         if call.mute_until.is_some() || call.is_test {
-            let own = self.watched.entry(self.own).or_default();
+            let own = self.watched.entry(self.own_key).or_default();
             own.request.muted_until = call.mute_until.unwrap_or(own.request.muted_until);
             if call.is_test {
                 own.request.tested_at = ctx.now.wall;
             }
-            ctx.db.put(Table::Watched, self.own.0.to_vec(), own);
+            ctx.db.put(Table::Watched, self.own_key.0.to_vec(), own);
             self.send_watch_request(ctx, peers, &self.own_request().watchers.clone());
         }
         if !call.can_tell {
             return Vec::new();
         }
-        self.client_until = Some(ctx.now.mono.plus(CLIENT_TIMEOUT_MS));
+        self.client_expires_at = Some(ctx.now.mono.plus(CLIENT_TIMEOUT_MS));
         let mut notices = Vec::from_iter(self.own_test_notice(presence, ctx.now.wall));
-        notices.extend(self.notices(ctx, presence));
+        notices.extend(self.notices_to_send(ctx, presence));
         notices
     }
 
     /// The test message to our own owner, if no other member may send it.
     fn own_test_notice(&self, presence: &Presence, now: Timestamp) -> Option<Notice> {
-        let contact = self.contact.clone().filter(|contact| !contact.is_public())?;
+        let contact = self.owner_contact.clone().filter(|contact| !contact.is_public())?;
         let (occasion, at, is_leaving) =
-            self.watched[&self.own].due_notice(&self.own, presence, now)?;
-        let notice = Notice { member: self.own, contact, occasion, at, is_leaving };
+            self.watched[&self.own_key].due_notice(&self.own_key, presence, now)?;
+        let notice = Notice { member: self.own_key, contact, occasion, at, is_leaving };
         (occasion == Occasion::Test).then_some(notice)
     }
 
     /// The messages that our client should send now: those that are due, if it is our turn.
-    fn notices(&mut self, ctx: &EventContext, presence: &Presence) -> Vec<Notice> {
+    fn notices_to_send(&mut self, ctx: &EventContext, presence: &Presence) -> Vec<Notice> {
         let now = ctx.now;
         let (mut pending_since, mut notices) = (BTreeMap::new(), Vec::new());
-        for (member, watched) in self.watched.iter().filter(|(member, _)| **member != self.own) {
-            let is_ours = watched.request.watchers.contains(&self.own);
+        for (member, watched) in self.watched.iter().filter(|(member, _)| **member != self.own_key)
+        {
+            let is_ours = watched.request.watchers.contains(&self.own_key);
             let Some(contact) = watched.request.contact.clone().filter(|_| is_ours) else {
                 continue;
             };
@@ -254,34 +255,37 @@ impl Watchers {
             else {
                 continue;
             };
-            let since = self.pending_since.get(&(*member, occasion)).copied().unwrap_or(now.mono);
+            let since =
+                self.alerts_pending_since.get(&(*member, occasion)).copied().unwrap_or(now.mono);
             pending_since.insert((*member, occasion), since);
-            let before = watched.request.watchers.iter().take_while(|key| **key != self.own);
+            let before = watched.request.watchers.iter().take_while(|key| **key != self.own_key);
             let mut wait_ms: u64 = before.map(|key| wait_for_watcher_ms(key, presence)).sum();
             // If we were called away after we last heard from the member, it has probably replaced
             // us. Then the other watchers would not believe our statement.
-            let called_away_at = self.watched[&self.own].last_notification().map(|told| told.at);
-            let is_replaced =
-                presence.gap_since(member).is_some_and(|at| Some(at) < called_away_at);
+            let called_away_at =
+                self.watched[&self.own_key].last_notification().map(|told| told.at);
+            let is_replaced = presence
+                .last_heard_before_own_outage(member)
+                .is_some_and(|at| Some(at) < called_away_at);
             let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
             if is_replaced && watched.request.watchers.iter().any(is_there) {
-                wait_ms += RETURNED_MS;
+                wait_ms += EXTRA_WAIT_AFTER_RETURN_MS;
             }
             let (day, count) = watched.sent;
-            let is_too_much = count >= DAILY_MAX && now.wall < day.plus(DAY_MS);
-            let is_too_soon =
-                occasion == Occasion::Back && presence.connected_ms(now.mono) < CATCH_UP_MS;
+            let is_too_much = count >= DAILY_ALERTS_PER_MEMBER_MAX && now.wall < day.plus(DAY_MS);
+            let is_too_soon = occasion == Occasion::Back
+                && presence.connected_ms(now.mono) < WAIT_AFTER_RECONNECT_MS;
             if now.mono >= since.plus(wait_ms) && !is_too_much && !is_too_soon {
                 notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
             }
         }
-        self.pending_since = pending_since;
+        self.alerts_pending_since = pending_since;
         notices
     }
 
     /// Records that our client has notified a member's owner, and tells all members, so that no
     /// other watcher does it again.
-    fn record_sent(
+    fn record_alert_sent(
         &mut self,
         ctx: &mut EventContext,
         member: PublicKey,
@@ -290,7 +294,7 @@ impl Watchers {
         identity: Identity<'_>,
     ) {
         let now = ctx.now.wall;
-        let is_for_us = member != self.own || occasion == Occasion::Test;
+        let is_for_us = member != self.own_key || occasion == Occasion::Test;
         let Some(watched) = self.watched.get_mut(&member).filter(|_| is_for_us) else { return };
         let (day, count) = watched.sent;
         watched.sent = if now < day.plus(DAY_MS) { (day, count + 1) } else { (now, 1) };
@@ -315,9 +319,11 @@ impl Watchers {
         if told.at > now.wall.plus(AHEAD_MS) || !is_member(&told.by) || !is_member(&told.member) {
             return true;
         }
-        let statements = self.statements.entry(told.by).or_default();
-        statements.retain(|(at, _)| now.mono < at.plus(STATEMENTS_MS));
-        if statements.len() >= STATEMENTS_MAX || statements.iter().any(|(_, known)| known == told) {
+        let statements = self.recent_alert_reports.entry(told.by).or_default();
+        statements.retain(|(at, _)| now.mono < at.plus(ALERT_REPORT_WINDOW_MS));
+        if statements.len() >= ALERT_REPORTS_PER_WINDOW_MAX
+            || statements.iter().any(|(_, known)| known == told)
+        {
             return true;
         }
         ctx.budget.spend(1);
@@ -332,12 +338,12 @@ impl Watchers {
                 && told.at > watched.notified_at(told.occasion)
             {
                 watched.told.insert(told.occasion, *told);
-                self.unsaved.insert(told.member);
+                self.unsaved_members.insert(told.member);
             }
         }
         // Forward only recent statements. Older ones come from a peer that has just connected, and
         // the others have them already.
-        if now.wall < told.at.plus(STATEMENTS_MS) {
+        if now.wall < told.at.plus(ALERT_REPORT_WINDOW_MS) {
             send_to_all(ctx, peers, Some(from), WatchMessage::Told(*told));
         }
         true
@@ -346,7 +352,7 @@ impl Watchers {
     /// Handles a member's request that we start or stop watching it. The counter of the daily limit
     /// is kept, or the member could reset it.
     pub fn entrusted(&mut self, member: PublicKey, request: &Entrusted) {
-        let is_ours = request.contact.is_some() && request.watchers.contains(&self.own);
+        let is_ours = request.contact.is_some() && request.watchers.contains(&self.own_key);
         if !is_ours && !self.watched.contains_key(&member) {
             return;
         }
@@ -354,7 +360,7 @@ impl Watchers {
         let watched = self.watched.entry(member).or_default();
         if watched.request != request {
             watched.request = request;
-            self.unsaved.insert(member);
+            self.unsaved_members.insert(member);
         }
     }
 
@@ -362,15 +368,15 @@ impl Watchers {
     pub fn sealed(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
         let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
         self.watched.retain(|key, _| {
-            let stays = *key == self.own || is_member(key);
+            let stays = *key == self.own_key || is_member(key);
             if !stays {
                 ctx.db.delete(Table::Watched, key.0.to_vec());
             }
             stays
         });
-        self.statements.retain(|key, _| is_member(key));
-        self.senders.retain(|key, _| is_member(key));
-        let own = self.watched.entry(self.own).or_default();
+        self.recent_alert_reports.retain(|key, _| is_member(key));
+        self.member_alert_channels.retain(|key, _| is_member(key));
+        let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers.retain(is_member);
     }
 
@@ -382,7 +388,7 @@ impl Watchers {
         if self.has_client(ctx.now.mono) {
             ctx.out.send(peer, Message::Sending(self.capabilities_for(member)));
         }
-        let others = self.watched.iter().filter(|(of, _)| **of != self.own);
+        let others = self.watched.iter().filter(|(of, _)| **of != self.own_key);
         let last = others.filter_map(|(_, watched)| watched.last_notification());
         let now = ctx.now.wall;
         for told in last.filter(|told| now < told.at.plus(DAY_MS)) {
@@ -392,9 +398,9 @@ impl Watchers {
 
     /// Replaces watchers that are away. Returns whether a client that can send messages is running.
     pub fn tick(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) -> bool {
-        if ctx.now.mono >= self.review_at {
-            self.review_at = ctx.now.mono.plus(REVIEW_MS);
-            for member in std::mem::take(&mut self.unsaved) {
+        if ctx.now.mono >= self.next_watcher_review {
+            self.next_watcher_review = ctx.now.mono.plus(WATCHER_REVIEW_INTERVAL_MS);
+            for member in std::mem::take(&mut self.unsaved_members) {
                 if let Some(watched) = self.watched.get(&member) {
                     ctx.db.put(Table::Watched, member.0.to_vec(), watched);
                 }
@@ -404,8 +410,8 @@ impl Watchers {
             }
         }
         let has_client = self.has_client(ctx.now.mono);
-        if !has_client && self.client_until.take().is_some() {
-            self.report = None;
+        if !has_client && self.client_expires_at.take().is_some() {
+            self.own_alert_channels = None;
         }
         has_client
     }
@@ -424,14 +430,14 @@ impl Watchers {
                 peers.masternodes().any(|it| it.key == Some(*key) && it.relayed.is_some())
             };
             let able = connected
-                .filter(|key| self.reaches_owner(key, presence) && !watchers.contains(key));
+                .filter(|key| self.can_alert_our_owner(key, presence) && !watchers.contains(key));
             let mut able: Vec<PublicKey> = able.collect();
-            able.sort_by_key(|key| hash("watcher", &[&self.own.0, &key.0]));
+            able.sort_by_key(|key| hash("watcher", &[&self.own_key.0, &key.0]));
             watchers.extend(able);
             // Watchers that cannot reach our owner any more are replaced by others that can.
             // Relayed ones come after the others, since they know nothing about us while the relay
             // is down.
-            watchers.sort_by_key(|key| (!self.reaches_owner(key, presence), is_relayed(key)));
+            watchers.sort_by_key(|key| (!self.can_alert_our_owner(key, presence), is_relayed(key)));
             watchers.truncate(WATCHERS_MAX);
         }
         if own.watchers == watchers {
@@ -439,9 +445,9 @@ impl Watchers {
         }
         let concerned: BTreeSet<PublicKey> =
             own.watchers.iter().chain(&watchers).copied().collect();
-        let own = self.watched.entry(self.own).or_default();
+        let own = self.watched.entry(self.own_key).or_default();
         own.request.watchers = watchers;
-        ctx.db.put(Table::Watched, self.own.0.to_vec(), own);
+        ctx.db.put(Table::Watched, self.own_key.0.to_vec(), own);
         self.send_watch_request(ctx, peers, &concerned.into_iter().collect::<Vec<_>>());
     }
 
@@ -466,9 +472,9 @@ impl Watchers {
         peers: &Peers,
     ) {
         let members = || peers.masternodes().filter_map(|peer| Some((peer.id, peer.key?)));
-        let is_first = self.report.is_none();
+        let is_first = self.own_alert_channels.is_none();
         let before: Vec<Sending> = members().map(|(_, key)| self.capabilities_for(&key)).collect();
-        self.report = Some(report);
+        self.own_alert_channels = Some(report);
         for ((peer, key), before) in members().zip(before) {
             let sending = self.capabilities_for(&key);
             if is_first || sending != before {
@@ -478,7 +484,7 @@ impl Watchers {
     }
 
     fn capabilities_for(&self, member: &PublicKey) -> Sending {
-        let Some(SendingReport { mail, pages, failed, .. }) = &self.report else {
+        let Some(SendingReport { mail, pages, failed, .. }) = &self.own_alert_channels else {
             return Sending { mail: true, pages: true, has_failed: false };
         };
         Sending { mail: *mail, pages: *pages, has_failed: failed.contains(member) }
@@ -486,12 +492,13 @@ impl Watchers {
 
     /// Stores which kinds of messages a member can send to our owner.
     pub(crate) fn set_member_capabilities(&mut self, member: PublicKey, sending: Sending) {
-        self.senders.insert(member, sending);
+        self.member_alert_channels.insert(member, sending);
     }
 
     /// Whether a member would get a message to our owner.
-    fn reaches_owner(&self, member: &PublicKey, presence: &Presence) -> bool {
-        let reaches = |contact| self.senders.get(member).is_none_or(|it| it.reaches(contact));
+    fn can_alert_our_owner(&self, member: &PublicKey, presence: &Presence) -> bool {
+        let reaches =
+            |contact| self.member_alert_channels.get(member).is_none_or(|it| it.reaches(contact));
         presence.can_tell(member) && self.own_request().contact.as_ref().is_some_and(reaches)
     }
 
@@ -503,34 +510,42 @@ impl Watchers {
         };
         let own = self.own_request();
         let is_there = |key: &&PublicKey| presence.can_tell(key) && presence.away(key).is_none();
-        let able =
-            own.watchers.iter().filter(is_there).filter(|it| self.reaches_owner(it, presence));
-        let senders = self.senders.keys().filter(|_| own.contact.is_some()).filter(is_there);
-        let unable = senders.filter(|key| !self.reaches_owner(key, presence));
+        let able = own
+            .watchers
+            .iter()
+            .filter(is_there)
+            .filter(|it| self.can_alert_our_owner(it, presence));
+        let senders =
+            self.member_alert_channels.keys().filter(|_| own.contact.is_some()).filter(is_there);
+        let unable = senders.filter(|key| !self.can_alert_our_owner(key, presence));
         let is_sending = self.has_client(now.mono);
-        let reaches = |contact| self.capabilities_for(&self.own).reaches(contact);
+        let reaches = |contact| self.capabilities_for(&self.own_key).reaches(contact);
         AlertStatus {
-            contact: self.contact.clone(),
+            contact: self.owner_contact.clone(),
             muted_until: Some(own.muted_until).filter(|until| *until > now.wall),
             watchers: able.map(called).collect(),
-            cannot_send: unable.take(SHOWN_MAX).map(called).collect(),
+            cannot_send: unable.take(MEMBERS_IN_STATUS_MAX).map(called).collect(),
             is_sending,
-            reaches_contact: is_sending && self.contact.as_ref().is_some_and(reaches),
-            error: self.report.as_ref().filter(|_| is_sending).and_then(|it| it.error.clone()),
+            reaches_contact: is_sending && self.owner_contact.as_ref().is_some_and(reaches),
+            error: self
+                .own_alert_channels
+                .as_ref()
+                .filter(|_| is_sending)
+                .and_then(|it| it.error.clone()),
         }
     }
 }
 
 /// How long we wait for an earlier watcher to notify the owner before we do.
 fn wait_for_watcher_ms(watcher: &PublicKey, presence: &Presence) -> u64 {
-    if presence.suspected(watcher).is_some() || presence.is_down_unless_we_are(watcher) {
+    if presence.suspected_away(watcher).is_some() || presence.is_down_unless_we_are(watcher) {
         // Either that watcher is down, or our own connection is and our message will not arrive. So
         // there is no duplicate to avoid.
         0
-    } else if presence.is_unheard(watcher) {
-        UNHEARD_TURN_MS
+    } else if presence.may_be_up_but_unreachable(watcher) {
+        UNREACHABLE_WATCHER_WAIT_MS
     } else if presence.can_tell(watcher) {
-        TURN_MS
+        WATCHER_STAGGER_MS
     } else {
         0
     }

@@ -20,7 +20,7 @@ use crate::blocks::chain::{Chain, Change, HeaderVerdict};
 use crate::blocks::mempool::Mempool;
 use crate::blocks::relay::Relay;
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
 use crate::contract::status::Standing;
 use crate::contract::tables::Reader;
@@ -43,13 +43,13 @@ use crate::types::message::{ByeReason, Message, Tip};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
-use crate::validator::duty::Forged;
+use crate::validator::duty::ForgedBlock;
 use crate::validator::evidence::EvidenceKeeper;
 use early::{AnnouncedBlock, EarlyBlocks};
 use standing::OwnMembership;
 
 /// While old blocks are fetched, peers hear of our tip only this often.
-const TIP_EVERY_MS: u64 = 10_000;
+const TIP_ANNOUNCE_INTERVAL_MS: u64 = 10_000;
 
 /// Owns the chain, the seals and the mempool, and keeps them in step with the peers.
 pub(super) struct Blocks {
@@ -65,21 +65,21 @@ pub(super) struct Blocks {
     mempool: Mempool,
     relay: Relay,
     sync: Sync,
-    early: EarlyBlocks,
+    early_blocks: EarlyBlocks,
     /// Messages that clients have submitted, each with its round. Each has a row in `Table::Pool`
     /// until it expires.
-    submitted: BTreeMap<TxId, Round>,
+    submitted_by_clients: BTreeMap<TxId, Round>,
     /// The tip that we last announced to peers.
-    announced: Point,
+    announced_tip: Point,
     /// The index of our newest certificate when we last announced our tip.
-    announced_seal: u64,
-    announced_at: Monotonic,
+    announced_seal_index: u64,
+    tip_announced_at: Monotonic,
     /// How many blocks we have refused since the start, by the code of the reason.
     refused_blocks: BTreeMap<&'static str, u64>,
 }
 
 /// Reads the certificates, the chain and its newest bodies from the database.
-fn load(
+fn load_chain(
     network: &Rc<Network>,
     verifier: &Verifier,
     db: &dyn Reader,
@@ -98,7 +98,7 @@ impl Blocks {
         db: &dyn Reader,
     ) -> Result<(Blocks, Vec<BlockBody>), &'static str> {
         let network = &setup.network;
-        let (certificates, mut chain, recent) = load(network, &setup.verifier, db)?;
+        let (certificates, mut chain, recent) = load_chain(network, &setup.verifier, db)?;
         chain.skip_early(now.wall, db);
         let mut blocks = Blocks {
             network: network.clone(),
@@ -111,15 +111,15 @@ impl Blocks {
             mempool: Mempool::after(&recent, setup.limits),
             relay: Relay::new(network.clock.slot_ms),
             sync: Sync::new(network.clock.slot_ms, setup.limits.asked),
-            early: EarlyBlocks::new(network.clock),
-            submitted: BTreeMap::new(),
-            announced: chain.tip().point,
-            announced_seal: chain.certified_index(),
-            announced_at: now.mono,
+            early_blocks: EarlyBlocks::new(network.clock),
+            submitted_by_clients: BTreeMap::new(),
+            announced_tip: chain.tip().point,
+            announced_seal_index: chain.certified_index(),
+            tip_announced_at: now.mono,
             refused_blocks: BTreeMap::new(),
             chain,
         };
-        blocks.load_submitted(now, db);
+        blocks.restore_client_messages(now, db);
         Ok((blocks, recent))
     }
 
@@ -128,15 +128,15 @@ impl Blocks {
     pub(super) fn reopen(&mut self, ctx: &mut EventContext, verifier: &Verifier) -> bool {
         let from = self.chain.sealed().seal.index;
         // All that is read here was just written. If the disk fails, the driver drops this event.
-        let Ok((certificates, chain, recent)) = load(&self.network, verifier, &ctx.db) else {
+        let Ok((certificates, chain, recent)) = load_chain(&self.network, verifier, &ctx.db) else {
             return false;
         };
         (self.certificates, self.chain) = (certificates, chain);
-        self.mempool.restart(&recent);
-        self.load_submitted(ctx.now, &ctx.db);
-        self.relay.retain(&self.mempool);
+        self.mempool.reset_to_blocks(&recent);
+        self.restore_client_messages(ctx.now, &ctx.db);
+        self.relay.prune_holders(&self.mempool);
         self.sync = Sync::restarted(&self.sync);
-        self.membership.search_history(&self.network, &self.chain, &ctx.db);
+        self.membership.find_own_key_in_history(&self.network, &self.chain, &ctx.db);
         let sealed = self.chain.sealed();
         let (seal, point, round) =
             (sealed.seal, sealed.checkpoint.point(), sealed.checkpoint.round);
@@ -183,8 +183,8 @@ impl Blocks {
         &self.sync
     }
 
-    pub(super) fn announced(&self) -> &Point {
-        &self.announced
+    pub(super) fn announced_tip(&self) -> &Point {
+        &self.announced_tip
     }
 
     pub(super) fn refused_blocks(&self) -> &BTreeMap<&'static str, u64> {
@@ -192,20 +192,20 @@ impl Blocks {
     }
 
     /// Whether our key is a member, was one, or never was.
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn membership_status(&self) -> Standing {
         self.membership.standing(&self.chain, &self.certificates)
     }
 
     /// Whether we act as a member towards peers.
     pub(super) fn is_masternode(&self, peers: &Peers) -> bool {
         peers.is_member(self.membership.address(), &self.chain.sealed().state)
-            && !self.is_shut_out()
+            && !self.is_refused_as_ex_member()
     }
 
     /// Whether we are a former member to which peers no longer serve blocks. Our sealed state then
     /// stays as it is, and may still list us.
-    pub(super) fn is_shut_out(&self) -> bool {
-        self.standing().is_shut_out(self.sync.is_refused)
+    pub(super) fn is_refused_as_ex_member(&self) -> bool {
+        self.membership_status().is_dropped_and_refused(self.sync.was_refused_by_peer)
     }
 
     /// When the chain, sync or the relay next has work. No seals are fetched before
@@ -213,12 +213,15 @@ impl Blocks {
     pub(super) fn due(&self, now: Now, seals_wait_until: Option<Monotonic>) -> Monotonic {
         if self.chain.has_work()
             || self.sync.has_unchecked_headers()
-            || self.certificates.has_work()
+            || self.certificates.has_seals_to_verify()
         {
             return now.mono;
         }
         let fetching = self.sync.due().min(seals_wait_until.unwrap_or(self.certificates.due()));
-        [self.relay.due(), self.early.due(now)].into_iter().flatten().fold(fetching, Monotonic::min)
+        [self.relay.due(), self.early_blocks.due(now)]
+            .into_iter()
+            .flatten()
+            .fold(fetching, Monotonic::min)
     }
 
     /// Sets the present round, and returns the round of the previous event.
@@ -277,8 +280,14 @@ impl Blocks {
     }
 
     /// Handles a peer's answer that it cannot serve a request.
-    pub(super) fn on_gone(&mut self, peers: &mut Peers, now: Now, from: PeerId, request: u32) {
-        self.sync.on_gone(now, from, request, peers);
+    pub(super) fn on_data_unavailable(
+        &mut self,
+        peers: &mut Peers,
+        now: Now,
+        from: PeerId,
+        request: u32,
+    ) {
+        self.sync.on_not_found(now, from, request, peers);
     }
 
     /// Adds fetched headers to the chain, and bans a peer that has sent an invalid one.
@@ -307,7 +316,7 @@ impl Blocks {
 
     /// Sets whose records we leave out of our own blocks, and whose records make us decline a block
     /// of others.
-    pub(super) fn refuse_records(
+    pub(super) fn set_refused_writers(
         &mut self,
         unforged: BTreeSet<Refused>,
         declined: BTreeSet<Refused>,
@@ -346,18 +355,29 @@ impl Blocks {
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
         if !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
-            let seen_at_seal = self.chain.sealed().checkpoint.index;
-            let block =
-                AnnouncedBlock { from, header, point, ids, seen_at_seal, awaits_parent: false };
-            self.add_announced(ctx, peers, block);
+            let seal_index_at_last_check = self.chain.sealed().checkpoint.index;
+            let block = AnnouncedBlock {
+                from,
+                header,
+                point,
+                message_ids: ids,
+                seal_index_at_last_check,
+                awaits_parent_seal: false,
+            };
+            self.add_announced_block(ctx, peers, block);
         }
-        self.note_tip(peers, from, header, point);
+        self.record_peer_tip(peers, from, header, point);
         self.sync.on_tip_moved(from);
     }
 
     /// Adds the header of an announced block to the chain, or lets the block wait if it cannot be
     /// checked yet.
-    fn add_announced(&mut self, ctx: &mut EventContext, peers: &mut Peers, block: AnnouncedBlock) {
+    fn add_announced_block(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        block: AnnouncedBlock,
+    ) {
         let (header, point) = (&block.header, block.point);
         ctx.budget.spend(1);
         let verdict = self.chain.add_header(ctx.now, header.clone(), false, &ctx.db);
@@ -376,25 +396,31 @@ impl Blocks {
                     self.assemble_body(ctx, peers, block);
                 }
             }
-            HeaderVerdict::Future => self.early.keep(ctx.now, peers, block),
+            HeaderVerdict::Future => self.early_blocks.keep(ctx.now, peers, block),
             HeaderVerdict::Refused(Refusal::UnknownSeal) => {
                 // A block that names a seal which we have not adopted yet waits for it. If we have
                 // adopted a different seal with that index, the block can never be on our chain.
-                if header.header.seal.index > block.seen_at_seal {
-                    self.early.keep(ctx.now, peers, block);
+                if header.header.seal.index > block.seal_index_at_last_check {
+                    self.early_blocks.keep(ctx.now, peers, block);
                 }
             }
-            HeaderVerdict::Refused(why) => self.refuse(ctx, peers, Some(block.from), point, why),
-            HeaderVerdict::Orphan if header.header.is_further() && !block.awaits_parent => {
-                self.early.keep(ctx.now, peers, AnnouncedBlock { awaits_parent: true, ..block });
+            HeaderVerdict::Refused(why) => {
+                self.report_refused_block(ctx, peers, Some(block.from), point, why)
+            }
+            HeaderVerdict::Orphan if header.header.is_further() && !block.awaits_parent_seal => {
+                self.early_blocks.keep(
+                    ctx.now,
+                    peers,
+                    AnnouncedBlock { awaits_parent_seal: true, ..block },
+                );
             }
             HeaderVerdict::Orphan | HeaderVerdict::Surplus | HeaderVerdict::Invalid => {}
         }
     }
 
     /// Stores the block that we have just forged. Returns false if the chain refuses its header.
-    pub(super) fn add_own_block(&mut self, ctx: &mut EventContext, forged: &Forged) -> bool {
-        for (id, why) in &forged.left_out {
+    pub(super) fn add_own_block(&mut self, ctx: &mut EventContext, forged: &ForgedBlock) -> bool {
+        for (id, why) in &forged.rejected_txs {
             // A message that is too early stays in the mempool, because the next round can include
             // it.
             if *why != Refusal::TooEarly {
@@ -411,7 +437,7 @@ impl Blocks {
     }
 
     /// Returns whether the chain has accepted the body of our own block. Call it after `advance`.
-    pub(super) fn confirm_own_block(&mut self, ctx: &EventContext, forged: &Forged) -> bool {
+    pub(super) fn confirm_own_block(&mut self, ctx: &EventContext, forged: &ForgedBlock) -> bool {
         let is_accepted = self.chain.knows(&forged.point, &ctx.db);
         if !is_accepted {
             // One of the messages is invalid, and we do not know which. All leave the mempool, or
@@ -453,7 +479,7 @@ impl Blocks {
         let lacks =
             |peer: &&Peer| peer.masternode && peer.id != *from && !peer.has_block(&point.hash);
         let peers: Vec<PeerId> = peers.ready().filter(lacks).map(|peer| peer.id).collect();
-        let (header, ids) = ((*block.header).clone(), block.ids.clone());
+        let (header, ids) = ((*block.header).clone(), block.message_ids.clone());
         ctx.out.broadcast(peers.clone(), Message::NewBlock { header, ids });
         let tip = self.own_tip(ctx.now);
         ctx.out.broadcast(peers, Message::Tip(tip));
@@ -462,11 +488,11 @@ impl Blocks {
     /// Stores the announced blocks whose messages have all arrived, and moves towards the best
     /// chain. Returns what has changed.
     pub(super) fn advance(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Option<Change> {
-        self.retry_early(ctx, peers);
+        self.retry_early_blocks(ctx, peers);
         for evidence in self.chain.take_equivocations() {
             self.keep_evidence(ctx, evidence);
         }
-        if self.relay.has_pending() {
+        if self.relay.has_pending_blocks() {
             for (point, messages) in self.relay.take_completed(&self.mempool) {
                 self.store_body(ctx, point, messages);
             }
@@ -485,13 +511,13 @@ impl Blocks {
     /// whoever lacks the blocks asks for them.
     fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let best = *self.chain.tip();
-        let sealed = self.chain.certified_index() != self.announced_seal;
-        if best.point == self.announced && !sealed || self.chain.has_work() {
+        let sealed = self.chain.certified_index() != self.announced_seal_index;
+        if best.point == self.announced_tip && !sealed || self.chain.has_work() {
             return;
         }
         let round = best.at.map_or(Round(0), |(round, _)| round);
         let recent = self.round.is_some_and(|now| round.next() >= now);
-        if !recent && ctx.now.mono.since(self.announced_at) < TIP_EVERY_MS {
+        if !recent && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
             return;
         }
         let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
@@ -505,9 +531,9 @@ impl Blocks {
             // spread.
             to.retain(|peer| sealed || !told.contains(peer));
         }
-        self.announced = best.point;
-        self.announced_seal = self.chain.certified_index();
-        self.announced_at = ctx.now.mono;
+        self.announced_tip = best.point;
+        self.announced_seal_index = self.chain.certified_index();
+        self.tip_announced_at = ctx.now.mono;
         let tip = self.own_tip(ctx.now);
         ctx.out.broadcast(to, Message::Tip(tip));
     }
@@ -520,7 +546,7 @@ impl Blocks {
         // A tip promises that the chain goes through the seal that it shows. During a rollback ours
         // may not: then we show the last seal that is on it for sure.
         let seal = match self.chain.is_rolling_back() {
-            true => self.chain.adopted().seal(),
+            true => self.chain.newest_adopted_seal().seal(),
             false => self.chain.certified_seal(),
         };
         let (point, weight) = (best.point, best.weight);
@@ -536,16 +562,22 @@ impl Blocks {
     }
 
     /// Checks the waiting blocks again whose slot has begun or whose seal has arrived.
-    fn retry_early(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
-        let seen_at_seal = self.chain.sealed().checkpoint.index;
-        for block in self.early.take_ready(ctx.now, self.round.unwrap_or_default(), &self.chain) {
-            if ctx.budget.left_for(Consumer::EarlyBlocks) == 0 {
-                self.early.put_back(block);
+    fn retry_early_blocks(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        let seal_index_at_last_check = self.chain.sealed().checkpoint.index;
+        for block in
+            self.early_blocks.take_ready(ctx.now, self.round.unwrap_or_default(), &self.chain)
+        {
+            if ctx.budget.left_for(SignatureConsumer::EarlyBlocks) == 0 {
+                self.early_blocks.put_back(block);
                 continue;
             }
             // The block is not noted as the peer's tip, because the peer may have sent a newer one
             // since.
-            self.add_announced(ctx, peers, AnnouncedBlock { seen_at_seal, ..block });
+            self.add_announced_block(
+                ctx,
+                peers,
+                AnnouncedBlock { seal_index_at_last_check, ..block },
+            );
             self.sync.wake();
         }
     }
@@ -553,8 +585,9 @@ impl Blocks {
     /// Stores a block if the mempool has all of its messages. Otherwise the relay asks for those
     /// that are missing.
     fn assemble_body(&mut self, ctx: &mut EventContext, peers: &mut Peers, block: AnnouncedBlock) {
-        let AnnouncedBlock { from, point, ids, .. } = block;
-        let found = self.relay.on_block_announced(ctx, from, point, ids, &self.mempool, peers);
+        let AnnouncedBlock { from, point, message_ids, .. } = block;
+        let found =
+            self.relay.on_block_announced(ctx, from, point, message_ids, &self.mempool, peers);
         if let Some(messages) = found {
             self.store_body(ctx, point, messages);
         }
@@ -590,7 +623,7 @@ impl Blocks {
             }
         }
         for (point, why) in &change.refused {
-            self.refuse(ctx, peers, None, *point, *why);
+            self.report_refused_block(ctx, peers, None, *point, *why);
         }
         let best = self.chain.tip();
         let moved = !change.applied.is_empty() || !change.undone.is_empty();
@@ -599,13 +632,13 @@ impl Blocks {
             ctx.out.note(Note::TipChanged { tip: best.point, round, slot, undone });
         }
         if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
-            self.membership.search_seals(first.index, last.index, &ctx.db);
+            self.membership.find_own_key_in_seals(first.index, last.index, &ctx.db);
         }
     }
 
     /// Counts and reports a refused block. The sender is blamed only for what is wrong on every
     /// chain.
-    fn refuse(
+    fn report_refused_block(
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
@@ -622,7 +655,13 @@ impl Blocks {
 
     /// Records an announced block as the peer's tip, which it usually is, until the peer sends its
     /// real tip.
-    fn note_tip(&mut self, peers: &mut Peers, from: PeerId, header: &SignedHeader, point: Point) {
+    fn record_peer_tip(
+        &mut self,
+        peers: &mut Peers,
+        from: PeerId,
+        header: &SignedHeader,
+        point: Point,
+    ) {
         let fields = &header.header;
         let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
         let better = self.chain.tip().weight + 1;
@@ -645,7 +684,7 @@ impl Blocks {
     /// directly follows the tip that we announced last.
     fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
         let entry = self.chain.entry(&self.chain.tip().point.hash)?;
-        let step = entry.header.header.previous == self.announced.hash;
+        let step = entry.header.header.previous == self.announced_tip.hash;
         (step && self.is_masternode(peers)).then(|| entry.header.clone())
     }
 }

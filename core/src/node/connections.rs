@@ -24,7 +24,7 @@ use crate::types::point::SealRef;
 
 /// Addresses are reviewed at most this often. Address records that arrive in between are forwarded
 /// together.
-const REVIEW_MS: u64 = 1_000;
+const ADDRESS_REVIEW_INTERVAL_MS: u64 = 1_000;
 
 /// Owns the addresses of the members and our own, and chooses whom to dial.
 pub(super) struct Connections {
@@ -32,9 +32,9 @@ pub(super) struct Connections {
     reachability: Reachability,
     /// The anchor of the plan from which the dial list was made. `None` only before the first
     /// event.
-    dial_anchor: Option<SealRef>,
+    dial_list_anchor: Option<SealRef>,
     /// When `review_addresses` has last run.
-    reviewed_at: Monotonic,
+    addresses_reviewed_at: Monotonic,
     /// Whether we have heard something about addresses since the last review.
     has_address_news: bool,
 }
@@ -44,8 +44,8 @@ impl Connections {
         Connections {
             address_book: AddressBook::open(&setup.network, db),
             reachability: Reachability::new(setup.listen, setup.public.clone()),
-            dial_anchor: None,
-            reviewed_at: Monotonic(0),
+            dial_list_anchor: None,
+            addresses_reviewed_at: Monotonic(0),
             has_address_news: true,
         }
     }
@@ -60,12 +60,12 @@ impl Connections {
 
     /// When to wake for `review_addresses`. Without news it can wait for the next event.
     pub(super) fn due(&self) -> Option<Monotonic> {
-        self.has_address_news.then(|| self.reviewed_at.plus(REVIEW_MS))
+        self.has_address_news.then(|| self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS))
     }
 
     /// Lets the next review of addresses skip its usual pause.
-    pub(super) fn review_at_once(&mut self) {
-        self.reviewed_at = Monotonic(0);
+    pub(super) fn expedite_address_review(&mut self) {
+        self.addresses_reviewed_at = Monotonic(0);
     }
 
     pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
@@ -79,20 +79,20 @@ impl Connections {
 
     /// Whether the plan of this round has changed since the dial list was made.
     pub(super) fn is_dial_list_stale(&self, replica: &Replica, round: Round) -> bool {
-        self.dial_anchor != Some(replica.chain().state().anchor_of(round))
+        self.dial_list_anchor != Some(replica.chain().state().anchor_of(round))
     }
 
     /// Sets which members we dial in a round.
     pub(super) fn update_dial_list(&mut self, replica: &mut Replica, round: Round, now: Now) {
         let anchor = replica.blocks.chain().anchor_of(round);
-        self.dial_anchor = Some(anchor.seal);
+        self.dial_list_anchor = Some(anchor.seal);
         let state = &anchor.state;
         let plan = replica.blocks.chain().plan(round);
-        let list = dial_list(state, &plan, &replica.own);
+        let list = dial_list(state, &plan, &replica.own_address);
         let list: Vec<Target> = list.iter().filter_map(|it| self.dial_target(state, it)).collect();
-        let count = state.member(&replica.own).map(|_| state.members().count());
+        let count = state.member(&replica.own_address).map(|_| state.members().count());
         let absentees = if replica.peers.set_member_count(count) {
-            let unlisted = state.active().filter(|it| it.address != replica.own);
+            let unlisted = state.active().filter(|it| it.address != replica.own_address);
             let unlisted = unlisted.filter(|it| list.iter().all(|on| on.key != it.public_key));
             let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
             unlisted.chain(self.inactive_members(replica, state)).collect()
@@ -111,7 +111,10 @@ impl Connections {
 
     /// The key and hosts of a member, for the dialler. `None` if the member is not active.
     pub(super) fn dial_target(&self, state: &SealedState, address: &Address) -> Option<Target> {
-        Some(self.address_book.target(state.member(address)?, state.active_at(address)?.public_key))
+        Some(
+            self.address_book
+                .dial_target(state.member(address)?, state.active_at(address)?.public_key),
+        )
     }
 
     /// The members that are not active, and of which we know an address.
@@ -121,10 +124,10 @@ impl Connections {
         state: &SealedState,
     ) -> impl Iterator<Item = Target> {
         let others =
-            self.address_book.keys().iter().filter(|(address, _)| **address != replica.own);
+            self.address_book.keys().iter().filter(|(address, _)| **address != replica.own_address);
         let absent = others.filter(|(address, _)| state.active_at(address).is_none());
         absent.filter_map(|(address, key)| {
-            Some(self.address_book.target(state.member(address)?, *key))
+            Some(self.address_book.dial_target(state.member(address)?, *key))
         })
     }
 
@@ -136,27 +139,37 @@ impl Connections {
         signing: &Signing,
         presence: &Presence,
     ) {
-        let Some(round) =
-            replica.blocks.round().filter(|_| ctx.now.mono >= self.reviewed_at.plus(REVIEW_MS))
-        else {
+        let Some(round) = replica.blocks.round().filter(|_| {
+            ctx.now.mono >= self.addresses_reviewed_at.plus(ADDRESS_REVIEW_INTERVAL_MS)
+        }) else {
             return;
         };
-        (self.reviewed_at, self.has_address_news) = (ctx.now.mono, false);
-        if replica.sealed_state().member(&replica.own).is_some() {
+        (self.addresses_reviewed_at, self.has_address_news) = (ctx.now.mono, false);
+        if replica.sealed_state().member(&replica.own_address).is_some() {
             let hosts = self.own_hosts(replica);
-            self.reachability.check(ctx, &hosts, &replica.peers, &self.address_book);
+            self.reachability.run_port_and_name_checks(
+                ctx,
+                &hosts,
+                &replica.peers,
+                &self.address_book,
+            );
             replica.peers.set_port_open(self.reachability.is_open());
             if signing.is_clock_trusted() {
                 let identity = replica.identity();
-                self.address_book.announce(ctx, hosts, self.reachability.opened_at(), identity);
+                self.address_book.update_own_record(
+                    ctx,
+                    hosts,
+                    self.reachability.port_opened_at(),
+                    identity,
+                );
             }
         }
-        replica.peers.set_split(presence.is_split(&replica.peers, replica.sealed_state()));
+        replica.peers.set_partitioned(presence.is_split(&replica.peers, replica.sealed_state()));
         if self.address_book.tick(ctx, &replica.peers) {
             let (state, book) =
                 (&replica.blocks.chain().anchor_of(round).state, &self.address_book);
             let find =
-                |key| Some(book.target(state.member(&replica.network.address_of(&key))?, key));
+                |key| Some(book.dial_target(state.member(&replica.network.address_of(&key))?, key));
             replica.peers.update_targets(find);
             replica.peers.set_member_ips(state.members().flat_map(|it| book.ips_of(it)));
         }
@@ -170,7 +183,7 @@ impl Connections {
                 replica.peers.on_resolved(name, ips);
                 self.reachability.on_resolved(name, ips, &replica.peers);
             }
-            Discovery::Neighbour(endpoint) => replica.peers.add_neighbour(*endpoint, now.mono),
+            Discovery::Neighbour(endpoint) => replica.peers.add_lan_neighbour(*endpoint, now.mono),
             Discovery::Uplink(family, uplink) => {
                 if self.reachability.set_uplink(*family, *uplink) {
                     self.has_address_news = true;
@@ -209,7 +222,7 @@ impl Connections {
                 // a round.
                 let before = ctx.out.count();
                 self.address_book.send_buckets(ctx, from, *buckets);
-                replica.peers.charge(ctx, from, 16 * ctx.out.bytes_after(before));
+                replica.peers.charge(ctx, from, 16 * ctx.out.frame_bytes_from_output(before));
             }
             AddressMessage::Records(records) => {
                 let state = replica.sealed_state();
@@ -217,7 +230,7 @@ impl Connections {
                     replica.peers.ban(ctx, from, ByeReason::Invalid);
                 }
             }
-            AddressMessage::Probe(endpoint) => replica.peers.probe(ctx, from, *endpoint),
+            AddressMessage::Probe(endpoint) => replica.peers.start_port_probe(ctx, from, *endpoint),
             AddressMessage::Probed(endpoint, found) => {
                 self.reachability.on_probe_result(from, *endpoint, *found)
             }

@@ -15,12 +15,12 @@ use crate::p2p::address_book::AddressBook;
 use crate::rules::refusal::Refusal;
 use crate::types::invitation::{JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher};
 use crate::types::key::PublicKey;
-use crate::types::message::{Message, RECOVERIES_BYTES_MAX, REVOCATIONS_MAX};
+use crate::types::message::{Message, RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX};
 use crate::types::network::Listed;
 use progress::JoinReports;
 
 /// How many signatures of revocations one event verifies.
-const REVOCATION_CHECKS_MAX: usize = 16;
+const REVOCATIONS_PER_EVENT_MAX: usize = 16;
 
 /// Owns invitations, requests to join, and the reports on their progress.
 pub(super) struct Joining {
@@ -96,7 +96,7 @@ impl Joining {
         request: &JoinRequest,
     ) -> JoinVerdict {
         let sealed = replica.chain().sealed().clone();
-        let Some(peer) = replica.peers.get(from).filter(|_| replica.members_decide()) else {
+        let Some(peer) = replica.peers.get(from).filter(|_| replica.is_membership_by_vote()) else {
             return JoinVerdict::NotInvited;
         };
         let known = (&replica.peers, &*replica.network, &replica.verifier);
@@ -112,7 +112,7 @@ impl Joining {
         members: &mut Members,
         order: InvitationOrder,
     ) -> Result<(), Refusal> {
-        if !replica.members_decide() || !replica.may_send() {
+        if !replica.is_membership_by_vote() || !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
         match order {
@@ -120,7 +120,7 @@ impl Joining {
                 JoinRequests::remember_invitation(ctx, invitation)
             }
             InvitationOrder::Decline(invitation) => {
-                self.withdraw_admission(ctx, replica, members, &invitation)?;
+                self.withdraw_admission_vote(ctx, replica, members, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
                 let members = replica.member_peers().map(|it| it.id);
                 self.send_decline(ctx, replica, invitation, members.collect());
@@ -140,8 +140,8 @@ impl Joining {
         invitations: &[OpenInvitation],
     ) -> Result<(), Refusal> {
         let (own, id, mut made) = (replica.key.public(), replica.network.id(), Vec::new());
-        for invitation in invitations.iter().take(REVOCATIONS_MAX) {
-            self.withdraw_admission(ctx, replica, members, &invitation.key)?;
+        for invitation in invitations.iter().take(REVOCATIONS_PER_MESSAGE_MAX) {
+            self.withdraw_admission_vote(ctx, replica, members, &invitation.key)?;
             let revocation = Revocation::sign(&replica.key, *invitation, &id, &replica.verifier);
             if self.join_requests.accepts_revocation(&revocation, &own, ctx.now.wall) {
                 self.join_requests.revoke(&mut ctx.db, revocation, own);
@@ -154,7 +154,7 @@ impl Joining {
     }
 
     /// Takes back our vote for whoever has asked to join with this invitation.
-    fn withdraw_admission(
+    fn withdraw_admission_vote(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
@@ -184,13 +184,17 @@ impl Joining {
         };
         let (mut taken, mut checks) = (Vec::new(), 0);
         for revocation in list {
-            if self.join_requests.is_revoked(&revocation.invitation) || !replica.members_decide() {
+            if self.join_requests.is_revoked(&revocation.invitation)
+                || !replica.is_membership_by_vote()
+            {
                 continue;
             }
             for inviter in possible_inviters(replica, address_book, &revocation.voucher, sender) {
                 let is_new =
                     self.join_requests.accepts_revocation(revocation, &inviter, ctx.now.wall);
-                if !is_new || checks == REVOCATION_CHECKS_MAX || !replica.peers.charge(ctx, from, 0)
+                if !is_new
+                    || checks == REVOCATIONS_PER_EVENT_MAX
+                    || !replica.peers.charge(ctx, from, 0)
                 {
                     continue;
                 }

@@ -16,7 +16,7 @@ use crate::contract::note::Note;
 use crate::contract::tables::Reader;
 use crate::membership::ballot::BallotKeeper;
 use crate::membership::ledger::LedgerFollower;
-use crate::membership::versions::Versions;
+use crate::membership::versions::MemberVersions;
 use crate::records::index::RecordIndex;
 use crate::rules::refusal::Refusal;
 use crate::types::block::BlockBody;
@@ -32,7 +32,7 @@ pub use upgrade::SwitchStatus;
 pub(super) struct Members {
     ledger: LedgerFollower,
     ballot: BallotKeeper,
-    versions: Versions,
+    versions: MemberVersions,
     cold_keys: ColdKeyReader,
 }
 
@@ -41,7 +41,7 @@ impl Members {
         Members {
             ledger: LedgerFollower::new(replica.network.clone()),
             ballot: BallotKeeper::open(replica.key.public(), db),
-            versions: Versions::from_blocks(recent, replica.started),
+            versions: MemberVersions::from_blocks(recent, replica.started_at),
             cold_keys: ColdKeyReader::default(),
         }
     }
@@ -54,7 +54,7 @@ impl Members {
         &self.ballot
     }
 
-    pub(super) fn versions(&self) -> &Versions {
+    pub(super) fn versions(&self) -> &MemberVersions {
         &self.versions
     }
 
@@ -79,7 +79,7 @@ impl Members {
         if before != after {
             ctx.out.note(Note::LedgerState { height, readable: after });
         }
-        if let Some(blocks) = self.ledger.take_undone() {
+        if let Some(blocks) = self.ledger.take_undone_block_count() {
             ctx.out.note(Note::LedgerRolledBack { height, blocks });
         }
     }
@@ -105,7 +105,7 @@ impl Members {
         is_for: bool,
     ) -> Result<(), Refusal> {
         let round = replica.voting_round(ctx.now);
-        if !replica.may_send() {
+        if !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
         self.ballot.vote(ctx, (decision, is_for), round, replica.network.source)
@@ -133,15 +133,15 @@ impl Members {
         signing: &Signing,
     ) {
         let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
-        if !self.follow_seats(ctx, replica, storage) {
+        if !self.retarget_votes_to_new_keys(ctx, replica, storage) {
             return;
         }
         let sealed = replica.chain().sealed().clone();
         self.ballot.follow(ctx, &sealed, round, &replica.network);
-        if !signing.may_sign_message(replica, round) || !replica.may_send() {
+        if !signing.may_sign_message(replica, round) || !replica.is_eligible_sender() {
             return;
         }
-        self.check_switch_readiness(replica, ctx.now, round);
+        self.check_rule_switch_readiness(replica, ctx.now, round);
         let whole = self.ballot.full_ballot(&sealed, round, &replica.network);
         if let Some(decisions) = self.ballot.ballot_to_send(ctx, &sealed.state, round, whole) {
             // Publishing fails if the chain or the mempool has another ballot of ours for this
@@ -152,7 +152,7 @@ impl Members {
 
     /// Whether only members may read records. If we have voted for that, we act as if it were
     /// decided.
-    fn is_private(&self, replica: &Replica) -> bool {
+    fn is_network_private(&self, replica: &Replica) -> bool {
         let (state, round) = (replica.sealed_state(), replica.blocks.round().unwrap_or_default());
         let is_for_it =
             |it: &Decision| matches!(it, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }));
@@ -165,6 +165,7 @@ impl Members {
     pub(super) fn may_read(&self, replica: &Replica, peer: PeerId) -> bool {
         let state = replica.sealed_state();
         let key = || replica.peers.get(peer).and_then(|peer| peer.key);
-        key().is_some_and(|key| state.may_read(&key, &replica.network)) || !self.is_private(replica)
+        key().is_some_and(|key| state.may_read(&key, &replica.network))
+            || !self.is_network_private(replica)
     }
 }

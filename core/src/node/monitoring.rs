@@ -11,8 +11,8 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::membership::ledger::LedgerFollower;
-use crate::monitor::member_tests::{LocalData, MemberTests};
-use crate::monitor::outages::{LostConnection, Observation, Observations, Outages};
+use crate::monitor::member_tests::{MemberTestInputs, MemberTests};
+use crate::monitor::outages::{LostConnection, Observations, Outages, PresenceObservation};
 use crate::monitor::presence::{Away, Presence};
 use crate::monitor::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
@@ -35,40 +35,40 @@ pub(super) struct Monitoring {
     watchers: Watchers,
     outages: Outages,
     member_tests: MemberTests,
-    progress: Progress,
+    progress: ChainProgress,
 }
 
 /// When the node has last made progress, and since when its tip differs from that of its peers.
 /// `monitor/health.rs` judges from this whether the node is stuck or on a fork of its own.
-pub(super) struct Progress {
+pub(super) struct ChainProgress {
     /// Our tip, the index of our newest certificate, and whether we lack blocks.
-    position: (Point, u64, bool),
+    chain_position: (Point, u64, bool),
     /// When `position` has last changed.
-    pub(super) moved_at: Monotonic,
+    pub(super) last_progress_at: Monotonic,
     /// Since when at most half of the connected masternodes on our dial list share our tip.
-    pub(super) apart_since: Option<Monotonic>,
+    pub(super) tip_diverged_since: Option<Monotonic>,
     /// The value of `Peers::changes` when we last compared our tip with those of our peers. It
     /// saves a comparison after most events.
-    compared: Option<u64>,
+    peer_changes_at_last_check: Option<u64>,
     /// The round of the first block that we have held without a seal.
     pub(super) unsealed_since: Option<Round>,
 }
 
 impl Monitoring {
     pub(super) fn open(setup: &Setup, replica: &Replica, db: &dyn Reader) -> Monitoring {
-        let (chain, now) = (replica.blocks.chain(), replica.started);
+        let (chain, now) = (replica.blocks.chain(), replica.started_at);
         let start_of = |(round, slot)| replica.network.clock.start_of(round, slot);
         let newest_block_at = chain.tip().at.map_or(Timestamp(0), start_of);
         Monitoring {
             presence: Presence::default(),
             watchers: Watchers::open(replica.key.public(), setup.contact.clone(), now, db),
-            outages: Outages::open(replica.own, now, newest_block_at, db),
-            member_tests: MemberTests::new(replica.own, setup.is_metered, setup.seed),
-            progress: Progress {
-                position: (chain.tip().point, chain.certified_index(), false),
-                moved_at: now,
-                apart_since: None,
-                compared: None,
+            outages: Outages::open(replica.own_address, now, newest_block_at, db),
+            member_tests: MemberTests::new(replica.own_address, setup.is_metered, setup.seed),
+            progress: ChainProgress {
+                chain_position: (chain.tip().point, chain.certified_index(), false),
+                last_progress_at: now,
+                tip_diverged_since: None,
+                peer_changes_at_last_check: None,
                 unsealed_since: None,
             },
         }
@@ -86,14 +86,14 @@ impl Monitoring {
         &self.outages
     }
 
-    pub(super) fn progress(&self) -> &Progress {
+    pub(super) fn progress(&self) -> &ChainProgress {
         &self.progress
     }
 
     /// When presence, the record of outages or a test between members next has work.
     pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
-        let presence = is_watching(replica).then(|| self.presence.due(&replica.peers));
-        let outages = self.outages.due().filter(|_| records_outages(replica, signing));
+        let presence = should_watch_members(replica).then(|| self.presence.due(&replica.peers));
+        let outages = self.outages.due().filter(|_| should_record_outages(replica, signing));
         let test = self.member_tests.due(now.wall).map(|at| now.mono.plus(at.since(now.wall)));
         [presence, outages, test].into_iter().flatten().min()
     }
@@ -106,17 +106,17 @@ impl Monitoring {
     pub(super) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
         self.presence.on_disconnected(now, peer);
-        let loss = member_at(peer).map(|member| LostConnection {
+        let loss = member_address_of(peer).map(|member| LostConnection {
             member,
             heard_at: peer.heard_at(now),
-            was_link: peer.relayed.is_none() && !is_rotated,
+            was_direct_and_not_evicted: peer.relayed.is_none() && !is_rotated,
         });
         self.outages.on_disconnected(peer.id, loss);
     }
 
     /// Records that the node stops on purpose, so that this is not taken for a power cut later.
     pub(super) fn on_stopping(&mut self, ctx: &mut EventContext) {
-        self.outages.stop(ctx);
+        self.outages.record_shutdown(ctx);
     }
 
     /// Tells a member that has connected that we are there, and whether it watches us.
@@ -162,14 +162,19 @@ impl Monitoring {
     }
 
     /// Notes through which channels a member can send alerts to our owner.
-    pub(super) fn on_peer_channels(&mut self, replica: &Replica, from: PeerId, sending: Sending) {
+    pub(super) fn on_peer_alert_channels(
+        &mut self,
+        replica: &Replica,
+        from: PeerId,
+        sending: Sending,
+    ) {
         if let Some(member) = replica.member_key(from) {
             self.watchers.set_member_capabilities(member, sending);
         }
     }
 
     /// Notes through which channels our own `hypernode watch` can send alerts.
-    pub(super) fn on_own_channels(
+    pub(super) fn on_own_alert_channels(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
@@ -191,7 +196,7 @@ impl Monitoring {
 
     /// Finds out which members are missing, and whose owners we must alert.
     pub(super) fn watch_members(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        if !is_watching(replica) {
+        if !should_watch_members(replica) {
             return;
         }
         let sealed = replica.chain().sealed().clone();
@@ -202,12 +207,12 @@ impl Monitoring {
     }
 
     /// Whether so many voters are known to be missing that the others could not seal.
-    pub(super) fn lacks_voters(&self, replica: &Replica) -> bool {
+    pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
         let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
         let (mut here, mut all) = (0, 0);
         for &Voter { public_key: key, weight } in &replica.sealed_state().voters {
             let is_missing = self.presence.away(&key).is_some()
-                || self.presence.is_stranded(&key)
+                || self.presence.has_no_way_to_reach_us(&key)
                 || self.presence.cut_off().is_some()
                     && key != replica.key.public()
                     && !is_connected(key);
@@ -224,7 +229,7 @@ impl Monitoring {
         from: PeerId,
         message: &OutageMessage,
     ) {
-        let member = replica.peers.get(from).and_then(member_at);
+        let member = replica.peers.get(from).and_then(member_address_of);
         self.outages.receive(ctx, from, member, message);
     }
 
@@ -237,8 +242,11 @@ impl Monitoring {
         address_book: &AddressBook,
     ) {
         let changes = replica.peers.changes();
-        if records_outages(replica, signing) && self.outages.is_update_due(ctx.now.mono, changes) {
-            let connected = replica.peers.ready().filter_map(|it| Some((it.id, member_at(it)?)));
+        if should_record_outages(replica, signing)
+            && self.outages.is_update_due(ctx.now.mono, changes)
+        {
+            let connected =
+                replica.peers.ready().filter_map(|it| Some((it.id, member_address_of(it)?)));
             let connected: Vec<(PeerId, Address)> = connected.collect();
             let sights = self.observe_members(replica, address_book, ctx.now, &connected);
             self.outages.update(ctx, changes, &connected, &sights);
@@ -254,34 +262,35 @@ impl Monitoring {
         connected: &[(PeerId, Address)],
     ) -> Observations {
         let state = replica.sealed_state();
-        let unheard = Observation::Missing { since: now.wall, said_goodbye: false, is_away: false };
-        let others = state.members().filter(|member| member.address != replica.own);
+        let unheard =
+            PresenceObservation::Missing { since: now.wall, said_goodbye: false, is_away: false };
+        let others = state.members().filter(|member| member.address != replica.own_address);
         let sights = others.map(|Registered { address, .. }| {
             let active = state.active_at(address).map(|it| &it.public_key);
             let key = active.or_else(|| address_book.keys().get(address));
-            let usual = if active.is_some() { Observation::NotMissed } else { unheard };
-            let sight = match is_watching(replica) {
-                true => key.and_then(|key| self.observe(key)).unwrap_or(usual),
-                false => Observation::Unwatched,
+            let usual = if active.is_some() { PresenceObservation::NotMissed } else { unheard };
+            let sight = match should_watch_members(replica) {
+                true => key.and_then(|key| self.observed_liveness(key)).unwrap_or(usual),
+                false => PresenceObservation::Unwatched,
             };
             (*address, sight)
         });
         let mut sights: Observations = sights.collect();
         for (_, member) in connected {
-            sights.entry(*member).and_modify(|sight| *sight = Observation::Online);
+            sights.entry(*member).and_modify(|sight| *sight = PresenceObservation::Online);
         }
         sights
     }
 
     /// What we know about whether a member is up. `None` if it is neither known to be present nor
     /// missed.
-    fn observe(&self, member: &PublicKey) -> Option<Observation> {
+    fn observed_liveness(&self, member: &PublicKey) -> Option<PresenceObservation> {
         if self.presence.is_there(member) {
-            return Some(Observation::Online);
+            return Some(PresenceObservation::Online);
         }
         let Away { since, is_leaving } = self.presence.missing(member)?;
-        let is_away = self.presence.away(member).or(self.presence.suspected(member)).is_some();
-        Some(Observation::Missing { since, said_goodbye: is_leaving, is_away })
+        let is_away = self.presence.away(member).or(self.presence.suspected_away(member)).is_some();
+        Some(PresenceObservation::Missing { since, said_goodbye: is_leaving, is_away })
     }
 
     /// Dials the members that we test with when a slot has begun, and sends the test questions
@@ -293,14 +302,14 @@ impl Monitoring {
         connections: &Connections,
         ledger: &LedgerFollower,
     ) {
-        let data = LocalData { chain: replica.blocks.chain(), ledger };
+        let data = MemberTestInputs { chain: replica.blocks.chain(), ledger };
         if self.member_tests.advance_slot(ctx.now.wall, &replica.peers, data) {
             let state = &replica.blocks.chain().sealed().state;
             let partners =
                 self.member_tests.partners().filter_map(|it| connections.dial_target(state, it));
             replica.peers.set_test_partners(partners.collect());
         }
-        self.member_tests.ask(ctx, &replica.peers, data);
+        self.member_tests.send_due_questions(ctx, &replica.peers, data);
     }
 
     /// Answers a peer's test question, or checks its answer to ours.
@@ -318,7 +327,7 @@ impl Monitoring {
         let Some(peer) = replica.peers.get(from) else { return };
         match message {
             TestMessage::Question(question) => {
-                let data = LocalData { chain: replica.blocks.chain(), ledger };
+                let data = MemberTestInputs { chain: replica.blocks.chain(), ledger };
                 self.member_tests.answer(ctx, peer, question, data);
             }
             TestMessage::Answer { nonce, answer } => {
@@ -354,38 +363,38 @@ impl Monitoring {
         let is_open = |since: &Round| round.is_some() && !chain.sealed().checkpoint.closes(*since);
         self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);
         let position = (tip, chain.certified_index(), storage.is_behind(replica, now));
-        if self.progress.position != position {
-            (self.progress.position, self.progress.moved_at) = (position, now);
-            self.progress.compared = None;
+        if self.progress.chain_position != position {
+            (self.progress.chain_position, self.progress.last_progress_at) = (position, now);
+            self.progress.peer_changes_at_last_check = None;
         }
         let changes = Some(replica.peers.changes());
-        if self.progress.compared == changes {
+        if self.progress.peer_changes_at_last_check == changes {
             return;
         }
-        self.progress.compared = changes;
+        self.progress.peer_changes_at_last_check = changes;
         let (connected, sharing) = replica.peers.count_sharing_tip(&tip);
         // A newcomer to a private network cannot have the others' tip. That time must not count
         // against it once it is in.
-        let is_served = !replica.blocks.sync().is_refused || replica.is_masternode();
+        let is_served = !replica.blocks.sync().was_refused_by_peer || replica.is_masternode();
         let is_apart = is_served && connected > 0 && sharing * 2 <= connected;
-        let since = self.progress.apart_since.unwrap_or(now);
-        self.progress.apart_since = is_apart.then_some(since);
+        let since = self.progress.tip_diverged_since.unwrap_or(now);
+        self.progress.tip_diverged_since = is_apart.then_some(since);
     }
 }
 
 /// The member at the other end of a connection, if it is one.
-fn member_at(peer: &Peer) -> Option<Address> {
+fn member_address_of(peer: &Peer) -> Option<Address> {
     peer.address.filter(|_| peer.masternode)
 }
 
 /// Whether we look for missing members. While we catch up with the seals, we do not know whom to
 /// expect.
-fn is_watching(replica: &Replica) -> bool {
+fn should_watch_members(replica: &Replica) -> bool {
     replica.is_masternode() && !replica.chain().is_behind()
 }
 
 /// Whether we record outages. Only members do, and a board without a clock chip must first wait for
 /// the right time.
-fn records_outages(replica: &Replica, signing: &Signing) -> bool {
+fn should_record_outages(replica: &Replica, signing: &Signing) -> bool {
     replica.is_masternode() && signing.is_clock_trusted()
 }

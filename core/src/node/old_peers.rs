@@ -23,8 +23,8 @@ pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain:
     }
     match chain.has_rules_2() {
         true => {
-            let end = tip_at_switch(&ctx.db);
-            ctx.out.rewrite_messages_to(&old, |message| truncate_at(end, message));
+            let end = tip_at_rule_switch(&ctx.db);
+            ctx.out.rewrite_messages_to(&old, |message| truncate_message_to_tip(end, message));
         }
         // While we catch up, we can hold quick seals although our chain has not reached rules 2
         // yet.
@@ -33,7 +33,7 @@ pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain:
 }
 
 /// Our tip at the seal that began rules 2. `None` if we have jumped over the switch, or pruned it.
-fn tip_at_switch(db: &dyn Reader) -> Option<Tip> {
+fn tip_at_rule_switch(db: &dyn Reader) -> Option<Tip> {
     let index = tables::parse(&db.get(Table::OwnRecords, &RowKind::Switch.key(&[]))?)?;
     let seal = *tables::seal(db, index)?.checkpoint();
     let (point, block) = (seal.point(), tables::header(db, &seal.point())?);
@@ -48,7 +48,7 @@ fn without_quick_seals(message: &Rc<Message>) -> Rc<Message> {
 }
 
 /// Rewrites a message as if our chain ended at `end`. `None` if it would not be sent then.
-fn truncate_at(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
+fn truncate_message_to_tip(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
     let (index, height) = end.map(|tip| (tip.seal.index, tip.point.height)).unwrap_or_default();
     let edited = match &**message {
         Message::Tip(_) => Message::Tip(end?),

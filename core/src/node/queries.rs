@@ -10,7 +10,7 @@ use crate::contract::pruned;
 use crate::contract::status::{BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember};
 use crate::contract::tables::{self, Reader};
 use crate::finality::halt::HaltRecord;
-use crate::membership::admission::Admission;
+use crate::membership::admission::AdmissionProgress;
 use crate::membership::join_requests::Invited;
 use crate::membership::ledger::LedgerFollower;
 use crate::monitor::outages::History;
@@ -41,7 +41,7 @@ use crate::types::watch::WatchMessage;
 
 /// The longest definition of a network that is sent to a newcomer, in bytes. It must fit into a
 /// frame of the usual size, which is too small for more than 1,000 founders.
-const DEFINITION_MAX: usize = 60_000;
+const NETWORK_DEFINITION_BYTES_MAX: usize = 60_000;
 
 impl Node {
     /// Our public key.
@@ -51,7 +51,7 @@ impl Node {
 
     /// The address of our key.
     pub fn address(&self) -> Address {
-        self.replica.own
+        self.replica.own_address
     }
 
     /// The names of the members, for output that people read.
@@ -115,13 +115,22 @@ impl Node {
     /// Proves that the block at `height` holds a message. `None` if it does not, or if no seal
     /// covers the block yet.
     pub fn prove(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
-        proofs::prove(db, &self.replica.network, self.replica.chain().adopted(), (height, id))
+        proofs::prove(
+            db,
+            &self.replica.network,
+            self.replica.chain().newest_adopted_seal(),
+            (height, id),
+        )
     }
 
     /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a
     /// time.
     pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
-        let first = proofs::first_seal_covering(db, height, self.replica.chain().adopted().index);
+        let first = proofs::first_seal_covering(
+            db,
+            height,
+            self.replica.chain().newest_adopted_seal().index,
+        );
         let timed = first.filter(|seal| seal.vouched_time().is_some());
         let proof =
             timed.and_then(|seal| proofs::prove(db, &self.replica.network, &seal, (height, id)));
@@ -140,7 +149,7 @@ impl Node {
 
     /// Whether the record of ours with this number is final.
     pub fn is_sealed_record(&self, db: &dyn Reader, number: u64) -> bool {
-        number <= self.records.last_own_record(&self.replica)
+        number <= self.records.last_own_record_number(&self.replica)
             && own_records::height_of(db, number)
                 .is_some_and(|it| it <= self.replica.sealed_height())
     }
@@ -158,7 +167,8 @@ impl Node {
     /// The display names of the connected members that claim to have all blocks from `height` on.
     pub fn holders(&self, height: Height) -> impl Iterator<Item = String> {
         let has = move |peer: &&Peer| {
-            peer.masternode && peer.floor.is_none_or(|floor| !pruned::is_above(floor, height))
+            peer.masternode
+                && peer.has_blocks_from.is_none_or(|floor| !pruned::may_lack_block(floor, height))
         };
         let keys: BTreeSet<_> =
             self.replica.peers.ready().filter(has).filter_map(|peer| peer.key).collect();
@@ -190,7 +200,9 @@ impl Node {
             !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)
         };
         let is_over = now.wall >= self.replica.chain().sealable_at(round);
-        is_over.then(|| self.replica.chain().listing_with_voters(round, stays, &[], db)).flatten()
+        is_over
+            .then(|| self.replica.chain().checkpoint_with_new_voters(round, stays, &[], db))
+            .flatten()
     }
 
     /// All connections, in the order of their numbers.
@@ -318,9 +330,9 @@ impl Node {
     /// long to send.
     pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
         let until = now.wall.plus(INVITATION_MS);
-        let may_invite = self.replica.members_decide()
-            && self.replica.sealed_state().registered(&self.replica.own).is_some()
-            && self.replica.network.definition().len() <= DEFINITION_MAX;
+        let may_invite = self.replica.is_membership_by_vote()
+            && self.replica.sealed_state().registered(&self.replica.own_address).is_some()
+            && self.replica.network.definition().len() <= NETWORK_DEFINITION_BYTES_MAX;
         let id = self.replica.network.id();
         may_invite.then(|| {
             Voucher::sign(&self.replica.key, invitation, until, &id, &self.replica.verifier)
@@ -349,17 +361,17 @@ impl Node {
 
     /// The progress of our own request to join. `None` if we are a member, or if a PoW ledger
     /// decides membership.
-    pub fn own_admission(&self) -> Option<Admission> {
+    pub fn own_admission(&self) -> Option<AdmissionProgress> {
         self.joining.own_admission(&self.replica)
     }
 
     /// The progress of these keys' requests to join, as we would report it to their owners.
-    pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<Admission> {
+    pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<AdmissionProgress> {
         let Node { replica, signing, monitoring, members, .. } = self;
         let title = |it: &Address| title(replica.names().at(it), &it.to_string());
         let reports = keys
             .iter()
             .zip(self.joining.reports_on(replica, signing, monitoring, members, keys, now));
-        reports.map(|(key, report)| Admission::new(*key, &report, title)).collect()
+        reports.map(|(key, report)| AdmissionProgress::new(*key, &report, title)).collect()
     }
 }

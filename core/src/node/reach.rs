@@ -11,7 +11,7 @@ use crate::types::key::PublicKey;
 /// or by its address if it has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Reach {
+pub struct MemberConnectivity {
     /// The members that are connected without a relay.
     pub direct: Vec<String>,
     pub relayed: Vec<RelayedMember>,
@@ -33,8 +33,8 @@ pub struct RelayedMember {
 
 impl Node {
     /// How this node reaches the other members.
-    pub fn reach(&self) -> Reach {
-        let mut reach = Reach::default();
+    pub fn member_connectivity(&self) -> MemberConnectivity {
+        let mut reach = MemberConnectivity::default();
         for peer in self.replica.member_peers() {
             let Some(member) = peer.key.map(|key| self.replica.display_name(&key)) else {
                 continue;
@@ -46,15 +46,16 @@ impl Node {
                 None => reach.direct.push(member),
             }
         }
-        reach.unknown = self.names_where(|key| self.monitoring.presence().is_unknown(key));
-        let open = self.ports().filter(|(_, is_open)| *is_open == Some(true));
+        reach.unknown =
+            self.member_names_where(|key| self.monitoring.presence().is_state_unknown(key));
+        let open = self.member_port_states().filter(|(_, is_open)| *is_open == Some(true));
         reach.open_ports = open.map(|(key, _)| self.replica.display_name(&key)).collect();
         reach
     }
 
     /// Adds hints about the network's open ports to a health verdict. The `Status` from which the
     /// verdict was made lacks these facts.
-    pub fn explain_reach(&self, verdict: &mut Verdict) {
+    pub fn add_open_port_hints(&self, verdict: &mut Verdict) {
         let hint =
             |code: &str, text| Reason { code: code.to_owned(), health: Health::Healthy, text };
         let lost_port = self.lost_port_hint();
@@ -69,7 +70,7 @@ impl Node {
         let Some(text) = lost_port else {
             return verdict
                 .reasons
-                .extend(self.single_port_hint().map(|text| hint("one_port", text)));
+                .extend(self.few_open_ports_hint().map(|text| hint("one_port", text)));
         };
         // The usual text would make the owner check an internet connection and a firewall that may
         // be fine.
@@ -84,10 +85,12 @@ impl Node {
     /// A hint for the owner if members are unreachable because the member with the open port is
     /// gone.
     fn lost_port_hint(&self) -> Option<String> {
-        let stranded = self.names_where(|key| self.monitoring.presence().is_stranded(key));
+        let stranded =
+            self.member_names_where(|key| self.monitoring.presence().has_no_way_to_reach_us(key));
         let presence = self.monitoring.presence();
-        let silent = self
-            .names_where(|key| presence.not_up_since(key).is_some() && !presence.is_stranded(key));
+        let silent = self.member_names_where(|key| {
+            presence.not_up_since(key).is_some() && !presence.has_no_way_to_reach_us(key)
+        });
         (!stranded.is_empty() && !silent.is_empty()).then(|| {
             format!(
                 "there is no answer from {}, and so no open port is within reach. This node cannot reach {} without one, and does \
@@ -100,8 +103,8 @@ impl Node {
 
     /// A warning for the owner if at most one member has an open port. Two members get no warning:
     /// when one of them is gone, there is nobody left to reach.
-    fn single_port_hint(&self) -> Option<String> {
-        let ports: Vec<_> = self.ports().collect();
+    fn few_open_ports_hint(&self) -> Option<String> {
+        let ports: Vec<_> = self.member_port_states().collect();
         // Wait until each member has reported on its port, except those whose version cannot do so.
         let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
         let is_untested = self.replica.peers.is_port_open().is_none()
@@ -114,7 +117,8 @@ impl Node {
             false => "is known to have",
         };
         let mut open = ports.iter().filter(|(_, is_open)| *is_open == Some(true));
-        let relayed: Vec<String> = self.reach().relayed.into_iter().map(|it| it.member).collect();
+        let relayed: Vec<String> =
+            self.member_connectivity().relayed.into_iter().map(|it| it.member).collect();
         let (fact, risk) = match (open.next(), open.next()) {
             (Some(_), Some(_)) => return None,
             (Some((key, _)), None) if *key == self.replica.key.public() => (
@@ -146,14 +150,14 @@ impl Node {
     }
 
     /// Whether the ports of this node and of the connected members are open, where that is known.
-    fn ports(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
+    fn member_port_states(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
         let members = self.replica.member_peers();
         let others = members.filter_map(|peer| Some((peer.key?, peer.has_open_port())));
         let own = (self.replica.key.public(), self.replica.peers.is_port_open());
         self.replica.is_masternode().then_some(own).into_iter().chain(others)
     }
 
-    fn names_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
+    fn member_names_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
         let keys = self.replica.sealed_state().heard.iter().map(|heard| &heard.public_key);
         keys.filter(|key| is_meant(key)).map(|key| self.replica.display_name(key)).collect()
     }

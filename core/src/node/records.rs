@@ -7,7 +7,7 @@ use super::signing::Signing;
 use super::storage::Storage;
 use crate::blocks::chain::Change;
 use crate::contract::event::{PeerId, RequestId, WriteOrder, WriteRefusal};
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::tables::{self, Reader};
 use crate::fetch::fresh::{self, FreshReads};
 use crate::fetch::parts::SnapshotPartRequests;
@@ -20,7 +20,7 @@ use crate::types::message::past::OldBlock;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 use crate::types::point::Point;
 use crate::types::tx::{Body, Tx, TxKey};
-use crate::validator::duty::seals_alone;
+use crate::validator::duty::has_quorum_alone;
 
 /// A chain whose last block is more than this many rounds old may lack records of ours.
 const ROUNDS_BEHIND_MAX: u64 = 2;
@@ -29,7 +29,7 @@ const ROUNDS_BEHIND_MAX: u64 = 2;
 pub(super) struct Records {
     own_records: OwnRecords,
     reads: FreshReads,
-    parts: SnapshotPartRequests,
+    snapshot_part_requests: SnapshotPartRequests,
     /// Whether we have had all blocks at some time since the start. It never goes back to false.
     has_caught_up: bool,
 }
@@ -39,7 +39,7 @@ impl Records {
         Records {
             own_records: OwnRecords::open(db),
             reads: FreshReads::default(),
-            parts: SnapshotPartRequests::default(),
+            snapshot_part_requests: SnapshotPartRequests::default(),
             has_caught_up: false,
         }
     }
@@ -59,7 +59,7 @@ impl Records {
     /// When there are next records to send, or a fresh read or a snapshot request needs attention.
     pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
         let sending = self.has_records_to_send(replica, signing, now).then_some(now.mono);
-        [sending, self.reads.due(), self.parts.due()].into_iter().flatten().min()
+        [sending, self.reads.due(), self.snapshot_part_requests.due()].into_iter().flatten().min()
     }
 
     /// Accepts all of a client's records or none, and returns their numbers.
@@ -74,7 +74,7 @@ impl Records {
         // Recover the writes of a retried list from the chain. Once one write turns out to be new,
         // so are those after it.
         for order in &orders {
-            self.recover_from_chain(ctx, replica, order);
+            self.recover_retried_write(ctx, replica, order);
             if self.own_records.answer_for_retry(order).is_none() {
                 break;
             }
@@ -86,21 +86,23 @@ impl Records {
             return answer;
         }
         let is_catching_up = !self.has_caught_up && storage.is_behind(replica, ctx.now.mono);
-        if replica.blocks.is_shut_out() || !replica.may_send() && !is_catching_up {
+        if replica.blocks.is_refused_as_ex_member()
+            || !replica.is_eligible_sender() && !is_catching_up
+        {
             return Err(WriteRefusal::NoMember);
         }
         // This write may be a retry of one whose record we have not fetched yet.
-        let lacks_own = storage.backfill().missing_after(&replica.key.public()).is_some();
-        if is_catching_up || lacks_own || !self.knows_own_numbers(replica, signing, ctx.now) {
+        let lacks_own = storage.backfill().last_record_before_gap(&replica.key.public()).is_some();
+        if is_catching_up || lacks_own || !self.has_all_own_records(replica, signing, ctx.now) {
             return Err(WriteRefusal::NotReady);
         }
-        let share = replica.sealed_state().record_share(&replica.own);
+        let share = replica.sealed_state().record_share(&replica.own_address);
         let rules = replica.chain().rule_set();
-        self.own_records.submit_all(ctx, orders, self.last_own_record(replica), share, rules)
+        self.own_records.submit_all(ctx, orders, self.last_own_record_number(replica), share, rules)
     }
 
     /// Looks in the chain for the record of a repeated write that our database has lost.
-    fn recover_from_chain(
+    fn recover_retried_write(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
@@ -108,13 +110,14 @@ impl Records {
     ) {
         let is_new = self.own_records.answer_for_retry(order).is_none();
         let Some(key) = order.key.filter(|_| is_new) else { return };
-        let marked = self.own_records.candidates(order).into_iter().find_map(|number| {
-            let tx = own_record_in_chain(ctx, replica, number)?;
-            let again = Tx::sign_marked(tx.round, tx.body, &key, replica.identity());
-            (again.signature == tx.signature).then_some(again.body)
-        });
+        let marked =
+            self.own_records.possible_duplicates_of(order).into_iter().find_map(|number| {
+                let tx = own_record_in_chain(ctx, replica, number)?;
+                let again = Tx::sign_with_nonce_mark(tx.round, tx.body, &key, replica.identity());
+                (again.signature == tx.signature).then_some(again.body)
+            });
         if let Some(Body::Record(record)) = marked {
-            self.own_records.restore_key(ctx, record, key);
+            self.own_records.restore_idempotency_key(ctx, record, key);
         }
     }
 
@@ -128,13 +131,13 @@ impl Records {
         signing: &Signing,
     ) {
         if !self.has_caught_up {
-            self.has_caught_up = self.knows_own_numbers(replica, signing, ctx.now)
+            self.has_caught_up = self.has_all_own_records(replica, signing, ctx.now)
                 && !storage.is_behind(replica, ctx.now.mono);
         }
         let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
-        let last = self.last_own_record(replica);
+        let last = self.last_own_record_number(replica);
         if !self.own_records.is_due(round, last)
-            || !self.knows_own_numbers(replica, signing, ctx.now)
+            || !self.has_all_own_records(replica, signing, ctx.now)
         {
             return;
         }
@@ -143,7 +146,7 @@ impl Records {
             if replica.blocks.mempool().contains_key(&TxKey::Record { sender, number }) {
                 continue;
             }
-            if ctx.budget.left_for(Consumer::Messages) == 0 {
+            if ctx.budget.left_for(SignatureConsumer::Messages) == 0 {
                 return;
             }
             let (mark, body) = (
@@ -151,7 +154,7 @@ impl Records {
                 Body::Record(self.own_records.record(number)),
             );
             let tx = match mark {
-                Some(mark) => Tx::sign_marked(round, body, &mark, replica.identity()),
+                Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark, replica.identity()),
                 None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
             };
             if replica.blocks.accept_message(ctx, &replica.peers, tx.id(), &tx).is_err() {
@@ -166,9 +169,9 @@ impl Records {
     /// Whether records of clients wait to be signed, and we may sign them now.
     fn has_records_to_send(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
         let round = replica.network.clock.at(now.wall).map(|(round, _)| round);
-        let is_due =
-            round.is_some_and(|it| self.own_records.is_due(it, self.last_own_record(replica)));
-        is_due && self.knows_own_numbers(replica, signing, now)
+        let is_due = round
+            .is_some_and(|it| self.own_records.is_due(it, self.last_own_record_number(replica)));
+        is_due && self.has_all_own_records(replica, signing, now)
     }
 
     /// Looks for our own records in the blocks that have joined the chain.
@@ -187,7 +190,7 @@ impl Records {
             self.own_records.scan_block(ctx, &own, block.point.height, at, &block.body.messages);
             // Adopting a quick seal writes nothing to disk. So the records that it has made final
             // are removed from our queue with the next block.
-            if replica.chain().adopted().is_quick()
+            if replica.chain().newest_adopted_seal().is_quick()
                 && block.point.height <= replica.sealed_height().next()
             {
                 let first = block
@@ -197,7 +200,12 @@ impl Records {
                     .filter(|it| is_own(it))
                     .filter_map(record_number)
                     .min();
-                self.forget_records(ctx, replica, storage, first.unwrap_or(0).saturating_sub(1));
+                self.forget_sealed_records(
+                    ctx,
+                    replica,
+                    storage,
+                    first.unwrap_or(0).saturating_sub(1),
+                );
             }
         }
     }
@@ -223,7 +231,7 @@ impl Records {
         replica: &Replica,
         storage: &Storage,
     ) {
-        self.forget_records(
+        self.forget_sealed_records(
             ctx,
             replica,
             storage,
@@ -231,25 +239,26 @@ impl Records {
         );
     }
 
-    fn forget_records(
+    fn forget_sealed_records(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
         storage: &Storage,
         sealed: u64,
     ) {
-        let last = storage.backfill().missing_after(&replica.key.public()).unwrap_or(sealed);
-        self.own_records.sealed(ctx, last, self.last_own_record(replica));
+        let last =
+            storage.backfill().last_record_before_gap(&replica.key.public()).unwrap_or(sealed);
+        self.own_records.sealed(ctx, last, self.last_own_record_number(replica));
     }
 
     /// The number of our last record in the chain.
-    pub(super) fn last_own_record(&self, replica: &Replica) -> u64 {
+    pub(super) fn last_own_record_number(&self, replica: &Replica) -> u64 {
         replica.chain().state().last_record(&replica.key.public())
     }
 
     /// Whether our chain has all records that we have signed. A node that was restored from a
     /// backup has to catch up first.
-    fn knows_own_numbers(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
+    fn has_all_own_records(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
         let present = replica.network.clock.at(now.wall).map_or(Round(0), |(round, _)| round);
         let start = Round(replica.network.first_round.0.saturating_sub(1));
         let last = replica.chain().tip().at.map_or(start, |(round, _)| round);
@@ -257,10 +266,10 @@ impl Records {
         // A beat has no block if the network is split during it. Then no member has a recent one
         // until somebody writes.
         let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
-            || self.has_caught_up && beats != Beats::ALWAYS && has_common_tip(replica);
+            || self.has_caught_up && beats != Beats::ALWAYS && most_peers_share_tip(replica);
         signing.may_sign_message(replica, present)
             && is_recent
-            && (self.has_caught_up || beats == Beats::ALWAYS || has_common_tip(replica))
+            && (self.has_caught_up || beats == Beats::ALWAYS || most_peers_share_tip(replica))
     }
 
     /// Begins to find out which seal a client must wait for, so that it reads all finished writes.
@@ -277,7 +286,7 @@ impl Records {
         part: SnapshotPart,
         source: usize,
     ) {
-        self.parts.ask(ctx, id, part, source, &replica.peers);
+        self.snapshot_part_requests.ask(ctx, id, part, source, &replica.peers);
     }
 
     /// Handles a peer's message about a fresh read or a snapshot. Only members run programs, so
@@ -296,7 +305,7 @@ impl Records {
         };
         match *message {
             SpaceMessage::WantIndex { request } => {
-                if let Some(index) = fresh::committed_index(signing.signed()) {
+                if let Some(index) = fresh::committed_index(signing.sign_state()) {
                     // A sign state that was lost and made anew may lack an old commit.
                     let index = index.max(replica.blocks.certificates().last().index);
                     ctx.out.send(from, Message::Space(SpaceMessage::Index { request, index }));
@@ -306,7 +315,7 @@ impl Records {
             // A request for a part goes through the queue of requests instead.
             SpaceMessage::WantPart { .. } => {}
             SpaceMessage::Part { request, bytes: ref part } => {
-                let was_asked = self.parts.on_answer(ctx, from, request, part);
+                let was_asked = self.snapshot_part_requests.on_answer(ctx, from, request, part);
                 replica.peers.answered(from, was_asked, bytes);
             }
         }
@@ -328,9 +337,9 @@ impl Records {
             voters,
             &replica.peers,
             replica.key.public(),
-            signing.signed(),
+            signing.sign_state(),
         );
-        self.parts.tick(ctx);
+        self.snapshot_part_requests.tick(ctx);
     }
 }
 
@@ -343,7 +352,7 @@ fn own_record_in_chain(ctx: &EventContext, replica: &Replica, number: u64) -> Op
 
 /// Whether most of our peers share our tip. On an idle network the age of our last block does not
 /// show whether we are up to date.
-fn has_common_tip(replica: &Replica) -> bool {
+fn most_peers_share_tip(replica: &Replica) -> bool {
     let (connected, sharing) = replica.peers.count_sharing_tip(&replica.chain().tip().point);
-    2 * sharing > connected || seals_alone(replica.sealed_state(), &replica.key.public())
+    2 * sharing > connected || has_quorum_alone(replica.sealed_state(), &replica.key.public())
 }

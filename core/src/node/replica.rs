@@ -23,23 +23,23 @@ pub(super) struct Replica {
     pub(super) network: Rc<Network>,
     pub(super) key: SecretKey,
     /// The address of `key`.
-    pub(super) own: Address,
+    pub(super) own_address: Address,
     pub(super) verifier: Verifier,
     /// When the node was opened.
-    pub(super) started: Monotonic,
+    pub(super) started_at: Monotonic,
     pub(super) peers: Peers,
     pub(super) blocks: Blocks,
 }
 
 impl Replica {
-    pub(super) fn new(setup: &Setup, blocks: Blocks, started: Monotonic) -> Replica {
+    pub(super) fn new(setup: &Setup, blocks: Blocks, started_at: Monotonic) -> Replica {
         Replica {
             network: setup.network.clone(),
             key: setup.key.clone(),
-            own: setup.network.address_of(&setup.key.public()),
+            own_address: setup.network.address_of(&setup.key.public()),
             verifier: setup.verifier.clone(),
-            started,
-            peers: setup.peers(),
+            started_at,
+            peers: setup.new_peers(),
             blocks,
         }
     }
@@ -59,7 +59,7 @@ impl Replica {
 
     /// The height of the newest adopted seal. Blocks up to this height are final.
     pub(super) fn sealed_height(&self) -> Height {
-        self.blocks.chain().adopted().height
+        self.blocks.chain().newest_adopted_seal().height
     }
 
     /// The names of the members, for output that people read.
@@ -79,12 +79,12 @@ impl Replica {
     }
 
     /// Whether blocks may contain messages that our key has signed.
-    pub(super) fn may_send(&self) -> bool {
-        self.blocks.chain().sealed().state.may_send(&self.own, &self.network)
+    pub(super) fn is_eligible_sender(&self) -> bool {
+        self.blocks.chain().sealed().state.may_send(&self.own_address, &self.network)
     }
 
     /// Whether the members decide who joins, rather than a PoW ledger.
-    pub(super) fn members_decide(&self) -> bool {
+    pub(super) fn is_membership_by_vote(&self) -> bool {
         self.network.source == Source::Members
     }
 

@@ -28,36 +28,36 @@ use crate::records::index::RecordIndex;
 use crate::records::stored_bytes::StoredBytes;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::clock::Monotonic;
-use crate::types::extension::Extension;
-use crate::types::extension::relay::MESH_MAX;
+use crate::types::extension::ExtensionMessage;
+use crate::types::extension::relay::FULL_MESH_MEMBERS_MAX;
 use crate::types::extension::reserve::Refused;
 use crate::types::key::PublicKey;
 
 /// Tracks whose records this node and its peers refuse for lack of disk space.
 #[derive(Default)]
 pub(super) struct Reserve {
-    level: DiskReserve,
+    disk_level: DiskReserve,
     /// How much each member has stored. It is counted only while the reserve is in use.
-    stored: Option<StoredBytes>,
+    stored_bytes: Option<StoredBytes>,
     /// What each connected member has said that it refuses. Invariant: no value is
     /// `Refused::Nobody`.
-    heard: BTreeMap<PeerId, Refused>,
+    refusals_received: BTreeMap<PeerId, Refused>,
     /// What we have told each connected member that we refuse. Invariant: no value is
     /// `Refused::Nobody`.
-    told: BTreeMap<PeerId, Refused>,
+    refusals_sent: BTreeMap<PeerId, Refused>,
     /// The refusals that leave too few voters for a seal, each with the time at which that began.
-    binding: BTreeMap<Refused, Monotonic>,
+    quorum_blocking_since: BTreeMap<Refused, Monotonic>,
 }
 
 impl Reserve {
     pub(super) fn set_level(&mut self, level: DiskReserve) {
-        self.level = level;
+        self.disk_level = level;
     }
 
     /// Whose records this node refuses because its own disk is nearly full.
-    fn own_refusal(&self) -> Refused {
-        let largest = self.stored.as_ref().and_then(StoredBytes::largest_writer);
-        match self.level {
+    fn locally_refused_writers(&self) -> Refused {
+        let largest = self.stored_bytes.as_ref().and_then(StoredBytes::largest_writer);
+        match self.disk_level {
             DiskReserve::Untouched => Refused::Nobody,
             DiskReserve::InUse => largest.map_or(Refused::Nobody, Refused::Member),
             DiskReserve::HalfUsed => Refused::Everybody,
@@ -66,8 +66,8 @@ impl Reserve {
 
     /// Adds a reason to a health verdict if records are refused because this node or other members
     /// lack disk space.
-    pub(super) fn explain(&self, replica: &Replica, verdict: &mut Verdict) {
-        let (own, binding) = (self.own_refusal(), &self.binding);
+    pub(super) fn explain_refused_records(&self, replica: &Replica, verdict: &mut Verdict) {
+        let (own, binding) = (self.locally_refused_writers(), &self.quorum_blocking_since);
         let is_stopped = binding.contains_key(&Refused::Everybody);
         let health = if is_stopped { Health::Degraded } else { Health::Healthy };
         let mut add = |code: &str, text: String| {
@@ -75,7 +75,7 @@ impl Reserve {
             verdict.reasons.insert(at, Reason { code: code.to_owned(), health, text });
             verdict.health = verdict.health.max(health);
         };
-        if self.level != DiskReserve::Untouched {
+        if self.disk_level != DiskReserve::Untouched {
             let effect = match own {
                 Refused::Nobody => "this node will refuse new records".to_owned(),
                 _ if binding.contains_key(&own) => {
@@ -94,8 +94,10 @@ impl Reserve {
         }
         // `Everybody` sorts last, and includes all other refusals.
         if let Some(refused) = binding.keys().next_back().filter(|it| **it != own) {
-            let voters =
-                self.refusals(replica).into_iter().filter(|(_, it)| *it != Refused::Nobody);
+            let voters = self
+                .refused_writers_by_voter(replica)
+                .into_iter()
+                .filter(|(_, it)| *it != Refused::Nobody);
             let names: Vec<String> = voters.map(|(key, _)| replica.display_name(&key)).collect();
             let text = format!(
                 "the members refuse {}, because disk space is short at {}; ask there for more room",
@@ -108,21 +110,21 @@ impl Reserve {
 
     /// Whether the records of this node wait because disk space is short, here or at other members.
     pub(super) fn are_own_records_refused(&self, replica: &Replica) -> bool {
-        self.binding.keys().any(|it| it.covers(&replica.key.public()))
+        self.quorum_blocking_since.keys().any(|it| it.applies_to_writer(&replica.key.public()))
     }
 
     /// Notes whose records a peer says that it refuses.
-    pub(super) fn on_refusal(&mut self, from: PeerId, refused: Refused) {
+    pub(super) fn on_peer_refused_writers(&mut self, from: PeerId, refused: Refused) {
         match refused {
-            Refused::Nobody => self.heard.remove(&from),
-            _ => self.heard.insert(from, refused),
+            Refused::Nobody => self.refusals_received.remove(&from),
+            _ => self.refusals_received.insert(from, refused),
         };
     }
 
     /// Returns `now` while the bytes that each member has stored are still being counted, and
     /// otherwise `None`.
     pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
-        self.stored.as_ref()?.has_work(replica.sealed_height()).then_some(now)
+        self.stored_bytes.as_ref()?.has_work(replica.sealed_height()).then_some(now)
     }
 
     /// Works out whose records are refused now, and tells the peers, the mempool and the chain.
@@ -133,35 +135,44 @@ impl Reserve {
         record_index: &RecordIndex,
     ) {
         debug_assert!(
-            self.heard.values().chain(self.told.values()).all(|it| *it != Refused::Nobody)
+            self.refusals_received
+                .values()
+                .chain(self.refusals_sent.values())
+                .all(|it| *it != Refused::Nobody)
         );
         let height = replica.sealed_height();
-        if self.level == DiskReserve::Untouched {
-            self.stored = None;
+        if self.disk_level == DiskReserve::Untouched {
+            self.stored_bytes = None;
         } else {
-            let stored = self.stored.get_or_insert_with(|| StoredBytes::new(height));
-            stored.step(&ctx.db, record_index, height);
+            let stored = self.stored_bytes.get_or_insert_with(|| StoredBytes::new(height));
+            stored.count_next_blocks(&ctx.db, record_index, height);
         }
-        self.heard.retain(|peer, _| replica.peers.get(*peer).is_some());
-        self.told.retain(|peer, _| replica.peers.get(*peer).is_some());
-        let (own, now) = (self.own_refusal(), ctx.now.mono);
-        self.announce_refusal(ctx, replica, own);
-        let since = |it: Refused| (it, self.binding.get(&it).copied().unwrap_or(now));
-        self.binding = self.binding_refusals(replica, own).into_iter().map(since).collect();
-        let binding = &self.binding;
+        self.refusals_received.retain(|peer, _| replica.peers.get(*peer).is_some());
+        self.refusals_sent.retain(|peer, _| replica.peers.get(*peer).is_some());
+        let (own, now) = (self.locally_refused_writers(), ctx.now.mono);
+        self.announce_refused_writers(ctx, replica, own);
+        let since = |it: Refused| (it, self.quorum_blocking_since.get(&it).copied().unwrap_or(now));
+        self.quorum_blocking_since =
+            self.quorum_blocking_refusals(replica, own).into_iter().map(since).collect();
+        let binding = &self.quorum_blocking_since;
         let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
         // Blocks are declined only under rules 2. Without its late views, voters on different
         // chains would never seal again.
         let has_waited = |since: &Monotonic| {
-            replica.blocks.chain().rule_set().has_late_views()
+            replica.blocks.chain().rule_set().late_views_seal_one_block()
                 && now.since(*since) >= replica.network.clock.slot_ms
         };
         let declined = binding.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
-        replica.blocks.refuse_records(unforged.collect(), declined.collect(), &ctx.db);
+        replica.blocks.set_refused_writers(unforged.collect(), declined.collect(), &ctx.db);
     }
 
-    fn announce_refusal(&mut self, ctx: &mut EventContext, replica: &Replica, own: Refused) {
-        let told = &mut self.told;
+    fn announce_refused_writers(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        own: Refused,
+    ) {
+        let told = &mut self.refusals_sent;
         if own == Refused::Nobody && told.is_empty() {
             return;
         }
@@ -170,29 +181,29 @@ impl Reserve {
         let peers: Vec<PeerId> = members.map(|it| it.id).filter(untold).collect();
         told.extend(peers.iter().map(|peer| (*peer, own)));
         told.retain(|_, it| *it != Refused::Nobody);
-        ctx.out.send_extension(peers, Extension::Reserve(own));
+        ctx.out.send_extension(peers, ExtensionMessage::Reserve(own));
     }
 
     /// Whose records each voter refuses, among this node and its peers.
-    fn refusals(&self, replica: &Replica) -> BTreeMap<PublicKey, Refused> {
-        let heard = |peer| self.heard.get(peer).copied().unwrap_or_default();
+    fn refused_writers_by_voter(&self, replica: &Replica) -> BTreeMap<PublicKey, Refused> {
+        let heard = |peer| self.refusals_received.get(peer).copied().unwrap_or_default();
         let peers = replica.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
-        let all = peers.chain([(replica.key.public(), self.own_refusal())]);
+        let all = peers.chain([(replica.key.public(), self.locally_refused_writers())]);
         all.filter(|(key, _)| replica.blocks.certificates().electorate().position(key).is_some())
             .collect()
     }
 
     /// The refusals that leave too few voters for a seal.
-    fn binding_refusals(&self, replica: &Replica, own: Refused) -> BTreeSet<Refused> {
-        if own == Refused::Nobody && self.heard.is_empty() {
+    fn quorum_blocking_refusals(&self, replica: &Replica, own: Refused) -> BTreeSet<Refused> {
+        if own == Refused::Nobody && self.refusals_received.is_empty() {
             return BTreeSet::new();
         }
         let (voters, refusals) =
-            (replica.blocks.certificates().electorate(), self.refusals(replica));
+            (replica.blocks.certificates().electorate(), self.refused_writers_by_voter(replica));
         let weight = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
         // In a large network we are connected with only some voters, and treat them as a sample of
         // all.
-        let total = match voters.voters().len() <= MESH_MAX {
+        let total = match voters.voters().len() <= FULL_MESH_MEMBERS_MAX {
             true => voters.total(),
             false => refusals.keys().map(weight).sum(),
         };

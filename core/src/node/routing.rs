@@ -9,21 +9,21 @@ use crate::contract::event::{Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::fetch::serve;
-use crate::types::extension::Extension;
+use crate::types::extension::ExtensionMessage;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
 
 /// What a request to join is charged, in bytes. Checking its two signatures takes a board as long
 /// as sending this much.
-const JOIN_BYTES: u64 = 32 * 1024;
+const JOIN_REQUEST_COST_BYTES: u64 = 32 * 1024;
 
 impl Node {
     pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
         match input {
             Input::Event(event) => self.route_event(ctx, event),
             Input::Received { peer, message, bytes } => {
-                if self.replica.peers.spend_extension(ctx, peer, bytes) {
+                if self.replica.peers.charge_extension_frame(ctx, peer, bytes) {
                     self.route_extension(ctx, peer, &message);
                 }
             }
@@ -35,13 +35,22 @@ impl Node {
         }
     }
 
-    fn route_extension(&mut self, ctx: &mut EventContext, from: PeerId, message: &Extension) {
+    fn route_extension(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        message: &ExtensionMessage,
+    ) {
         let Node { replica, monitoring, .. } = self;
         match message {
-            Extension::Relay(message) => replica.peers.receive_relay(ctx, from, message),
-            Extension::Outage(message) => monitoring.on_outage_message(ctx, replica, from, message),
-            Extension::Join(message) => self.joining.on_join_message(replica, from, message),
-            Extension::Reserve(refused) => self.reserve.on_refusal(from, *refused),
+            ExtensionMessage::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
+            ExtensionMessage::Outage(message) => {
+                monitoring.on_outage_message(ctx, replica, from, message)
+            }
+            ExtensionMessage::Join(message) => self.joining.on_join_message(replica, from, message),
+            ExtensionMessage::Reserve(refused) => {
+                self.reserve.on_peer_refused_writers(from, *refused)
+            }
         }
     }
 
@@ -100,7 +109,7 @@ impl Node {
             }
             Request::Watch(call) => Answer::Watched(monitoring.poll_alerts(ctx, replica, &call)),
             Request::Sending(report) => {
-                monitoring.on_own_channels(ctx, replica, *report);
+                monitoring.on_own_alert_channels(ctx, replica, *report);
                 Answer::Watched(Vec::new())
             }
             Request::Invitation(order) => {
@@ -127,7 +136,7 @@ impl Node {
     ) {
         let Node { replica, storage, signing, connections, monitoring, records, members, .. } =
             self;
-        if !signing.scan_message(ctx, replica, from, message) {
+        if !signing.scan_for_own_signatures(ctx, replica, from, message) {
             return;
         }
         match message {
@@ -144,7 +153,7 @@ impl Node {
             }
             Message::Floor(height) => {
                 if let Some(peer) = replica.peers.peer_mut(from) {
-                    peer.floor = Some(*height);
+                    peer.has_blocks_from = Some(*height);
                 }
             }
             Message::Have(ids) => {
@@ -180,7 +189,7 @@ impl Node {
                 }
             }
             Message::Gone { request } => {
-                replica.blocks.on_gone(&mut replica.peers, ctx.now, from, *request);
+                replica.blocks.on_data_unavailable(&mut replica.peers, ctx.now, from, *request);
                 storage.on_answer(ctx, replica, from, *request, message, bytes);
             }
             Message::Past { request, .. } | Message::State { request, .. } => {
@@ -203,7 +212,7 @@ impl Node {
             Message::Revoked(list) => {
                 self.joining.on_revocations(ctx, replica, connections.address_book(), from, list)
             }
-            Message::Sending(sending) => monitoring.on_peer_channels(replica, from, *sending),
+            Message::Sending(sending) => monitoring.on_peer_alert_channels(replica, from, *sending),
             Message::Watch(message) => monitoring.on_watch_message(ctx, replica, from, message),
             Message::Space(message) => {
                 records.on_space_message(ctx, replica, signing, from, message, bytes)
@@ -234,13 +243,13 @@ impl Node {
     fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
         let is_masternode = self.replica.is_masternode_peer(from);
         if is_masternode
-            && !self.requests.has_wants(from)
+            && !self.requests.has_tx_requests(from)
             && self.members.may_read(&self.replica, from)
         {
             if let Message::Want(ids) = request {
                 let sent_before = ctx.out.count();
                 self.replica.blocks.serve_messages(ctx, from, ids);
-                let bytes = ctx.out.bytes_after(sent_before);
+                let bytes = ctx.out.frame_bytes_from_output(sent_before);
                 self.replica.peers.charge(ctx, from, bytes);
             }
         } else {
@@ -250,17 +259,17 @@ impl Node {
 
     /// Answers the request whose turn it is. Each event answers only one, so that a vote or a block
     /// never waits for more than one answer.
-    pub(super) fn answer_request(&mut self, ctx: &mut EventContext) {
+    pub(super) fn answer_next_request(&mut self, ctx: &mut EventContext) {
         let Some((to, request)) = self.requests.next(ctx.now.mono) else { return };
         if let Some(refusal) =
-            refusal_of(&request).filter(|_| !self.members.may_read(&self.replica, to))
+            access_denied_answer(&request).filter(|_| !self.members.may_read(&self.replica, to))
         {
             ctx.out.send(to, refusal);
-            return self.requests.charge(to, serve::cost(Default::default(), 0));
+            return self.requests.charge(to, serve::answer_cost(Default::default(), 0));
         }
         ctx.db.take_reads();
         let unread_bytes = self.serve(ctx, to, &request);
-        self.requests.charge(to, serve::cost(ctx.db.take_reads(), unread_bytes));
+        self.requests.charge(to, serve::answer_cost(ctx.db.take_reads(), unread_bytes));
     }
 
     /// Answers a request. Returns its cost in bytes apart from database reads, such as for data
@@ -271,31 +280,33 @@ impl Node {
         let mut unread_bytes = 0;
         match request {
             Message::Find { request, locator } => {
-                serve::find(ctx, to, *request, locator, replica.chain());
+                serve::send_common_point(ctx, to, *request, locator, replica.chain());
             }
             Message::WantHeaders { request, above } => {
-                let announced = replica.blocks.announced();
-                serve::headers(ctx, to, *request, above, announced, replica.chain());
+                let announced = replica.blocks.announced_tip();
+                serve::send_headers(ctx, to, *request, above, announced, replica.chain());
             }
             Message::WantAncestors { request, of } => {
-                serve::ancestors(ctx, to, *request, of, replica.chain());
-                unread_bytes = ctx.out.bytes_after(sent_before);
+                serve::send_ancestors(ctx, to, *request, of, replica.chain());
+                unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
-            Message::WantBodies { request, points } => serve::bodies(ctx, to, *request, points),
-            Message::WantSeals { request, after } => serve::seals(ctx, to, *request, *after),
+            Message::WantBodies { request, points } => {
+                serve::send_bodies(ctx, to, *request, points)
+            }
+            Message::WantSeals { request, after } => serve::send_seals(ctx, to, *request, *after),
             Message::WantState { request, index, part } => {
-                serve::state(ctx, to, *request, *index, *part);
+                serve::send_state_part(ctx, to, *request, *index, *part);
             }
             Message::WantPast { request, question } => {
-                self.storage.answer_past(ctx, replica, to, *request, question)
+                self.storage.answer_history_request(ctx, replica, to, *request, question)
             }
             Message::WantVotes { .. } => {
                 self.signing.serve_votes(ctx, replica, to, request);
-                unread_bytes = ctx.out.bytes_after(sent_before);
+                unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
             Message::Want(ids) => {
                 replica.blocks.serve_messages(ctx, to, ids);
-                unread_bytes = ctx.out.bytes_after(sent_before);
+                unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
             Message::Space(message) => self.serve_snapshot_part(ctx, to, message),
             Message::Cold(message) => {
@@ -308,12 +319,13 @@ impl Node {
                     message,
                 );
                 answer.into_iter().for_each(|it| ctx.out.send(to, Message::Cold(it)));
-                unread_bytes = JOIN_BYTES;
+                unread_bytes = JOIN_REQUEST_COST_BYTES;
             }
             Message::Join(request) => {
                 let book = self.connections.address_book();
                 self.joining.answer_join(ctx, replica, book, to, request);
-                unread_bytes = ctx.out.bytes_after(sent_before) + JOIN_BYTES;
+                unread_bytes =
+                    ctx.out.frame_bytes_from_output(sent_before) + JOIN_REQUEST_COST_BYTES;
             }
             // Only requests are queued.
             _ => {}
@@ -335,7 +347,7 @@ impl Node {
 
 /// The refusal that a non-member gets on a private network. `None` if anybody may make this
 /// request.
-fn refusal_of(request: &Message) -> Option<Message> {
+fn access_denied_answer(request: &Message) -> Option<Message> {
     if let Message::WantBodies { request, .. }
     | Message::WantState { request, .. }
     | Message::WantPast {

@@ -54,7 +54,7 @@ pub enum OpenError {
 
 impl Setup {
     /// Makes the empty set of peers with which a node starts.
-    pub(super) fn peers(&self) -> Peers {
+    pub(super) fn new_peers(&self) -> Peers {
         let (network, key) = (self.network.clone(), self.key.clone());
         let rng = Rng::new(&self.seed).fork("peers");
         let mut peers = Peers::new(network, key, self.verifier.clone(), self.limits, rng);

@@ -7,7 +7,7 @@
 
 use super::replica::Replica;
 use super::setup::Setup;
-use crate::consensus::{Consensus, Outcome, VoterInputs};
+use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
@@ -26,58 +26,58 @@ use crate::types::sign::{ProtectionState, SignRecord, SignState};
 use crate::types::tx::Body;
 use crate::types::version;
 use crate::validator::double_sign::{DoubleSignProtection, ListeningInputs, SignatureCheck};
-use crate::validator::duty::{self, DutyKeeper, Forged};
+use crate::validator::duty::{self, DutyKeeper, ForgedBlock};
 use crate::validator::timekeeper::Timekeeper;
 use crate::validator::waking::WakeHeartbeats;
 
 /// How many masternodes this node can serve at once, as announced in its heartbeat.
-const CAPACITY: u16 = 96;
+const ADVERTISED_PEER_CAPACITY: u16 = 96;
 
 /// Owns forging, voting, heartbeats, and the protection against signing twice.
 pub(super) struct Signing {
     /// What our key has signed. Each change is written to the sign state's file before any peer
     /// sees the signature.
-    signed: SignState,
+    sign_state: SignState,
     double_sign: DoubleSignProtection,
     timekeeper: Timekeeper,
     /// When this program was built. A clock before that is wrong.
-    built: Timestamp,
+    build_time: Timestamp,
     consensus: Consensus,
     duty: DutyKeeper,
-    waking: WakeHeartbeats,
+    wake_heartbeats: WakeHeartbeats,
     /// The index of the seal after which our operator allows one block without peers
     /// (`Request::ForgeAlone`).
-    forges_alone_after: Option<u64>,
+    may_forge_alone_after_seal: Option<u64>,
 }
 
 impl Signing {
     pub(super) fn open(setup: &Setup, replica: &Replica, now: Now, db: &dyn Reader) -> Signing {
         let Replica { network, key, verifier, .. } = replica;
         let chain = replica.blocks.chain();
-        let mut signed = setup.signed;
+        let mut sign_state = setup.signed;
         let double_sign = DoubleSignProtection::open(
             key.public(),
             network.clone(),
             verifier.clone(),
             &chain.tip().point,
-            &mut signed,
+            &mut sign_state,
             &setup.seen,
             db,
         );
         Signing {
-            signed,
+            sign_state,
             double_sign,
             timekeeper: Timekeeper::default(),
-            built: setup.built,
+            build_time: setup.built,
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
-            duty: DutyKeeper::open(replica.own, network, now, db),
-            waking: WakeHeartbeats::new(chain.sealed(), &key.public(), signed.vote),
-            forges_alone_after: None,
+            duty: DutyKeeper::open(replica.own_address, network, now, db),
+            wake_heartbeats: WakeHeartbeats::new(chain.sealed(), &key.public(), sign_state.vote),
+            may_forge_alone_after_seal: None,
         }
     }
 
-    pub(super) fn signed(&self) -> &SignState {
-        &self.signed
+    pub(super) fn sign_state(&self) -> &SignState {
+        &self.sign_state
     }
 
     pub(super) fn double_sign(&self) -> &DoubleSignProtection {
@@ -96,8 +96,8 @@ impl Signing {
         &self.duty
     }
 
-    pub(super) fn waking(&self) -> &WakeHeartbeats {
-        &self.waking
+    pub(super) fn wake_heartbeats(&self) -> &WakeHeartbeats {
+        &self.wake_heartbeats
     }
 
     /// When voting, forging or the heartbeat next has work.
@@ -108,8 +108,13 @@ impl Signing {
     /// Decides whether the wall clock can be trusted. Returns true if there is no change to report.
     pub(super) fn check_clock(&mut self, ctx: &mut EventContext, replica: &Replica) -> bool {
         let is_ahead = replica.peers.is_clock_ahead(ctx.now);
-        let notes =
-            self.timekeeper.observe(ctx.now, &replica.network, self.built, &self.signed, is_ahead);
+        let notes = self.timekeeper.observe(
+            ctx.now,
+            &replica.network,
+            self.build_time,
+            &self.sign_state,
+            is_ahead,
+        );
         let is_steady = notes.is_empty();
         notes.into_iter().for_each(|note| ctx.out.note(note));
         is_steady
@@ -127,7 +132,7 @@ impl Signing {
     /// Whether all signing is blocked, because the node has halted or its sign state is not proven
     /// to be up to date.
     pub(super) fn is_blocked(&self, replica: &Replica) -> bool {
-        replica.blocks.halt().is_halted() || self.signed.protection != ProtectionState::Proven
+        replica.blocks.halt().is_halted() || self.sign_state.protection != ProtectionState::Proven
     }
 
     /// Whether we may sign a record or a ballot for this round.
@@ -153,11 +158,15 @@ impl Signing {
 
     /// Allows one block after the present seal to be forged without peers.
     pub(super) fn allow_forging_alone(&mut self, replica: &Replica) {
-        self.forges_alone_after = Some(replica.chain().sealed().seal.index);
+        self.may_forge_alone_after_seal = Some(replica.chain().sealed().seal.index);
     }
 
     /// Forges a block if the present slot is ours and nothing forbids it.
-    pub(super) fn forge(&mut self, ctx: &mut EventContext, replica: &Replica) -> Option<Forged> {
+    pub(super) fn forge(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+    ) -> Option<ForgedBlock> {
         let chain = replica.chain();
         let inputs = duty::ForgeInputs {
             network: &replica.network,
@@ -168,14 +177,15 @@ impl Signing {
             verifier: &replica.verifier,
             key: &replica.key,
             distrust: self.timekeeper.distrust(),
-            forges_alone: self.forges_alone_after == Some(chain.sealed().seal.index)
+            may_forge_without_peers: self.may_forge_alone_after_seal
+                == Some(chain.sealed().seal.index)
                 && chain.tip().point.height == replica.sealed_height(),
             signing_blocked: self.reason_not_to_forge(ctx, replica),
-            has_run_for_a_slot: ctx.now.mono.since(replica.started)
+            has_run_for_a_slot: ctx.now.mono.since(replica.started_at)
                 >= replica.network.clock.slot_ms,
         };
-        let forged = self.duty.tick(ctx, &inputs, &self.signed)?;
-        self.signed = forged.signed;
+        let forged = self.duty.tick(ctx, &inputs, &self.sign_state)?;
+        self.sign_state = forged.signed;
         Some(forged)
     }
 
@@ -183,7 +193,7 @@ impl Signing {
     pub(super) fn finish_forging(
         &mut self,
         ctx: &mut EventContext,
-        forged: &Forged,
+        forged: &ForgedBlock,
         is_accepted: bool,
     ) {
         self.duty.record_forged(ctx, forged, is_accepted);
@@ -191,7 +201,7 @@ impl Signing {
 
     /// Makes us send a heartbeat soon, even if the network is idle.
     pub(super) fn request_heartbeat(&mut self) {
-        self.waking.is_wanted = true;
+        self.wake_heartbeats.is_heartbeat_wanted = true;
     }
 
     /// Sends our heartbeat if it is time for one, and then returns its round.
@@ -204,16 +214,16 @@ impl Signing {
         if self.duty.has_sent_heartbeat(round) || round < replica.network.first_round {
             return None;
         }
-        let wakes = self.waking.is_wanted
-            || self.waking.expects_newcomers(round)
-            || self.waking.awaits_vote(self.signed.vote)
-            || replica.sealed_state().active_at(&replica.own).is_none();
+        let wakes = self.wake_heartbeats.is_heartbeat_wanted
+            || self.wake_heartbeats.expects_newcomers(round)
+            || self.wake_heartbeats.has_not_voted_since_start(self.sign_state.vote)
+            || replica.sealed_state().active_at(&replica.own_address).is_none();
         if !wakes && !replica.chain().beats(round).has(round) {
             return None;
         }
         let may_sign =
-            self.signed.protection == ProtectionState::Proven && replica.knows_rules_of(round);
-        if !replica.may_send() || !may_sign || !self.is_clock_trusted() {
+            self.sign_state.protection == ProtectionState::Proven && replica.knows_rules_of(round);
+        if !replica.is_eligible_sender() || !may_sign || !self.is_clock_trusted() {
             return None;
         }
         if self.duty.take_due_heartbeat(
@@ -222,7 +232,7 @@ impl Signing {
             &replica.network,
             ctx.out.writes_sign_state(),
         ) {
-            self.waking.is_wanted = false;
+            self.wake_heartbeats.is_heartbeat_wanted = false;
             self.send_heartbeat(ctx, replica, round);
             return Some(round);
         }
@@ -236,16 +246,20 @@ impl Signing {
             .chain()
             .beats(round)
             .due_of(round)
-            .map(|due| replica.verifier.secret_of(&replica.key, &replica.network.id(), due));
+            .map(|due| replica.verifier.round_secret(&replica.key, &replica.network.id(), due));
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
-        let body = Body::Heartbeat { version: version::OWN, commitment, capacity: CAPACITY };
+        let body = Body::Heartbeat {
+            version: version::OWN,
+            commitment,
+            capacity: ADVERTISED_PEER_CAPACITY,
+        };
         // We must remember this heartbeat, whatever happens to the database. If our clock is ahead
         // now, it is for a round that is still to come. In that round a peer may show it to us, and
         // we would think that another node signs with our key.
-        if self.signed.heartbeat < Some(round) {
+        if self.sign_state.heartbeat < Some(round) {
             let record = SignRecord::Heartbeat(round);
-            let Ok(signed) = self.signed.admit(record) else { return };
-            self.signed = signed;
+            let Ok(signed) = self.sign_state.admit(record) else { return };
+            self.sign_state = signed;
             ctx.out.guard(record);
         }
         // After a restart, this heartbeat may be in the chain already. Then it is refused, and
@@ -255,15 +269,15 @@ impl Signing {
 
     /// Sends our votes to a member that has just connected.
     pub(super) fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
-        self.consensus.greet(ctx, peer);
+        self.consensus.send_latest_votes(ctx, peer);
     }
 
     pub(super) fn on_disconnected(&mut self, peer: PeerId) {
-        self.consensus.disconnected(peer);
+        self.consensus.on_disconnected(peer);
     }
 
     pub(super) fn on_seal_adopted(&mut self, replica: &Replica) {
-        self.waking.on_seal_adopted(replica.chain().sealed(), &replica.key.public());
+        self.wake_heartbeats.on_seal_adopted(replica.chain().sealed(), &replica.key.public());
     }
 
     /// Answers a member's `WantVotes` with the votes that it lacks.
@@ -303,7 +317,7 @@ impl Signing {
     }
 
     /// Advances the voting on seals, and handles the decisions and offences that it reports.
-    pub(super) fn vote(
+    pub(super) fn advance_consensus(
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
@@ -321,12 +335,12 @@ impl Signing {
             has_waiting_record: replica.blocks.mempool().has_waiting_record(),
             is_away: &|member| presence.away(member).is_some(),
         };
-        let outcomes = self.consensus.tick(ctx, &inputs, &mut self.signed);
+        let outcomes = self.consensus.tick(ctx, &inputs, &mut self.sign_state);
         let (wanted, proposer) = self.consensus.wanted_block(replica.blocks.chain()).unzip();
         replica.blocks.want_block(wanted, proposer.flatten());
         for outcome in outcomes {
             match outcome {
-                Outcome::Decided(certificate, state) => {
+                ConsensusOutcome::Decided(certificate, state) => {
                     let checkpoint = certificate.checkpoint;
                     if replica.blocks.add_decision(ctx, certificate, state) {
                         self.on_decided(ctx, replica, &checkpoint);
@@ -334,12 +348,14 @@ impl Signing {
                 }
                 // Every instance begins with view 0. Only a later one is worth a note: the view
                 // before it has failed.
-                Outcome::Entered { view: 0, .. } => {}
-                Outcome::Entered { index, view } => {
+                ConsensusOutcome::Entered { view: 0, .. } => {}
+                ConsensusOutcome::Entered { index, view } => {
                     ctx.out.note(Note::ViewEntered { index, view });
                 }
-                Outcome::Equivocation(first, second) => on_double_vote(ctx, replica, first, second),
-                Outcome::Ban(peer) => replica.peers.ban(ctx, peer, ByeReason::Invalid),
+                ConsensusOutcome::Equivocation(first, second) => {
+                    on_double_vote(ctx, replica, first, second)
+                }
+                ConsensusOutcome::Ban(peer) => replica.peers.ban(ctx, peer, ByeReason::Invalid),
             }
         }
     }
@@ -363,10 +379,10 @@ impl Signing {
         let first = replica.blocks.chain().certified_index() + 1;
         for index in first..=replica.blocks.certificates().last().index {
             let Some(certificate) = replica.blocks.certify(index, &ctx.db) else { break };
-            self.scan_certificate(ctx, replica, &certificate);
+            self.find_own_vote_in_certificate(ctx, replica, &certificate);
             let checkpoint = &certificate.checkpoint;
             if checkpoint.is_quick() {
-                replica.peers.credit_quick_seal();
+                replica.peers.top_up_budgets_after_seal();
                 continue;
             }
             let (seal, point, round) = (checkpoint.seal(), checkpoint.point(), checkpoint.round);
@@ -378,16 +394,16 @@ impl Signing {
     /// Lets double-sign protection decide whether we may sign. Call it after the event's input was
     /// scanned, and before anything is signed.
     pub(super) fn run_double_sign_protection(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        if self.double_sign.take_first_event() {
-            self.scan_database(ctx, replica);
+        if self.double_sign.take_needs_vote_scan() {
+            self.find_own_votes_in_database(ctx, replica);
         }
-        let is_listening = replica.peers.can_hear_members();
+        let can_hear_peers = replica.peers.is_connected_to_members();
         let is_behind = replica.chain().is_behind();
-        let (built, distrust) = (self.built, self.timekeeper.distrust());
-        let inputs = ListeningInputs { built, distrust, is_listening, is_behind };
+        let (built, distrust) = (self.build_time, self.timekeeper.distrust());
+        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind };
         let beats = Beats::of(replica.sealed_state(), &replica.network);
-        self.double_sign.set_rules(beats, replica.chain().is_paced());
-        self.double_sign.tick(ctx, &inputs, &mut self.signed);
+        self.double_sign.set_rules(beats, replica.chain().uses_quick_seals());
+        self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
     }
 
     /// Looks for signatures of our key in a message. Returns false when one of them is invalid:
@@ -397,46 +413,46 @@ impl Signing {
     /// backup takes most of today's masternodes for observers, and it is just this node that may
     /// have lost signatures. An attacker cannot abuse this much: one invalid signature costs us one
     /// check, and ends the connection.
-    pub(super) fn scan_message(
+    pub(super) fn scan_for_own_signatures(
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
         from: PeerId,
         message: &Message,
     ) -> bool {
-        if self.double_sign.scan(ctx, message, &mut self.signed) {
+        if self.double_sign.scan_for_own_signatures(ctx, message, &mut self.sign_state) {
             replica.peers.ban(ctx, from, ByeReason::Invalid);
             return false;
         }
         if let Message::Prepared(quorum) = message {
-            self.scan_quorum(ctx, replica, from, quorum);
+            self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum);
         }
         if let Message::Proposal(proposal) = message {
             proposal
                 .prepared
                 .iter()
-                .for_each(|quorum| self.scan_quorum(ctx, replica, from, quorum));
+                .for_each(|quorum| self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum));
         }
         true
     }
 
     /// Looks for our vote in the certificate of the adopted seal, which a jump has just brought.
-    pub(super) fn scan_adopted_seal(&mut self, ctx: &mut EventContext, replica: &Replica) {
+    pub(super) fn find_own_vote_in_seal(&mut self, ctx: &mut EventContext, replica: &Replica) {
         if let Some(stored) = tables::seal(&ctx.db, replica.chain().sealed().seal.index) {
-            self.scan_certificate(ctx, replica, &stored.seal.certificate);
+            self.find_own_vote_in_certificate(ctx, replica, &stored.seal.certificate);
         }
     }
 
     /// Looks for our vote in a certificate that we hold, unless we have voted for a later seal
     /// already.
-    fn scan_certificate(
+    fn find_own_vote_in_certificate(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
         certificate: &Quorum,
     ) {
         let index = certificate.checkpoint.index;
-        let may_lack = self.signed.vote.is_none_or(|vote| vote.index <= index);
+        let may_lack = self.sign_state.vote.is_none_or(|vote| vote.index <= index);
         let voters = if may_lack {
             replica.blocks.certificates().voters(index, &ctx.db)
         } else {
@@ -445,7 +461,13 @@ impl Signing {
         if voters.iter().any(|voter| voter.public_key == replica.key.public()) {
             let electorate = Electorate::new(&voters);
             let step = Step::Commit;
-            self.double_sign.check_quorum(ctx, certificate, step, &electorate, &mut self.signed);
+            self.double_sign.check_quorum(
+                ctx,
+                certificate,
+                step,
+                &electorate,
+                &mut self.sign_state,
+            );
         }
     }
 
@@ -455,7 +477,7 @@ impl Signing {
     /// other side may have other voters, and at our position stands the signature of somebody else.
     /// So we do not blame a peer for an invalid signature here. We only stop looking into the
     /// quorums that it shows.
-    fn scan_quorum(
+    fn find_own_vote_in_peer_quorum(
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
@@ -465,14 +487,14 @@ impl Signing {
         if replica.peers.get(from).is_none_or(|peer| peer.shows_invalid_quorums) {
             return;
         }
-        if self.scan_prepared(ctx, replica, quorum) == SignatureCheck::Forged {
+        if self.find_own_prepare_vote(ctx, replica, quorum) == SignatureCheck::Forged {
             if let Some(peer) = replica.peers.peer_mut(from) {
                 peer.shows_invalid_quorums = true;
             }
         }
     }
 
-    fn scan_prepared(
+    fn find_own_prepare_vote(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
@@ -482,19 +504,19 @@ impl Signing {
             return SignatureCheck::Skipped;
         }
         let electorate = replica.blocks.certificates().electorate().clone();
-        self.double_sign.check_quorum(ctx, quorum, Step::Prepare, &electorate, &mut self.signed)
+        self.double_sign.check_quorum(ctx, quorum, Step::Prepare, &electorate, &mut self.sign_state)
     }
 
     /// Looks for our votes in the database: in the certificate of the newest seal, and in the
     /// prepare quorum of the next one.
-    fn scan_database(&mut self, ctx: &mut EventContext, replica: &Replica) {
+    fn find_own_votes_in_database(&mut self, ctx: &mut EventContext, replica: &Replica) {
         let index = replica.chain().certified_index();
         if let Some(stored) = tables::seal(&ctx.db, index) {
-            self.scan_certificate(ctx, replica, &stored.seal.certificate);
+            self.find_own_vote_in_certificate(ctx, replica, &stored.seal.certificate);
         }
         let prepared = ctx.db.get(Table::Prepared, &tables::index_key(index + 1));
         if let Some(quorum) = prepared.and_then(|bytes| tables::parse::<Quorum>(&bytes)) {
-            self.scan_prepared(ctx, replica, &quorum);
+            self.find_own_prepare_vote(ctx, replica, &quorum);
         }
     }
 }

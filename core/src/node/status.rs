@@ -20,12 +20,12 @@ use crate::validator::duty;
 /// How many pieces of evidence a status lists.
 const EVIDENCE_SHOWN_MAX: usize = 64;
 /// How many leaving members a status names.
-const LEAVING_SHOWN_MAX: usize = 16;
+const LEAVING_MEMBERS_SHOWN_MAX: usize = 16;
 /// For this long after a start, missing voters are assumed to be still connecting.
-const CONNECTING_MS: u64 = 20_000;
+const STARTUP_CONNECT_GRACE_MS: u64 = 20_000;
 /// For this long after its connection has ended, a voter may be down without being reported as away
 /// yet.
-const UNDECIDED_MS: u64 = 6 * 60_000;
+const OFFLINE_DETECTION_DELAY_MS: u64 = 6 * 60_000;
 
 impl Node {
     /// The state of the node at this moment.
@@ -35,16 +35,16 @@ impl Node {
         let distrust = signing.timekeeper().distrust();
         Status {
             network: replica.network.name.clone(),
-            address: replica.own.to_string(),
-            name: replica.names().at(&replica.own),
+            address: replica.own_address.to_string(),
+            name: replica.names().at(&replica.own_address),
             public_key: replica.key.public(),
             applicants: self.applicants(),
             masternode: replica.is_masternode(),
-            standing: Some(replica.blocks.standing()),
+            standing: Some(replica.blocks.membership_status()),
             leaving: self.leaving_members(),
             alerts: Some(monitoring.watchers().status(now, monitoring.presence(), replica.names())),
             time: now.wall,
-            uptime_ms: now.mono.since(replica.started),
+            uptime_ms: now.mono.since(replica.started_at),
             slot_ms: replica.network.clock.slot_ms,
             round_ms: replica.network.clock.round_ms(),
             round: at.map(|(round, _)| round),
@@ -59,7 +59,7 @@ impl Node {
             sync: replica.blocks.sync().status(
                 replica.chain(),
                 storage.is_behind(replica, now.mono),
-                now.mono.since(monitoring.progress().moved_at),
+                now.mono.since(monitoring.progress().last_progress_at),
             ),
             rules: self.rules_status(now),
             beats: self.beat_status(),
@@ -67,7 +67,7 @@ impl Node {
             disk: None,
             peers: self.peer_counts(now.mono),
             ports: connections.reachability().status(),
-            wrong_name: connections.reachability().wrong_name(),
+            wrong_name: connections.reachability().host_name_mismatch(),
             unreached: self.unreached(),
             unreached_peers: replica.peers.unreached_entry_points(),
             mempool: replica.blocks.mempool().status(),
@@ -79,10 +79,10 @@ impl Node {
                 peers_offset_ms: replica.peers.clock_offset_ms(now),
                 behind: replica.peers.is_clock_behind(now),
             },
-            sign_state: signing.double_sign().status(signing.signed()),
+            sign_state: signing.double_sign().status(signing.sign_state()),
             halt: replica.blocks.halt().status(),
-            update: self.update_status(now),
-            refused_signature: signing.duty().refused_signature(),
+            update: self.software_update_status(now),
+            refused_signature: signing.duty().refused_signature_count(),
             evidence: replica.blocks.evidence().list(
                 replica.chain().state(),
                 replica.names(),
@@ -107,14 +107,14 @@ impl Node {
     }
 
     /// How far the network is on its way to the rules of release 0.3.0. `None` under rules 1.
-    pub fn switch_status(&self, now: Now) -> Option<SwitchStatus> {
+    pub fn rule_switch_status(&self, now: Now) -> Option<SwitchStatus> {
         self.members.switch_status(&self.replica, now)
     }
 
     /// Adds a reason to a health verdict if records are refused because this node or other members
     /// lack disk space.
-    pub fn explain_reserve(&self, verdict: &mut Verdict) {
-        self.reserve.explain(&self.replica, verdict)
+    pub fn explain_low_disk_space(&self, verdict: &mut Verdict) {
+        self.reserve.explain_refused_records(&self.replica, verdict)
     }
 
     /// Why a fresh read has just failed.
@@ -126,7 +126,7 @@ impl Node {
         if fresh::is_quorum(voters, connected.iter()) {
             return FreshReadFailure::NoAnswer;
         }
-        if now.mono.since(replica.started) < CONNECTING_MS {
+        if now.mono.since(replica.started_at) < STARTUP_CONNECT_GRACE_MS {
             return FreshReadFailure::Connecting;
         }
         if self.status(now).beats.is_some_and(|beats| beats.lacks_voters) {
@@ -134,12 +134,14 @@ impl Node {
         }
         // A connection that ended for one of these reasons does not suggest that the peer is down.
         let routine = [ByeReason::Rotation.code(), ByeReason::Full.code()];
-        let is_lost = |it: &EndedPeer| it.ended_ms < UNDECIDED_MS && !routine.contains(&&*it.code);
+        let is_lost = |it: &EndedPeer| {
+            it.ended_ms < OFFLINE_DETECTION_DELAY_MS && !routine.contains(&&*it.code)
+        };
         let lost: BTreeSet<PublicKey> =
             self.ended(now).into_iter().filter(is_lost).filter_map(|it| it.public_key).collect();
         let may_run = |key: &&PublicKey| {
             let is_silent = self.monitoring.presence().away(key).is_some()
-                || self.monitoring.presence().is_unknown(key);
+                || self.monitoring.presence().is_state_unknown(key);
             connected.contains(key) || !lost.contains(key) && !is_silent
         };
         let keys = voters.voters().iter().map(|voter| &voter.public_key);
@@ -151,7 +153,7 @@ impl Node {
 
     /// The names of those who want to join, if we can vote on them and have not done so.
     fn applicants(&self) -> Vec<Name> {
-        if !self.replica.may_send() {
+        if !self.replica.is_eligible_sender() {
             return Vec::new();
         }
         let requests = self.join_requests().map(|invited| &invited.request);
@@ -159,14 +161,14 @@ impl Node {
     }
 
     fn leaving_members(&self) -> Vec<String> {
-        let leaving = self.replica.sealed_state().leaving.iter().take(LEAVING_SHOWN_MAX);
+        let leaving = self.replica.sealed_state().leaving.iter().take(LEAVING_MEMBERS_SHOWN_MAX);
         leaving
             .map(|hn| title(self.replica.names().at(&hn.address), &hn.address.to_string()))
             .collect()
     }
 
     /// Whether this version is too old for the rounds to come.
-    fn update_status(&self, now: Now) -> Option<UpdateStatus> {
+    fn software_update_status(&self, now: Now) -> Option<UpdateStatus> {
         let state = self.replica.sealed_state();
         if let Some(parameter) = state.unknown_parameter(&self.replica.network) {
             let (round, _) = self.replica.network.clock.at(now.wall)?;
@@ -203,8 +205,10 @@ impl Node {
         Some(BeatStatus {
             beat_rounds,
             waiting_since,
-            awaits_vote: signing.waking().awaits_vote(signing.signed().vote),
-            lacks_voters: monitoring.lacks_voters(replica),
+            awaits_vote: signing
+                .wake_heartbeats()
+                .has_not_voted_since_start(signing.sign_state().vote),
+            lacks_voters: monitoring.lacks_online_quorum(replica),
         })
     }
 
@@ -213,7 +217,7 @@ impl Node {
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let (dial_list, sharing_tip) =
             replica.peers.count_sharing_tip(&replica.chain().tip().point);
-        let seals_alone = duty::seals_alone(replica.sealed_state(), &replica.key.public());
+        let seals_alone = duty::has_quorum_alone(replica.sealed_state(), &replica.key.public());
         PeerCounts {
             dialled: count(replica.peers.ready().filter(|peer| peer.dialled).count()),
             accepted: count(replica.peers.ready().filter(|peer| !peer.dialled).count()),
@@ -222,7 +226,7 @@ impl Node {
             dial_list,
             sharing_tip,
             needed: if seals_alone { 0 } else { replica.network.constants.forge_peers_min },
-            apart_ms: self.monitoring.progress().apart_since.map(|since| now.since(since)),
+            apart_ms: self.monitoring.progress().tip_diverged_since.map(|since| now.since(since)),
             banned: count(replica.peers.ban_count()),
             other_network: replica.peers.has_met_incompatible(),
         }

@@ -9,7 +9,7 @@ use crate::contract::pruned::Floor;
 use crate::contract::status::KeptStatus;
 use crate::contract::tables::{self, Reader};
 use crate::finality::certificates::Certificates;
-use crate::membership::versions::Versions;
+use crate::membership::versions::MemberVersions;
 use crate::records::index::RecordIndex;
 use crate::retention::backfill::{Backfill, PageOutcome};
 use crate::retention::jump::Jump;
@@ -24,29 +24,29 @@ use crate::types::seal::Seal;
 /// Owns pruning, the jump, the fetching of older blocks, and the index of records.
 pub(super) struct Storage {
     /// The oldest block and seal from which our chain is complete, as last announced to peers.
-    floor: Floor,
+    history_floor: Floor,
     pruner: Pruner,
     jump: Jump,
     backfill: Backfill,
     /// Fetches the seals below the floor, for an archive node.
-    older_seals: Option<Certificates>,
+    older_seal_fetcher: Option<Certificates>,
     record_index: RecordIndex,
 }
 
 impl Storage {
     pub(super) fn open(replica: &Replica, db: &dyn Reader) -> Storage {
         Storage {
-            floor: Floor::of(db),
+            history_floor: Floor::of(db),
             pruner: Pruner::default(),
             jump: Jump::new(replica.network.clone(), replica.verifier.clone()),
             backfill: Backfill::open(&replica.network, db),
-            older_seals: None,
+            older_seal_fetcher: None,
             record_index: RecordIndex::open(db),
         }
     }
 
-    pub(super) fn floor(&self) -> &Floor {
-        &self.floor
+    pub(super) fn history_floor(&self) -> &Floor {
+        &self.history_floor
     }
 
     pub(super) fn backfill(&self) -> &Backfill {
@@ -59,7 +59,10 @@ impl Storage {
 
     /// When pruning, a jump, the fetching of older blocks or the index next has work.
     pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
-        let older = self.older_seals.as_ref().map(|it| if it.has_work() { now } else { it.due() });
+        let older = self
+            .older_seal_fetcher
+            .as_ref()
+            .map(|it| if it.has_seals_to_verify() { now } else { it.due() });
         let index = self.record_index.due(replica.chain().sealed());
         let times = [self.pruner.due(), self.jump.due(), self.backfill.due(), older, index];
         times.into_iter().flatten().min()
@@ -85,25 +88,31 @@ impl Storage {
     }
 
     /// Until when seals are not fetched one by one, because a jump may make that unnecessary.
-    pub(super) fn seals_wait_until(&self, replica: &Replica, now: Now) -> Option<Monotonic> {
+    pub(super) fn seal_fetch_paused_until(&self, replica: &Replica, now: Now) -> Option<Monotonic> {
         self.jump.delays_seal_fetch_until(now, replica.chain())
     }
 
     /// Takes the next step of a jump to a recent seal. Returns whether the jump is complete and has
     /// replaced the chain.
-    pub(super) fn try_jump(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
+    pub(super) fn try_jump_to_recent_seal(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+    ) -> bool {
         if replica.blocks.halt().is_halted() || replica.blocks.chain().needs_update() {
             self.jump.stop();
             return false;
         }
         let is_archive = self.pruner.retention().keep == Keep::All;
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, is_archive);
-        let Some(landing) =
-            landing.filter(|it| it.is_above(replica.blocks.chain().adopted().index))
+        let Some(landing) = landing
+            .filter(|it| it.lands_above_seal(replica.blocks.chain().newest_adopted_seal().index))
         else {
             return false;
         };
-        if let Some(certificate) = landing.contradiction(&ctx.db, replica.blocks.chain().sealed()) {
+        if let Some(certificate) =
+            landing.conflicting_certificate(&ctx.db, replica.blocks.chain().sealed())
+        {
             replica.blocks.halt_on_other_history(ctx, certificate.clone());
             return false;
         }
@@ -112,7 +121,7 @@ impl Storage {
             return false;
         }
         self.backfill = Backfill::open(&replica.network, &ctx.db);
-        self.older_seals = None;
+        self.older_seal_fetcher = None;
         self.pruner.restart();
         true
     }
@@ -122,7 +131,7 @@ impl Storage {
         &mut self,
         ctx: &mut EventContext,
         replica: &mut Replica,
-        versions: &Versions,
+        versions: &MemberVersions,
     ) {
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
@@ -130,7 +139,7 @@ impl Storage {
         let has_pruned = self.pruner.tick(ctx, chain, &replica.peers, versions, index);
         let has_all_seals = self.fetch_older_seals(ctx, replica);
         if has_pruned || has_all_seals {
-            self.announce_floor(ctx, replica);
+            self.announce_history_floor(ctx, replica);
         }
         self.record_index.set_paused(self.backfill.lacks_records());
         let sealed = replica.blocks.chain().sealed();
@@ -188,7 +197,7 @@ impl Storage {
         bytes: u32,
     ) {
         let mut result = replica.blocks.on_seals(ctx, &mut replica.peers, from, request, seals);
-        if let (Ok(was_asked), Some(older)) = (result, &mut self.older_seals) {
+        if let (Ok(was_asked), Some(older)) = (result, &mut self.older_seal_fetcher) {
             let received = older.receive(ctx, &mut replica.peers, from, request, seals);
             result = received.map(|it| it || was_asked);
         }
@@ -199,17 +208,17 @@ impl Storage {
     }
 
     pub(super) fn on_peer_tip(&mut self) {
-        self.older_seals.iter_mut().for_each(Certificates::on_tip_moved);
+        self.older_seal_fetcher.iter_mut().for_each(Certificates::on_tip_moved);
     }
 
     pub(super) fn on_disconnected(&mut self, peer: PeerId) {
-        if let Some(older) = &mut self.older_seals {
+        if let Some(older) = &mut self.older_seal_fetcher {
             older.on_disconnected(peer);
         }
     }
 
     /// Answers a peer's `WantPast`, with which it jumps ahead or fetches older blocks.
-    pub(super) fn answer_past(
+    pub(super) fn answer_history_request(
         &self,
         ctx: &mut EventContext,
         replica: &Replica,
@@ -233,11 +242,11 @@ impl Storage {
     pub(super) fn status(&self, replica: &Replica) -> KeptStatus {
         let (fetching_records, fetching_blocks) = self.backfill.status();
         KeptStatus {
-            first_height: self.floor.height,
-            first_seal: self.floor.seal,
+            first_height: self.history_floor.height,
+            first_seal: self.history_floor.seal,
             keep_ms: self.pruner.retention().keep_ms(),
             pruning: self.pruner.is_running(),
-            pruning_waits_for: self.pruner.waits_for().map(|key| replica.display_name(&key)),
+            pruning_waits_for: self.pruner.blocking_member().map(|key| replica.display_name(&key)),
             jump: self.jump.state(),
             fetching_records,
             fetching_blocks,
@@ -248,7 +257,7 @@ impl Storage {
     /// arrived.
     fn fetch_older_seals(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
         let Some((after, end)) = self.backfill.missing_seals() else {
-            self.older_seals = None;
+            self.older_seal_fetcher = None;
             return false;
         };
         let open = || {
@@ -260,7 +269,7 @@ impl Storage {
                 end,
             )
         };
-        let older = self.older_seals.get_or_insert_with(open);
+        let older = self.older_seal_fetcher.get_or_insert_with(open);
         if let Some((peer, reason)) = older.verify_page(ctx, &mut replica.peers).blamed {
             replica.peers.ban(ctx, peer, reason);
         }
@@ -271,9 +280,9 @@ impl Storage {
     }
 
     /// Tells all peers from which height on we have every block.
-    pub(super) fn announce_floor(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        self.floor = Floor::of(&ctx.db);
+    pub(super) fn announce_history_floor(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        self.history_floor = Floor::of(&ctx.db);
         let peers = replica.peers.ready().map(|peer| peer.id).collect();
-        ctx.out.broadcast(peers, Message::Floor(self.floor.height));
+        ctx.out.broadcast(peers, Message::Floor(self.history_floor.height));
     }
 }

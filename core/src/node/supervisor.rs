@@ -27,9 +27,9 @@ use crate::types::clock::Monotonic;
 
 /// The first pause before a failed node is opened again. The pause doubles with each failure, and
 /// is reset by a successful write to the database.
-const RETRY_MS: u64 = 30_000;
+const REOPEN_BACKOFF_MIN_MS: u64 = 30_000;
 /// The longest pause before a failed node is opened again.
-const RETRY_MS_MAX: u64 = 300_000;
+const REOPEN_BACKOFF_MAX_MS: u64 = 300_000;
 
 /// Holds a running node and its pending effects, or the error that has stopped it.
 pub struct Supervisor<E> {
@@ -37,10 +37,10 @@ pub struct Supervisor<E> {
     effects: VecDeque<Output>,
     /// Whether the effect that was handed out last writes to the database.
     is_persisting: bool,
-    retry_ms: u64,
+    reopen_backoff_ms: u64,
     /// When to open a node, if there is none.
-    retry_at: Monotonic,
-    refused_at: Option<Monotonic>,
+    reopen_at: Monotonic,
+    signature_refused_at: Option<Monotonic>,
 }
 
 impl<E> Supervisor<E> {
@@ -50,9 +50,9 @@ impl<E> Supervisor<E> {
             node: Ok(Box::new(node)),
             effects: VecDeque::new(),
             is_persisting: false,
-            retry_ms: RETRY_MS,
-            retry_at: Monotonic(0),
-            refused_at: None,
+            reopen_backoff_ms: REOPEN_BACKOFF_MIN_MS,
+            reopen_at: Monotonic(0),
+            signature_refused_at: None,
         }
     }
 
@@ -73,7 +73,7 @@ impl<E> Supervisor<E> {
 
     /// When the node has to get `Wake`, or when a new one is to be opened.
     pub fn next_wake(&self) -> Monotonic {
-        self.node().map_or(self.retry_at, Node::next_wake)
+        self.node().map_or(self.reopen_at, Node::next_wake)
     }
 
     /// [`Supervisor::queue`] for a driver that knows only effects.
@@ -96,7 +96,7 @@ impl<E> Supervisor<E> {
     /// succeeded, unless it was reported as failed.
     pub fn next_output(&mut self) -> Option<Output> {
         if self.is_persisting {
-            self.retry_ms = RETRY_MS;
+            self.reopen_backoff_ms = REOPEN_BACKOFF_MIN_MS;
         }
         let effect = self.effects.pop_front();
         self.is_persisting = matches!(effect, Some(Output::Effect(Effect::Persist(_))));
@@ -106,16 +106,16 @@ impl<E> Supervisor<E> {
     /// Drops the node and its pending effects after a failed write. A new node is to be opened
     /// after a pause.
     pub fn failed(&mut self, now: Monotonic, cause: E) {
-        self.stop(cause, now.plus(self.retry_ms));
-        self.retry_ms = (2 * self.retry_ms).min(RETRY_MS_MAX);
+        self.stop(cause, now.plus(self.reopen_backoff_ms));
+        self.reopen_backoff_ms = (2 * self.reopen_backoff_ms).min(REOPEN_BACKOFF_MAX_MS);
     }
 
     /// Drops the node after the sign state has refused a signature, because it holds another one
     /// that the node did not know. A new node reads the sign state again, so it is to be opened at
     /// once. If refusals repeat quickly, there is a pause.
     pub fn refused(&mut self, now: Monotonic, cause: E) {
-        let last = self.refused_at.replace(now);
-        match last.is_some_and(|last| now.since(last) < RETRY_MS) {
+        let last = self.signature_refused_at.replace(now);
+        match last.is_some_and(|last| now.since(last) < REOPEN_BACKOFF_MIN_MS) {
             true => self.failed(now, cause),
             false => self.stop(cause, now),
         }
@@ -124,7 +124,7 @@ impl<E> Supervisor<E> {
     fn stop(&mut self, cause: E, retry_at: Monotonic) {
         self.effects.clear();
         self.is_persisting = false;
-        (self.node, self.retry_at) = (Err(cause), retry_at);
+        (self.node, self.reopen_at) = (Err(cause), retry_at);
     }
 }
 

@@ -50,11 +50,11 @@ pub struct AddressBook {
     keys: BTreeMap<Address, PublicKey>,
     /// When we accepted each member's last record, by our own clock. The date in the record cannot
     /// be used for this, since the member chooses it.
-    accepted_at: BTreeMap<PublicKey, Monotonic>,
+    record_accepted_at: BTreeMap<PublicKey, Monotonic>,
     /// Members whose new record we have not passed on yet, each with the peer that sent it to us.
-    unsent: BTreeMap<PublicKey, Option<PeerId>>,
+    records_to_forward: BTreeMap<PublicKey, Option<PeerId>>,
     /// A digest of the records in each bucket. It lags behind only while `unsent` has entries.
-    digests: [u32; BUCKETS],
+    bucket_digests: [u32; BUCKETS],
 }
 
 /// What the address book stores about one member.
@@ -83,23 +83,24 @@ impl AddressBook {
         let founders: BTreeMap<PublicKey, Endpoint> = founders.collect();
         let keys = founders.keys().chain(entries.keys());
         let keys = keys.map(|key| (network.address_of(key), *key)).collect();
-        let digests = digests(&entries);
+        let bucket_digests = compute_bucket_digests(&entries);
         AddressBook {
             founders,
             entries,
             keys,
-            accepted_at: BTreeMap::new(),
-            unsent: BTreeMap::new(),
-            digests,
+            record_accepted_at: BTreeMap::new(),
+            records_to_forward: BTreeMap::new(),
+            bucket_digests,
         }
     }
 
     /// Lists the hosts of a member for the dialler: its registered endpoint, then those in its
     /// record, then the one in the network file.
-    pub(crate) fn target(&self, member: &Registered, key: PublicKey) -> Target {
+    pub(crate) fn dial_target(&self, member: &Registered, key: PublicKey) -> Target {
         let registered = Some(member.endpoint()).filter(Endpoint::is_dialable);
         let founder = self.founders.get(&key).copied();
-        let mut target = Target { signed_at: self.signed_at(&key), ..Target::at(key, registered) };
+        let mut target =
+            Target { signed_at: self.record_signed_at(&key), ..Target::at(key, registered) };
         for host in self.hosts_of(&key).iter().cloned().chain(founder.map(HostPort::Ip)) {
             if !target.hosts.contains(&host) {
                 target.hosts.push(host);
@@ -136,7 +137,8 @@ impl AddressBook {
 
     /// Tells a member which records we have, and at which IP address we see it.
     pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
-        let summary = AddressMessage::Summary { yours: peer.endpoint.ip, digests: self.digests };
+        let summary =
+            AddressMessage::Summary { yours: peer.endpoint.ip, digests: self.bucket_digests };
         ctx.out.send(peer.id, Message::Addresses(summary));
     }
 
@@ -147,7 +149,8 @@ impl AddressBook {
         with: PeerId,
         theirs: &[u32; BUCKETS],
     ) {
-        let differs = |bucket: &usize| ![0, self.digests[*bucket]].contains(&theirs[*bucket]);
+        let differs =
+            |bucket: &usize| ![0, self.bucket_digests[*bucket]].contains(&theirs[*bucket]);
         let buckets: u16 = (0..BUCKETS).filter(differs).map(|bucket| 1 << bucket).sum();
         if buckets != 0 {
             ctx.out.send(with, Message::Addresses(AddressMessage::Want { buckets }));
@@ -173,14 +176,14 @@ impl AddressBook {
         let Peers { network, verifier, .. } = peers;
         for record in records {
             let is_later =
-                record.signed_at >= self.signed_at(&record.key).plus(RECORD_INTERVAL_MIN_MS);
+                record.signed_at >= self.record_signed_at(&record.key).plus(RECORD_INTERVAL_MIN_MS);
             let is_ahead = record.signed_at > ctx.now.wall.plus(AHEAD_MS);
             // Records must be dated `RECORD_INTERVAL_MIN_MS` apart, which limits the current ones.
             // But a member can sign millions with past dates, so those are limited by their arrival
             // time.
             let is_past = record.signed_at.plus(AHEAD_MS) < ctx.now.wall;
             let is_too_soon = || {
-                self.accepted_at
+                self.record_accepted_at
                     .get(&record.key)
                     .is_some_and(|at| ctx.now.mono < at.plus(RECORD_INTERVAL_MIN_MS))
             };
@@ -197,7 +200,7 @@ impl AddressBook {
             self.store(ctx, record.clone(), Some(from), network);
             // `tick` would also record the meeting, but with a second write to the disk.
             if let Some(peer) = peers.member(&record.key).and_then(|id| peers.get(id)) {
-                self.record_met_at(ctx, peer);
+                self.mark_endpoint_proven(ctx, peer);
             }
         }
         true
@@ -206,14 +209,14 @@ impl AddressBook {
     /// Signs a new record of our own if the last one names other hosts, or was signed before our
     /// port opened. Members that have given up on us then dial again. If `hosts` is empty, the last
     /// record stays.
-    pub(crate) fn announce(
+    pub(crate) fn update_own_record(
         &mut self,
         ctx: &mut EventContext,
         hosts: Vec<HostPort>,
         opened_at: Timestamp,
         (key, network, verifier): Identity,
     ) {
-        let last = self.signed_at(&key.public());
+        let last = self.record_signed_at(&key.public());
         // A record from a time when our clock was ahead has been ignored by all others.
         let is_ignored = last > ctx.now.wall.plus(AHEAD_MS);
         let is_outdated =
@@ -228,22 +231,22 @@ impl AddressBook {
     /// Passes new records on, together, and notes where members are connected. Returns whether a
     /// [`Target`] has changed since the last call.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
-        let unsent = std::mem::take(&mut self.unsent);
+        let unsent = std::mem::take(&mut self.records_to_forward);
         let mut has_changed = !unsent.is_empty();
         if has_changed {
-            self.digests = digests(&self.entries);
+            self.bucket_digests = compute_bucket_digests(&self.entries);
         }
         for peer in peers.masternodes() {
             let lacking = unsent.iter().filter(|(_, from)| **from != Some(peer.id));
             send(ctx, peer.id, lacking.filter_map(|(key, _)| Some(&self.entries.get(key)?.record)));
-            has_changed |= self.record_met_at(ctx, peer);
+            has_changed |= self.mark_endpoint_proven(ctx, peer);
         }
         has_changed
     }
 
     /// Remembers that a member is connected from an address in its record. Returns whether we had
     /// not met it there before.
-    fn record_met_at(&mut self, ctx: &mut EventContext, peer: &Peer) -> bool {
+    fn mark_endpoint_proven(&mut self, ctx: &mut EventContext, peer: &Peer) -> bool {
         let Some(entry) = peer.key.and_then(|key| self.entries.get_mut(&key)) else { return false };
         let Some(Endpoint { ip, .. }) = peer.direct_endpoint() else { return false };
         let is_new = !entry.met_at.contains(&ip) && entry.record.ips().any(|said| said == ip);
@@ -260,17 +263,17 @@ impl AddressBook {
         self.keys.retain(|address, key| {
             let is_member = state.member(address).is_some();
             if !is_member && self.entries.remove(key).is_some() {
-                self.accepted_at.remove(key);
+                self.record_accepted_at.remove(key);
                 ctx.db.delete(Table::Endpoints, key.0.to_vec());
             }
             is_member || self.founders.contains_key(key)
         });
         if self.entries.len() < count {
-            self.digests = digests(&self.entries);
+            self.bucket_digests = compute_bucket_digests(&self.entries);
         }
     }
 
-    fn signed_at(&self, key: &PublicKey) -> Timestamp {
+    fn record_signed_at(&self, key: &PublicKey) -> Timestamp {
         self.entries.get(key).map_or(Timestamp(0), |entry| entry.record.signed_at)
     }
 
@@ -290,15 +293,15 @@ impl AddressBook {
         ctx.db.put(Table::Endpoints, key.0.to_vec(), &entry);
         self.entries.insert(key, entry);
         self.keys.insert(network.address_of(&key), key);
-        self.accepted_at.insert(key, ctx.now.mono);
-        self.unsent.insert(key, from);
+        self.record_accepted_at.insert(key, ctx.now.mono);
+        self.records_to_forward.insert(key, from);
     }
 }
 
 /// For each bucket, the first four bytes of a hash of its keys and dates. The hosts are left out: a
 /// member could sign two records for one date, and those who hold different ones would ask each
 /// other for ever.
-fn digests(entries: &BTreeMap<PublicKey, Entry>) -> [u32; BUCKETS] {
+fn compute_bucket_digests(entries: &BTreeMap<PublicKey, Entry>) -> [u32; BUCKETS] {
     let mut buckets: [Vec<u8>; BUCKETS] = Default::default();
     for Entry { record, .. } in entries.values() {
         buckets[record.bucket()]
@@ -335,7 +338,7 @@ mod tests {
             let record = PeerRecord::sign(&key(2), hosts, signed_at, network, &builder.verifier);
             let peers = builder.peers();
             assert!(book.on_records(&mut ctx, PeerId(3), &[record], &builder.anchor.state, &peers));
-            book.signed_at(&key(2).public()) == signed_at
+            book.record_signed_at(&key(2).public()) == signed_at
         };
         assert_eq!((10..100).rev().filter(|minutes| is_taken(0, minutes * 60)).count(), 1);
         assert!(
@@ -355,7 +358,7 @@ mod tests {
         let (network, disk) = (&builder.network, Disk::default());
         let mut book = AddressBook::open(network, &disk);
         let mut ctx = fixture::event_context(network, 0, &disk);
-        book.announce(
+        book.update_own_record(
             &mut ctx,
             vec![HostPort::Ip(endpoint(7))],
             Timestamp(0),
@@ -363,7 +366,7 @@ mod tests {
         );
         let member =
             Registered { ip: [10, 0, 0, 8].into(), port: 1, ..builder.anchor.state.registry[0] };
-        let target = book.target(&member, key(9).public());
+        let target = book.dial_target(&member, key(9).public());
         assert_eq!(target.hosts, [endpoint(8), endpoint(7)].map(HostPort::Ip));
         assert_eq!(target.trusted, [endpoint(8)]);
     }

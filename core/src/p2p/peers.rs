@@ -41,11 +41,11 @@ use crate::types::network::Network;
 use crate::types::rng::Rng;
 
 use bans::{BAN_MS, Bans};
-use budget::Budgets;
+use budget::DisconnectedPeerBudgets;
 use dialler::Dialler;
 use eviction::choose_evicted;
 use mesh::Mesh;
-use probes::Probes;
+use probes::PortProbes;
 use reliability::Reliability;
 
 pub use dialler::Target;
@@ -67,39 +67,39 @@ const PONG_TIMEOUT_MS: u64 = 15_000;
 pub struct Peers {
     pub(super) network: Rc<Network>,
     key: SecretKey,
-    own: PublicKey,
+    own_key: PublicKey,
     pub(super) verifier: Verifier,
     limits: Limits,
     rng: Rng,
     peers: BTreeMap<PeerId, Peer>,
     /// The connection of each proven key. It lists exactly the ready peers, and no two share a key.
-    keys: BTreeMap<PublicKey, PeerId>,
+    ids_by_key: BTreeMap<PublicKey, PeerId>,
     bans: Bans,
-    budgets: Budgets,
+    budgets: DisconnectedPeerBudgets,
     disconnects: DisconnectHistory,
     reliability: Reliability,
     dialler: Dialler,
     /// Whether a third of the members cannot be reached, not even through others.
-    is_split: bool,
-    probes: Probes,
+    is_partitioned: bool,
+    probes: PortProbes,
     mesh: Mesh,
     /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks
     /// (`Peer::clock`), or `None` if we know fewer than five. If our clock is ahead of the first,
     /// it is ahead of more than half of the list. If it is behind the second, it is behind more
     /// than half. Both are stored because they are needed at every event.
-    majority_clocks: (Option<i128>, Option<i128>),
+    majority_clock_bounds: (Option<i128>, Option<i128>),
     /// The anchor and plan of the current round, which determine who has us on their dial list.
     /// `None` before the first round.
-    round: Option<(Rc<Anchor>, Rc<Plan>)>,
-    members: MemberAddresses,
+    round_plan: Option<(Rc<Anchor>, Rc<Plan>)>,
+    member_count_by_ip: MemberAddresses,
     /// When we last accepted a connection over IPv4 and over IPv6.
-    accepted_at: BTreeMap<Family, Monotonic>,
+    last_inbound_at: BTreeMap<Family, Monotonic>,
     /// Counts changes of connections, of their tips and of the dial list.
-    changes: u64,
+    change_count: u64,
     /// Connections that ended during the event.
     closed: Vec<ClosedPeer>,
     /// `tick` has no work before this time.
-    due: Monotonic,
+    next_tick_at: Monotonic,
 }
 
 impl Peers {
@@ -112,29 +112,29 @@ impl Peers {
         rng: Rng,
     ) -> Peers {
         Peers {
-            own: key.public(),
+            own_key: key.public(),
             network,
             key,
             verifier,
             limits,
             rng,
             peers: BTreeMap::new(),
-            keys: BTreeMap::new(),
+            ids_by_key: BTreeMap::new(),
             bans: Bans::default(),
-            budgets: Budgets::default(),
+            budgets: DisconnectedPeerBudgets::default(),
             disconnects: DisconnectHistory::default(),
             reliability: Reliability::default(),
             dialler: Dialler::default(),
-            is_split: false,
-            probes: Probes::default(),
+            is_partitioned: false,
+            probes: PortProbes::default(),
             mesh: Mesh::default(),
-            majority_clocks: (None, None),
-            round: None,
-            members: MemberAddresses::default(),
-            accepted_at: BTreeMap::new(),
-            changes: 0,
+            majority_clock_bounds: (None, None),
+            round_plan: None,
+            member_count_by_ip: MemberAddresses::default(),
+            last_inbound_at: BTreeMap::new(),
+            change_count: 0,
             closed: Vec::new(),
-            due: Monotonic(0),
+            next_tick_at: Monotonic(0),
         }
     }
 
@@ -145,7 +145,7 @@ impl Peers {
 
     /// Gives mutable access to a connection, and counts that in [`Peers::changes`].
     pub(crate) fn peer_mut(&mut self, peer: PeerId) -> Option<&mut Peer> {
-        self.changes += 1;
+        self.change_count += 1;
         self.peers.get_mut(&peer)
     }
 
@@ -180,13 +180,13 @@ impl Peers {
 
     /// A counter that grows whenever a connection, a peer's tip or the dial list may have changed.
     pub fn changes(&self) -> u64 {
-        self.changes
+        self.change_count
     }
 
     /// All that a ping or pong can change for other machines: the connections, and whether our
     /// clock agrees with theirs.
     pub(crate) fn change_marker(&self, now: Now) -> (u64, bool, bool) {
-        (self.changes, self.is_clock_ahead(now), self.is_clock_behind(now))
+        (self.change_count, self.is_clock_ahead(now), self.is_clock_behind(now))
     }
 
     /// Registers a new connection. The side that accepted it sends its hello first. If too many
@@ -202,16 +202,16 @@ impl Peers {
         let mut peer = Peer::new(id, endpoint, dialled, channel, ctx.now.mono);
         peer.is_probe = dialled && self.probes.is_probing(&endpoint);
         if !dialled {
-            self.accepted_at.insert(endpoint.family(), ctx.now.mono);
+            self.last_inbound_at.insert(endpoint.family(), ctx.now.mono);
         }
         self.add(ctx, peer);
     }
 
     fn add(&mut self, ctx: &mut EventContext, peer: Peer) {
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
         let Peer { id, is_probe, dialled, .. } = peer;
         self.peers.insert(id, peer);
-        if !is_probe && self.make_room(ctx, id) && !dialled {
+        if !is_probe && self.evict_if_over_limit(ctx, id) && !dialled {
             self.send_hello(ctx, id);
         }
     }
@@ -231,7 +231,7 @@ impl Peers {
         hello: &Hello,
         state: &SealedState,
     ) -> bool {
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
         let Some(peer) = self.peers.get(&id) else { return false };
         if peer.is_ready() {
             self.close(ctx, id, ByeReason::Protocol);
@@ -252,7 +252,7 @@ impl Peers {
         }
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
-        if let Some(other) = self.keys.get(&hello.key).copied() {
+        if let Some(other) = self.ids_by_key.get(&hello.key).copied() {
             let duplicate = self.duplicate_to_close(id, other, &hello.key);
             self.close(ctx, duplicate, ByeReason::Duplicate);
             if duplicate == id {
@@ -269,15 +269,15 @@ impl Peers {
             peer.budget = self.budgets.restore(&hello.key, ctx.now.mono);
         }
         peer.dials_us = dials_us;
-        peer.is_detour =
-            peer.is_direct_dial() && self.dialler.is_detour(&peer.endpoint, &hello.key);
-        peer.on_dial_list = self.dialler.is_on_list(&hello.key);
-        self.changes += 1;
-        self.keys.insert(hello.key, id);
+        peer.is_detour = peer.is_direct_dial()
+            && self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key);
+        peer.on_dial_list = self.dialler.is_on_dial_list(&hello.key);
+        self.change_count += 1;
+        self.ids_by_key.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
             self.on_direct_connection(&hello.key);
         }
-        if !self.make_room(ctx, id) {
+        if !self.evict_if_over_limit(ctx, id) {
             return false;
         }
         let Some(peer) = self.peers.get_mut(&id) else { return false };
@@ -292,7 +292,7 @@ impl Peers {
 
     /// Handles a connection that the peer, the network or the driver has ended.
     pub(crate) fn on_disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Fault) {
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
         let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         self.end_dial(ctx, &peer, peer.bye);
         let (by_us, code, message) = match fault {
@@ -319,7 +319,7 @@ impl Peers {
         if let Some(closed) = self.closed.last_mut() {
             closed.is_rotated = matches!(reason, ByeReason::Rotation | ByeReason::Full);
         }
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
         ctx.out.close(id, reason);
         ctx.out.note(Note::PeerClosed { peer: id, key: peer.key, reason });
         let end = Disconnect::of_bye(peer.endpoint, reason, ctx.now.mono);
@@ -350,7 +350,7 @@ impl Peers {
             return false;
         }
         if matches!(message, Message::Space(it) if it.is_fresh_read()) {
-            peer.budget.discount_read();
+            peer.budget.discount_read_frame();
         }
         if !peer.spend(ctx.now.mono, bytes) {
             self.close(ctx, id, ByeReason::Budget);
@@ -360,7 +360,7 @@ impl Peers {
     }
 
     /// Like [`Peers::spend`], for the frame of an extension.
-    pub(crate) fn spend_extension(
+    pub(crate) fn charge_extension_frame(
         &mut self,
         ctx: &mut EventContext,
         id: PeerId,
@@ -378,11 +378,11 @@ impl Peers {
 
     /// Tops up the budgets of masternodes after a quick seal, to pay for the frames of the next
     /// one.
-    pub(crate) fn credit_quick_seal(&mut self) {
+    pub(crate) fn top_up_budgets_after_seal(&mut self) {
         self.peers
             .values_mut()
             .filter(|it| it.masternode)
-            .for_each(|it| it.budget.credit_quick_seal());
+            .for_each(|it| it.budget.top_up_after_seal());
     }
 
     /// Refunds the cost of a frame's length if we had `asked` for that frame.
@@ -427,7 +427,7 @@ impl Peers {
     /// Closes connections that have timed out, and sends the pings and starts the dials that are
     /// due.
     pub fn tick(&mut self, ctx: &mut EventContext) {
-        if ctx.now.mono < self.due {
+        if ctx.now.mono < self.next_tick_at {
             return;
         }
         let ping_interval_ms =
@@ -455,11 +455,11 @@ impl Peers {
             self.close(ctx, id, ByeReason::Timeout);
         }
         self.bans.expire(ctx.now.mono);
-        for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, &self.keys) {
+        for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, &self.ids_by_key) {
             self.close(ctx, id, ByeReason::Rotation);
         }
         due = self.tick_mesh(ctx).map_or(due, |at| due.min(at));
-        self.due = due.min(self.dial(ctx));
+        self.next_tick_at = due.min(self.dial(ctx));
     }
 
     /// Returns the connections that either side has ended since the last call.
@@ -469,7 +469,7 @@ impl Peers {
 
     /// When `tick` has something to do next.
     pub fn due(&self) -> Monotonic {
-        self.due
+        self.next_tick_at
     }
 
     /// Checks a hello. If we have dialled, the dialler learns who is there, even if we do not want
@@ -482,7 +482,7 @@ impl Peers {
         if is_signed && peer.is_direct_dial() {
             self.dialler.on_answer(peer.endpoint, hello.key);
         }
-        if hello.key == self.own {
+        if hello.key == self.own_key {
             return Err(ByeReason::Own);
         }
         if !is_signed {
@@ -490,7 +490,7 @@ impl Peers {
         }
         let is_expected = match peer.relayed {
             Some(relayed) => relayed.member == hello.key,
-            None => !peer.dialled || self.dialler.may_answer(&peer.endpoint, &hello.key),
+            None => !peer.dialled || self.dialler.is_key_acceptable_at(&peer.endpoint, &hello.key),
         };
         if !is_expected {
             return Err(ByeReason::Identity);
@@ -501,12 +501,12 @@ impl Peers {
         // Whoever holds an address that we dial can pass our bytes on to any node. If that node got
         // our hello, it would replace our direct connection by one that the holder can delay or
         // cut.
-        let old = self.keys.get(&hello.key).and_then(|id| self.peers.get(id));
+        let old = self.ids_by_key.get(&hello.key).and_then(|id| self.peers.get(id));
         let is_better = |old: &Peer| {
             old.relayed.is_some()
                 || old.is_detour
                     && peer.relayed.is_none()
-                    && !self.dialler.is_detour(&peer.endpoint, &hello.key)
+                    && !self.dialler.is_endpoint_of_other_target(&peer.endpoint, &hello.key)
         };
         if peer.dialled && old.is_some_and(|old| !is_better(old)) {
             return Err(ByeReason::Duplicate);
@@ -525,7 +525,7 @@ impl Peers {
             return if is_relayed(&old) { old } else { new };
         }
         let dialled = |id: &PeerId| self.peers.get(id).is_some_and(|peer| peer.dialled);
-        if dialled(&old) && !dialled(&new) && self.own < *key { new } else { old }
+        if dialled(&old) && !dialled(&new) && self.own_key < *key { new } else { old }
     }
 
     fn add_ban(&mut self, ctx: &mut EventContext, peer: &Peer, reason: ByeReason) {
@@ -538,14 +538,14 @@ impl Peers {
 
     fn remove_peer(&mut self, now: Monotonic, id: PeerId) -> Option<Peer> {
         let peer = self.peers.remove(&id)?;
-        self.changes += 1;
+        self.change_count += 1;
         if let Some(key) = peer.key.filter(|_| peer.masternode) {
             self.budgets.save(key, peer.budget, now);
             self.dialler.on_member_lost(&key, now);
         }
         self.closed.push(ClosedPeer { peer: peer.clone(), is_rotated: false });
-        if let Some(key) = peer.key.filter(|key| self.keys.get(key) == Some(&id)) {
-            self.keys.remove(&key);
+        if let Some(key) = peer.key.filter(|key| self.ids_by_key.get(key) == Some(&id)) {
+            self.ids_by_key.remove(&key);
         }
         self.update_majority_clocks();
         Some(peer)
@@ -557,12 +557,12 @@ impl Peers {
         for ip in ips {
             *members.entry(ip).or_default() += 1;
         }
-        self.members = Rc::new(members);
+        self.member_count_by_ip = Rc::new(members);
     }
 
     /// A round began, or its anchor changed: finds out who has us on its dial list.
     pub(crate) fn set_round(&mut self, anchor: Rc<Anchor>, plan: Rc<Plan>) {
-        self.round = Some((anchor, plan));
+        self.round_plan = Some((anchor, plan));
         let masternodes = self.peers.values().filter(|peer| peer.masternode);
         let addresses = masternodes.filter_map(|peer| Some((peer.id, peer.address?)));
         let dialling: BTreeSet<PeerId> =
@@ -593,18 +593,18 @@ impl Peers {
     /// its blocks must still be accepted at once.
     pub(crate) fn is_member(&self, address: &Address, newest: &SealedState) -> bool {
         let is_drawn = |(anchor, _): &(Rc<Anchor>, _)| anchor.state.member(address).is_some();
-        newest.member(address).is_some() || self.round.as_ref().is_some_and(is_drawn)
+        newest.member(address).is_some() || self.round_plan.as_ref().is_some_and(is_drawn)
     }
 
     /// The IP addresses of registered masternodes. The driver needs them to limit connections that
     /// are still in the handshake.
     pub fn member_addresses(&self) -> &MemberAddresses {
-        &self.members
+        &self.member_count_by_ip
     }
 
     /// When we last accepted a connection in this address family, if we have since the start.
-    pub(crate) fn accepted_at(&self, family: Family) -> Option<Monotonic> {
-        self.accepted_at.get(&family).copied()
+    pub(crate) fn last_inbound_at(&self, family: Family) -> Option<Monotonic> {
+        self.last_inbound_at.get(&family).copied()
     }
 
     /// Evicts a connection if we have accepted too many of the same kind as `new`. Returns false if
@@ -614,7 +614,7 @@ impl Peers {
     /// peers that have not said who they are, observers, and masternodes. Of masternodes we keep
     /// those that have us on their dial list: the lottery decides who these are, so that nobody can
     /// be on many lists by wanting to.
-    fn make_room(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
+    fn evict_if_over_limit(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
         let kind = |peer: &Peer| (peer.dialled, peer.is_ready(), peer.masternode);
         let Some(kind_of_new) = self.peers.get(&new).map(kind) else { return false };
         let most = match kind_of_new {
@@ -632,7 +632,10 @@ impl Peers {
                 let masternodes = alike.iter().map(|it| (it.id, it.endpoint.ip, it.dials_us));
                 choose_evicted(&masternodes.collect::<Vec<_>>())
             }
-            _ => before_identity(alike.iter().map(|it| (it.id, it.endpoint.ip)), &self.members),
+            _ => before_identity(
+                alike.iter().map(|it| (it.id, it.endpoint.ip)),
+                &self.member_count_by_ip,
+            ),
         };
         let Some(evicted) = evicted else { return true };
         self.close(ctx, evicted, ByeReason::Full);
@@ -641,8 +644,8 @@ impl Peers {
 
     /// Whether a masternode has us on its dial list in this round.
     fn is_dialled_by(&self, masternode: &Address) -> bool {
-        let own = self.network.address_of(&self.own);
-        self.round
+        let own = self.network.address_of(&self.own_key);
+        self.round_plan
             .as_ref()
             .is_some_and(|(anchor, plan)| is_on_dial_list(&anchor.state, plan, masternode, &own))
     }
@@ -658,13 +661,13 @@ impl Peers {
     /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3).
     /// Their clocks are recent, because a peer that stops answering is disconnected.
     pub(crate) fn is_clock_ahead(&self, now: Now) -> bool {
-        let (low, _) = self.majority_clocks;
+        let (low, _) = self.majority_clock_bounds;
         low.is_some_and(|low| low + i128::from(self.network.clock.slot_ms) < now.wall_offset_ms())
     }
 
     /// Whether our clock is behind more than half of the dial list by more than a slot.
     pub(crate) fn is_clock_behind(&self, now: Now) -> bool {
-        let (_, high) = self.majority_clocks;
+        let (_, high) = self.majority_clock_bounds;
         high.is_some_and(|high| {
             high - i128::from(self.network.clock.slot_ms) > now.wall_offset_ms()
         })
@@ -679,6 +682,7 @@ impl Peers {
         let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
         clocks.sort_unstable();
         let half = self.dialler.list.len() / 2;
-        self.majority_clocks = (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());
+        self.majority_clock_bounds =
+            (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());
     }
 }

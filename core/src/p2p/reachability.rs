@@ -41,7 +41,7 @@ use crate::types::endpoint::{Endpoint, Family, is_public};
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::peer_record::PortState;
 
-use name_check::NameCheck;
+use name_check::OwnHostNameCheck;
 use port_check::PortCheck;
 
 /// Our own addresses, and whether our port is open at them.
@@ -55,7 +55,7 @@ pub(crate) struct Reachability {
     /// The port check for each address family in which we have an endpoint.
     checks: BTreeMap<Family, PortCheck>,
     /// The check of our host name. `None` unless the `public` setting is a name.
-    name_check: Option<NameCheck>,
+    name_check: Option<OwnHostNameCheck>,
     /// The IP address that wins if witnesses are tied. It begins as our first address, and is
     /// replaced only by one that has two witnesses and no tie.
     preferred_ips: BTreeMap<Family, IpAddr>,
@@ -64,7 +64,8 @@ pub(crate) struct Reachability {
 impl Reachability {
     /// Starts from the `listen` and `public` settings alone.
     pub(crate) fn new(listen: Endpoint, public: Option<HostPort>) -> Reachability {
-        let name_check = public.as_ref().and_then(HostPort::name).cloned().map(NameCheck::new);
+        let name_check =
+            public.as_ref().and_then(HostPort::name).cloned().map(OwnHostNameCheck::new);
         let (uplinks, checks, preferred_ips) = Default::default();
         Reachability { listen, public, uplinks, checks, name_check, preferred_ips }
     }
@@ -89,7 +90,7 @@ impl Reachability {
 
     /// Asks other members to try the endpoints among `hosts`, and looks up our name, when that is
     /// due.
-    pub(crate) fn check(
+    pub(crate) fn run_port_and_name_checks(
         &mut self,
         ctx: &mut EventContext,
         hosts: &[HostPort],
@@ -102,7 +103,7 @@ impl Reachability {
         self.checks.retain(|_, check| endpoints().any(|endpoint| endpoint == check.endpoint));
         for endpoint in endpoints() {
             let family = endpoint.family();
-            let witnesses = self.count_witnesses(family, peers);
+            let witnesses = self.tally_observed_own_ips(family, peers);
             let is_rival = |ip: &IpAddr| {
                 *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
             };
@@ -141,8 +142,8 @@ impl Reachability {
     }
 
     /// Our configured host name, if it does not resolve to this node.
-    pub(crate) fn wrong_name(&self) -> Option<WrongName> {
-        self.name_check.as_ref()?.wrong_name()
+    pub(crate) fn host_name_mismatch(&self) -> Option<WrongName> {
+        self.name_check.as_ref()?.host_name_mismatch()
     }
 
     /// Whether our port is open for IPv4 or IPv6. `None` until a check has a result.
@@ -152,7 +153,7 @@ impl Reachability {
     }
 
     /// When a port was last found open that had been closed, or 0.
-    pub(crate) fn opened_at(&self) -> Timestamp {
+    pub(crate) fn port_opened_at(&self) -> Timestamp {
         self.checks.values().map(|check| check.opened_at).max().unwrap_or(Timestamp(0))
     }
 
@@ -202,8 +203,11 @@ impl Reachability {
             let is_announced = last.is_some_and(|it| it.ip == *ip);
             (*count, self.is_confirmed(*ip), is_preferred, is_announced)
         };
-        let seen =
-            self.count_witnesses(family, peers).into_iter().max_by_key(rank).map(|(ip, _)| ip);
+        let seen = self
+            .tally_observed_own_ips(family, peers)
+            .into_iter()
+            .max_by_key(rank)
+            .map(|(ip, _)| ip);
         let mapped = self.mapped_endpoint(family);
 
         let sources = [local, seen, mapped.map(|it| it.ip), last.map(|it| it.ip)];
@@ -238,7 +242,7 @@ impl Reachability {
     /// How many members see us at each address. The router counts as one. Members in private
     /// networks count only if there are no others. If such a member names a public address, it is
     /// ignored, because it cannot have seen one.
-    fn count_witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
+    fn tally_observed_own_ips(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
         // At the other end of a relayed connection, a member sees only the relay.
         let is_direct = |it: &Peer| it.direct_endpoint().is_some_and(|it| it.family() == family);
         let members = || peers.masternodes().filter(|it| is_direct(it));

@@ -16,10 +16,10 @@ use crate::types::key::PublicKey;
 
 /// The height in the key of the sentinel row that ends a term's list and points to its newest
 /// block.
-const END: Height = Height(u64::MAX);
+const SENTINEL_HEIGHT: Height = Height(u64::MAX);
 /// A prefix that does not end in a slash is looked up topic by topic, if at most this many topics
 /// match.
-const TOPICS_MAX: usize = 64;
+const TOPICS_PER_PREFIX_MAX: usize = 64;
 
 /// Conditions that a record must all meet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct Filter {
 /// A topic, folder or sender by which records are indexed, encoded as the key prefix of its list of
 /// blocks.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Term(Vec<u8>);
+pub(super) struct IndexTerm(Vec<u8>);
 
 /// Whether programs write the records of a topic, in a form that is not for people: calls,
 /// snapshots and cold keys.
@@ -44,8 +44,10 @@ pub fn is_program_topic(topic: &str) -> bool {
 /// The topics of the indexed records. `None` if there are too many.
 pub fn indexed_topics(db: &dyn Reader) -> Option<Vec<String>> {
     // The keys of all topics begin with the empty topic's term, less its terminating zero.
-    let start = Term::topic("").0.len() - 1;
-    let text = |Term(key): Term| String::from_utf8_lossy(&key[start..key.len() - 1]).into_owned();
+    let start = IndexTerm::topic("").0.len() - 1;
+    let text = |IndexTerm(key): IndexTerm| {
+        String::from_utf8_lossy(&key[start..key.len() - 1]).into_owned()
+    };
     Some(topics_with_prefix(db, "")?.into_iter().map(text).collect())
 }
 
@@ -59,75 +61,87 @@ impl Filter {
 
     /// The index terms of this filter, in groups. A block with a matching record has at least one
     /// term of each group.
-    pub(super) fn terms(&self, db: &dyn Reader) -> Vec<Vec<Term>> {
+    pub(super) fn terms(&self, db: &dyn Reader) -> Vec<Vec<IndexTerm>> {
         let by_topic = match (&self.topic, &self.prefix) {
-            (Some(topic), _) => Some(vec![Term::topic(topic)]),
-            (None, Some(prefix)) if prefix.ends_with('/') => Some(vec![Term::folder(prefix)]),
+            (Some(topic), _) => Some(vec![IndexTerm::topic(topic)]),
+            (None, Some(prefix)) if prefix.ends_with('/') => Some(vec![IndexTerm::folder(prefix)]),
             (None, Some(prefix)) => topics_with_prefix(db, prefix)
-                .or_else(|| Some(vec![Term::folder(&prefix[..=prefix.rfind('/')?])])),
+                .or_else(|| Some(vec![IndexTerm::folder(&prefix[..=prefix.rfind('/')?])])),
             (None, None) => None,
         };
-        by_topic.into_iter().chain(self.sender.map(|sender| vec![Term::sender(&sender)])).collect()
+        by_topic
+            .into_iter()
+            .chain(self.sender.map(|sender| vec![IndexTerm::sender(&sender)]))
+            .collect()
     }
 }
 
-impl Term {
-    pub(super) fn all(sender: &PublicKey, topic: &str) -> BTreeSet<Term> {
-        let folders = topic.match_indices('/').map(|(at, _)| Term::folder(&topic[..=at]));
-        folders.chain([Term::topic(topic), Term::sender(&Address::of(sender, 0))]).collect()
+impl IndexTerm {
+    pub(super) fn all_for_record(sender: &PublicKey, topic: &str) -> BTreeSet<IndexTerm> {
+        let folders = topic.match_indices('/').map(|(at, _)| IndexTerm::folder(&topic[..=at]));
+        folders
+            .chain([IndexTerm::topic(topic), IndexTerm::sender(&Address::of(sender, 0))])
+            .collect()
     }
 
-    pub(super) fn topic(topic: &str) -> Term {
-        Term::new(b't', topic.as_bytes())
+    pub(super) fn topic(topic: &str) -> IndexTerm {
+        IndexTerm::new(b't', topic.as_bytes())
     }
 
-    fn folder(folder: &str) -> Term {
-        Term::new(b'f', folder.as_bytes())
+    fn folder(folder: &str) -> IndexTerm {
+        IndexTerm::new(b'f', folder.as_bytes())
     }
 
     /// The term for a sender. It uses only the hash in the address, which is the same on every
     /// network.
-    fn sender(address: &Address) -> Term {
-        Term::new(b's', &address.0[1..21])
+    fn sender(address: &Address) -> IndexTerm {
+        IndexTerm::new(b's', &address.0[1..21])
     }
 
-    fn new(kind: u8, text: &[u8]) -> Term {
-        Term(RowKind::SearchTerm.key(&[&[kind], text, &[0]].concat()))
+    fn new(kind: u8, text: &[u8]) -> IndexTerm {
+        IndexTerm(RowKind::SearchTerm.key(&[&[kind], text, &[0]].concat()))
     }
 
     /// Appends a block to this term's list. Entries at or above its height are left from seals that
     /// were undone, and are deleted.
-    pub(super) fn add(&self, db: &mut Overlay, height: Height) {
-        let before = self.below(db, height);
-        while let Some((stale, _)) = self.row(db, height).filter(|(at, _)| *at != END) {
+    pub(super) fn add_block(&self, db: &mut Overlay, height: Height) {
+        let before = self.last_block_below(db, height);
+        while let Some((stale, _)) =
+            self.first_row_from(db, height).filter(|(at, _)| *at != SENTINEL_HEIGHT)
+        {
             db.delete(Table::OwnRecords, self.key(stale));
         }
         db.put(Table::OwnRecords, self.key(height), &before.unwrap_or_default());
-        db.put(Table::OwnRecords, self.key(END), &height);
+        db.put(Table::OwnRecords, self.key(SENTINEL_HEIGHT), &height);
     }
 
-    pub(super) fn remove(&self, db: &mut Overlay, height: Height) {
-        let Some((_, before)) = self.row(db, height).filter(|(at, _)| *at == height) else {
+    pub(super) fn remove_block(&self, db: &mut Overlay, height: Height) {
+        let Some((_, before)) = self.first_row_from(db, height).filter(|(at, _)| *at == height)
+        else {
             return;
         };
         db.delete(Table::OwnRecords, self.key(height));
-        if let Some((next, _)) = self.row(db, height) {
+        if let Some((next, _)) = self.first_row_from(db, height) {
             db.put(Table::OwnRecords, self.key(next), &before);
         }
     }
 
     /// The lowest block of the list from a height on.
-    pub(super) fn at_or_above(&self, db: &dyn Reader, from: Height) -> Option<Height> {
-        self.row(db, from).map(|(height, _)| height).filter(|height| *height != END)
+    pub(super) fn first_block_from(&self, db: &dyn Reader, from: Height) -> Option<Height> {
+        self.first_row_from(db, from)
+            .map(|(height, _)| height)
+            .filter(|height| *height != SENTINEL_HEIGHT)
     }
 
     /// The highest block of the list below a height.
-    pub(super) fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
-        self.row(db, limit).map(|(_, before)| before).filter(|it| (Height(1)..limit).contains(it))
+    pub(super) fn last_block_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+        self.first_row_from(db, limit)
+            .map(|(_, before)| before)
+            .filter(|it| (Height(1)..limit).contains(it))
     }
 
     /// The first row from a height on: its height, and that of the row before.
-    fn row(&self, db: &dyn Reader, from: Height) -> Option<(Height, Height)> {
+    fn first_row_from(&self, db: &dyn Reader, from: Height) -> Option<(Height, Height)> {
         let (key, value) = db.next(Table::OwnRecords, &self.key(from))?;
         let height = u64::from_be_bytes(key.strip_prefix(&self.0[..])?.try_into().ok()?);
         Some((Height(height), tables::parse(&value)?))
@@ -139,19 +153,19 @@ impl Term {
 }
 
 /// The terms of all topics with a prefix. `None` if there are too many.
-fn topics_with_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<Term>> {
-    let Term(mut start) = Term::topic(prefix);
+fn topics_with_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<IndexTerm>> {
+    let IndexTerm(mut start) = IndexTerm::topic(prefix);
     start.pop();
     let (mut terms, mut from) = (Vec::new(), start.clone());
     while let Some((mut key, _)) =
         db.next(Table::OwnRecords, &from).filter(|(key, _)| key.starts_with(&start))
     {
-        if terms.len() == TOPICS_MAX {
+        if terms.len() == TOPICS_PER_PREFIX_MAX {
             return None;
         }
         key.truncate(key.len().saturating_sub(size_of::<u64>()));
         from = [&key[..], &[u8::MAX; size_of::<u64>() + 1]].concat();
-        terms.push(Term(key));
+        terms.push(IndexTerm(key));
     }
     Some(terms)
 }

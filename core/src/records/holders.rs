@@ -19,7 +19,12 @@ use crate::types::point::Point;
 use crate::types::tx::{Body, Tx};
 
 /// Counts the claims to hold a snapshot in a sealed block. Counting a block twice changes nothing.
-pub(crate) fn count_holders(db: &mut Overlay, network: &Network, point: &Point, messages: &[Tx]) {
+pub(crate) fn count_snapshot_holders(
+    db: &mut Overlay,
+    network: &Network,
+    point: &Point,
+    messages: &[Tx],
+) {
     // On a ledger network old registries are not kept.
     for message in messages.iter().filter(|_| network.source == Source::Members) {
         let Body::Record(record) = &message.body else { continue };
@@ -37,10 +42,10 @@ fn add_holder(
     holder: PublicKey,
     snapshot: Snapshot,
 ) -> Option<()> {
-    let key = snapshot::key(&snapshot.topic, snapshot.height);
+    let key = snapshot::snapshot_row_key(&snapshot.topic, snapshot.height);
     db.get(Table::OwnRecords, &RowKind::Snapshot.key(&key)).is_none().then_some(())?;
     let header = tables::header(db, point)?.header.header;
-    let (_, registry) = pruned::registry_after(db, network, header.seal.index)?;
+    let (_, registry) = pruned::seal_and_registry(db, network, header.seal.index)?;
     let digest = hash("snapshot", &[&codec::encode(&snapshot)]).0;
     let mut holders: Vec<PublicKey> =
         pruned::get(db, RowKind::Holders, &digest).unwrap_or_default();

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::filter::{Filter, Term};
+use super::filter::{Filter, IndexTerm};
 use super::holders;
 use crate::contract::pruned;
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
@@ -16,29 +16,29 @@ use crate::types::clock::{Height, Monotonic};
 use crate::types::network::Network;
 use crate::types::tx::{Body, Tx};
 
-/// One step of indexing ends after this many blocks, or after `STEP_MESSAGES` messages.
-const STEP_BLOCKS: u64 = 256;
-const STEP_MESSAGES: usize = 1_000;
+/// One step of indexing ends after this many blocks, or after `MESSAGES_PER_STEP_MAX` messages.
+const BLOCKS_PER_STEP_MAX: u64 = 256;
+const MESSAGES_PER_STEP_MAX: usize = 1_000;
 /// The pause between two steps. It leaves most of the time to other work.
-const PAUSE_MS: u64 = 50;
+const PAUSE_BETWEEN_STEPS_MS: u64 = 50;
 /// Progress over blocks without records is stored only every this many blocks, to spare the disk of
 /// an idle node.
-const STORE_BLOCKS: u64 = 4_096;
+const SAVE_PROGRESS_EVERY_BLOCKS: u64 = 4_096;
 /// How often a search goes from the list of a topic to that of a sender and back, before it offers
 /// a block that is in only one.
-const HOPS_MAX: usize = 16;
+const INTERSECTION_STEPS_MAX: usize = 16;
 
 /// An index of the sealed blocks that contain records.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordIndex {
     /// The index is complete up to this height.
-    indexed: Height,
-    /// The value of `indexed` that was last written to the database.
-    stored: Height,
+    indexed_height: Height,
+    /// The value of `indexed_height` that was last written to the database.
+    persisted_height: Height,
     /// The highest block in the index; 0 if there is none.
-    newest: Height,
-    /// How many records the blocks up to `indexed` hold, if a seal has told us.
-    records: Option<u64>,
+    last_block_with_records: Height,
+    /// How many records the blocks up to `indexed_height` hold, if a seal has told us.
+    record_count: Option<u64>,
     next_step: Monotonic,
     is_paused: bool,
 }
@@ -47,7 +47,7 @@ pub struct RecordIndex {
 #[derive(Debug)]
 pub struct Selection {
     index: RecordIndex,
-    terms: Vec<Vec<Term>>,
+    terms: Vec<Vec<IndexTerm>>,
 }
 
 impl RecordIndex {
@@ -57,33 +57,48 @@ impl RecordIndex {
     }
 
     /// Prepares a search for the records that match a filter and also have one of these topics.
-    pub fn select_among(&self, db: &dyn Reader, filter: &Filter, topics: &[String]) -> Selection {
+    pub fn select_in_topics(
+        &self,
+        db: &dyn Reader,
+        filter: &Filter,
+        topics: &[String],
+    ) -> Selection {
         let mut selection = self.select(db, filter);
-        selection.terms.push(topics.iter().map(|topic| Term::topic(topic)).collect());
+        selection.terms.push(topics.iter().map(|topic| IndexTerm::topic(topic)).collect());
         selection
     }
 
     /// Whether a block that a round seal covers has a record of this topic.
     pub fn has_topic(db: &dyn Reader, topic: &str) -> bool {
-        Term::topic(topic).at_or_above(db, Height(1)).is_some()
+        IndexTerm::topic(topic).first_block_from(db, Height(1)).is_some()
     }
 
     /// Reads from the database how far the index has come.
     pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
-        let stored = pruned::get(db, RowKind::Indexed, &[]).unwrap_or_default();
-        let newest = db.last(Table::OwnRecords).and_then(|(key, _)| height_from_key(&key));
-        let (newest, next_step) = (newest.unwrap_or_default(), Monotonic(0));
-        RecordIndex { indexed: stored, stored, newest, records: None, next_step, is_paused: false }
+        let persisted_height = pruned::get(db, RowKind::Indexed, &[]).unwrap_or_default();
+        let last_block_with_records =
+            db.last(Table::OwnRecords).and_then(|(key, _)| height_from_key(&key));
+        let (last_block_with_records, next_step) =
+            (last_block_with_records.unwrap_or_default(), Monotonic(0));
+        RecordIndex {
+            indexed_height: persisted_height,
+            persisted_height,
+            last_block_with_records,
+            record_count: None,
+            next_step,
+            is_paused: false,
+        }
     }
 
     /// The index is complete up to this height.
-    pub(crate) fn end(&self) -> Height {
-        self.indexed
+    pub(crate) fn indexed_height(&self) -> Height {
+        self.indexed_height
     }
 
     /// When to index the next blocks. `None` if the index is complete or paused.
     pub(crate) fn due(&self, sealed: &Anchor) -> Option<Monotonic> {
-        (!self.is_paused && self.indexed != sealed.checkpoint.height).then_some(self.next_step)
+        (!self.is_paused && self.indexed_height != sealed.checkpoint.height)
+            .then_some(self.next_step)
     }
 
     /// Pauses or resumes indexing. The index grows only at its end, so it must wait while older
@@ -103,43 +118,44 @@ impl RecordIndex {
         if self.due(sealed).is_none_or(|at| now < at) {
             return;
         }
-        let (end, newest) = (sealed.checkpoint.height, self.newest);
+        let (end, newest) = (sealed.checkpoint.height, self.last_block_with_records);
         let records = sealed.state.writers.iter().map(|writer| writer.last).sum();
-        if self.indexed > end {
+        if self.indexed_height > end {
             self.truncate(db, end);
-        } else if records == 0 || self.records == Some(records) {
-            self.indexed = end;
+        } else if records == 0 || self.record_count == Some(records) {
+            self.indexed_height = end;
         } else {
             self.index_next_blocks(db, network, end);
-            self.next_step = now.plus(PAUSE_MS);
+            self.next_step = now.plus(PAUSE_BETWEEN_STEPS_MS);
         }
-        self.records = (self.indexed == end).then_some(records);
-        let is_far = self.indexed < self.stored || self.indexed.0 >= self.stored.0 + STORE_BLOCKS;
-        if self.newest != newest || is_far {
-            self.stored = self.indexed;
-            db.put(Table::OwnRecords, RowKind::Indexed.key(&[]), &self.stored);
+        self.record_count = (self.indexed_height == end).then_some(records);
+        let is_far = self.indexed_height < self.persisted_height
+            || self.indexed_height.0 >= self.persisted_height.0 + SAVE_PROGRESS_EVERY_BLOCKS;
+        if self.last_block_with_records != newest || is_far {
+            self.persisted_height = self.indexed_height;
+            db.put(Table::OwnRecords, RowKind::Indexed.key(&[]), &self.persisted_height);
         }
     }
 
     fn index_next_blocks(&mut self, db: &mut Overlay, network: &Network, end: Height) {
         let mut read = 0;
-        for _ in 0..STEP_BLOCKS {
+        for _ in 0..BLOCKS_PER_STEP_MAX {
             let Some(point) =
-                pruned::block_from(db, self.indexed.next()).filter(|it| it.height <= end)
+                pruned::block_from(db, self.indexed_height.next()).filter(|it| it.height <= end)
             else {
-                self.indexed = end;
+                self.indexed_height = end;
                 return;
             };
             let (height, messages) = (point.height, tables::body(db, &point).unwrap_or_default());
             let terms = terms_of(&messages);
-            holders::count_holders(db, network, &point, &messages);
+            holders::count_snapshot_holders(db, network, &point, &messages);
             if !terms.is_empty() {
-                terms.iter().for_each(|term| term.add(db, height));
-                db.put(Table::OwnRecords, key_of(height), &self.newest);
-                self.newest = height;
+                terms.iter().for_each(|term| term.add_block(db, height));
+                db.put(Table::OwnRecords, key_of(height), &self.last_block_with_records);
+                self.last_block_with_records = height;
             }
-            (self.indexed, read) = (height, read + messages.len());
-            if read >= STEP_MESSAGES {
+            (self.indexed_height, read) = (height, read + messages.len());
+            if read >= MESSAGES_PER_STEP_MAX {
                 return;
             }
         }
@@ -150,35 +166,35 @@ impl RecordIndex {
         if db.get(Table::OwnRecords, &key_of(height)).is_none() {
             return;
         }
-        terms_of(messages).iter().for_each(|term| term.remove(db, height));
+        terms_of(messages).iter().for_each(|term| term.remove_block(db, height));
         let before = previous_indexed(db, height);
         db.delete(Table::OwnRecords, key_of(height));
         match db.next(Table::OwnRecords, &key_of(height)) {
             Some((next, _)) => db.put(Table::OwnRecords, next, &before),
-            None => self.newest = before,
+            None => self.last_block_with_records = before,
         }
     }
 
     /// Removes the blocks above `end`, after a checkpoint in the network file has undone seals.
     fn truncate(&mut self, db: &mut Overlay, end: Height) {
-        while self.newest > end {
-            let before = previous_indexed(db, self.newest);
-            db.delete(Table::OwnRecords, key_of(self.newest));
-            self.newest = before;
+        while self.last_block_with_records > end {
+            let before = previous_indexed(db, self.last_block_with_records);
+            db.delete(Table::OwnRecords, key_of(self.last_block_with_records));
+            self.last_block_with_records = before;
         }
-        self.indexed = end;
+        self.indexed_height = end;
     }
 
     /// The lowest height from `from` on whose block may hold records.
     pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
-        let next = (from <= self.indexed).then(|| db.next(Table::OwnRecords, &key_of(from)));
+        let next = (from <= self.indexed_height).then(|| db.next(Table::OwnRecords, &key_of(from)));
         let next = next.flatten().and_then(|(key, _)| height_from_key(&key));
         next.unwrap_or_else(|| self.unindexed_from(db, from))
     }
 
     /// The first block from a height on that is above the index. Pruned heights are skipped.
     fn unindexed_from(&self, db: &dyn Reader, from: Height) -> Height {
-        let from = from.max(self.indexed.next());
+        let from = from.max(self.indexed_height.next());
         pruned::block_from(db, from).map_or(from, |block| block.height)
     }
 
@@ -188,7 +204,7 @@ impl RecordIndex {
             return Some(found);
         }
         let found = match self.at_or_above(db, limit) {
-            next if next > self.indexed => self.newest,
+            next if next > self.indexed_height => self.last_block_with_records,
             next => previous_indexed(db, next),
         };
         (found > Height(0)).then_some(found)
@@ -196,19 +212,21 @@ impl RecordIndex {
 
     /// The highest block below `limit`, if it is above the index.
     fn unindexed_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
-        let is_above = limit > self.indexed.next();
-        is_above.then(|| pruned::height_below(db, limit))?.filter(|it| *it > self.indexed)
+        let is_above = limit > self.indexed_height.next();
+        is_above.then(|| pruned::height_below(db, limit))?.filter(|it| *it > self.indexed_height)
     }
 }
 
 impl Selection {
     /// The lowest height from `from` on whose block may hold matching records.
     pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
-        let beyond = self.index.indexed.next();
+        let beyond = self.index.indexed_height.next();
         if self.terms.is_empty() || from >= beyond {
             return self.index.at_or_above(db, from);
         }
-        let step = |at, group: &[Term]| group.iter().filter_map(|it| it.at_or_above(db, at)).min();
+        let step = |at, group: &[IndexTerm]| {
+            group.iter().filter_map(|it| it.first_block_from(db, at)).min()
+        };
         let found = self.nearest_in_all_groups(from, step).filter(|found| *found < beyond);
         found.unwrap_or_else(|| self.index.unindexed_from(db, beyond))
     }
@@ -218,21 +236,21 @@ impl Selection {
         if self.terms.is_empty() || self.index.unindexed_below(db, limit).is_some() {
             return self.index.below(db, limit);
         }
-        let limit = limit.min(self.index.indexed.next());
-        let step = |at: Height, group: &[Term]| {
-            group.iter().filter_map(|it| it.below(db, at.next())).max()
+        let limit = limit.min(self.index.indexed_height.next());
+        let step = |at: Height, group: &[IndexTerm]| {
+            group.iter().filter_map(|it| it.last_block_below(db, at.next())).max()
         };
         self.nearest_in_all_groups(Height(limit.0.checked_sub(1)?), step)
     }
 
     /// Finds the nearest height that is listed in every group of terms, giving up after
-    /// [`HOPS_MAX`] tries. `step` finds the nearest in one group.
+    /// [`INTERSECTION_STEPS_MAX`] tries. `step` finds the nearest in one group.
     fn nearest_in_all_groups(
         &self,
         mut at: Height,
-        step: impl Fn(Height, &[Term]) -> Option<Height>,
+        step: impl Fn(Height, &[IndexTerm]) -> Option<Height>,
     ) -> Option<Height> {
-        for _ in 0..HOPS_MAX {
+        for _ in 0..INTERSECTION_STEPS_MAX {
             let before = at;
             at = self.terms.iter().try_fold(at, |at, group| step(at, group))?;
             if at == before || self.terms.len() == 1 {
@@ -243,11 +261,11 @@ impl Selection {
     }
 }
 
-fn terms_of(messages: &[Tx]) -> BTreeSet<Term> {
+fn terms_of(messages: &[Tx]) -> BTreeSet<IndexTerm> {
     let mut terms = BTreeSet::new();
     for tx in messages {
         if let Body::Record(record) = &tx.body {
-            terms.extend(Term::all(&tx.sender, &record.topic));
+            terms.extend(IndexTerm::all_for_record(&tx.sender, &record.topic));
         }
     }
     terms
@@ -311,7 +329,7 @@ mod tests {
 
     #[test]
     fn old_chain_is_indexed_in_steps_and_across_restarts() {
-        let mut node = chain(STEP_BLOCKS + 3, &[2, 100, STEP_BLOCKS + 2]);
+        let mut node = chain(BLOCKS_PER_STEP_MAX + 3, &[2, 100, BLOCKS_PER_STEP_MAX + 2]);
         let index = step(&mut node);
         // What is not indexed yet may hold records.
         assert_eq!(downwards(&index, &node.disk, 260), [259, 258, 257, 100, 2]);
@@ -357,11 +375,13 @@ mod tests {
     #[test]
     fn list_forgets_blocks_that_another_chain_has_replaced() {
         let mut node = chain(1, &[]);
-        let term = Term::all(&key(1).public(), "x").pop_first().unwrap();
-        node.event(0, |_, db| [2, 7, 9, 5].into_iter().for_each(|at| term.add(db, Height(at))));
-        let below = |limit| term.below(&node.disk, Height(limit)).map(|at| at.0);
+        let term = IndexTerm::all_for_record(&key(1).public(), "x").pop_first().unwrap();
+        node.event(0, |_, db| {
+            [2, 7, 9, 5].into_iter().for_each(|at| term.add_block(db, Height(at)))
+        });
+        let below = |limit| term.last_block_below(&node.disk, Height(limit)).map(|at| at.0);
         assert_eq!([20, 5, 2].map(below), [Some(5), Some(2), None]);
-        assert_eq!(term.at_or_above(&node.disk, Height(6)), None);
+        assert_eq!(term.first_block_from(&node.disk, Height(6)), None);
     }
 
     #[test]
@@ -370,7 +390,7 @@ mod tests {
         let mut index = step(&mut node);
         let shorter = chain(5, &[2]).chain.sealed().clone();
         node.event(0, |node, db| {
-            index.tick(db, node.chain.network(), &shorter, Monotonic(PAUSE_MS))
+            index.tick(db, node.chain.network(), &shorter, Monotonic(PAUSE_BETWEEN_STEPS_MS))
         });
         assert_eq!(downwards(&RecordIndex::open(&node.disk), &node.disk, 8), [7, 6, 2]);
     }

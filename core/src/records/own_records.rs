@@ -16,9 +16,9 @@
 //! with the number that the record is to have, which works for ever.
 //!
 //! Idempotency keys must outlive the database, which may be fetched anew. So the signature of a
-//! record is *marked* with its key (`Verifier::sign_marked`). Our records that are in the chain but
-//! unknown to the database are *recovered*, and a request with an unknown key is first compared
-//! with their marks.
+//! record is *marked* with its key (`Verifier::sign_with_nonce_mark`). Our records that are in the
+//! chain but unknown to the database are *recovered*, and a request with an unknown key is first
+//! compared with their marks.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -37,18 +37,18 @@ use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
 
 /// How long the idempotency key of a write is remembered.
-const KEY_LIFETIME_MS: u64 = DAY_MS;
+const IDEMPOTENCY_KEY_TTL_MS: u64 = DAY_MS;
 /// The most idempotency keys that are remembered. Beyond that, the oldest is forgotten early.
-const KEYS_MAX: usize = 65_536;
+const IDEMPOTENCY_KEYS_MAX: usize = 65_536;
 /// How many recovered records with the same text, and with other texts, are tested for a write's
 /// idempotency key. Each test costs a signature.
-const SAME_TEXTS_MAX: usize = 256;
-const OTHER_TEXTS_MAX: usize = 16;
+const SAME_TEXT_CANDIDATES_MAX: usize = 256;
+const OTHER_TEXT_CANDIDATES_MAX: usize = 16;
 /// What a record takes in a block beside topic and content, in bytes: the signature, the sender,
 /// and some numbers.
-const OVERHEAD_BYTES: u64 = 128;
+const RECORD_OVERHEAD_BYTES: u64 = 128;
 /// The most bytes of our records that may wait in memory for a seal, however large our share is.
-const WAITING_BYTES_MAX: u64 = 8 * 1024 * 1024;
+const UNSEALED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// A record that a client has submitted to this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,33 +70,33 @@ pub struct OrderedRecord {
 pub struct OwnRecords {
     records: BTreeMap<u64, OrderedRecord>,
     /// The number of the record that was submitted with each idempotency key.
-    keys: BTreeMap<Hash, u64>,
+    numbers_by_idempotency_key: BTreeMap<Hash, u64>,
     /// The digests and times of our records of the last day that we know only from the chain. They
     /// are stored without text and key. No number is both here and in `records`.
-    recovered: BTreeMap<u64, (Hash, Timestamp)>,
+    recovered_from_chain: BTreeMap<u64, (Hash, Timestamp)>,
     /// The round, and our last record number in the chain, at which we last sent all that we could.
-    sent: Option<(Round, u64)>,
+    last_fully_sent_at: Option<(Round, u64)>,
     /// The sum of [`OrderedRecord::waiting_bytes`] over `records`.
-    waiting_bytes: u64,
+    unsealed_bytes: u64,
     /// No record below this number waits for a seal.
-    waiting_from: u64,
+    first_unsealed_number: u64,
 }
 
 impl OrderedRecord {
     /// The bytes that the record will take in a block, or 0 once a seal covers it.
-    fn waiting_bytes(&self) -> u64 {
+    fn unsealed_bytes(&self) -> u64 {
         self.text.as_ref().map_or(0, |(topic, content)| size(topic, content))
     }
 }
 
 /// How many bytes of our records may wait for a seal, if we may write `share` bytes per round.
 pub fn waiting_max(share: u64) -> u64 {
-    (2 * share).min(WAITING_BYTES_MAX)
+    (2 * share).min(UNSEALED_BYTES_MAX)
 }
 
 /// The estimated size of a record in a block, in bytes.
 pub fn size(topic: &str, content: &str) -> u64 {
-    (topic.len() + content.len()) as u64 + OVERHEAD_BYTES
+    (topic.len() + content.len()) as u64 + RECORD_OVERHEAD_BYTES
 }
 
 fn digest(topic: &str, content: &str) -> Hash {
@@ -104,7 +104,7 @@ fn digest(topic: &str, content: &str) -> Hash {
 }
 
 fn is_expired(at: Timestamp, now: Timestamp) -> bool {
-    now.0 >= at.0.saturating_add(KEY_LIFETIME_MS)
+    now.0 >= at.0.saturating_add(IDEMPOTENCY_KEY_TTL_MS)
 }
 
 fn key_of(number: u64) -> Vec<u8> {
@@ -120,38 +120,59 @@ impl OwnRecords {
                 Some((u64::from_be_bytes(key.try_into().ok()?), tables::parse(&value)?))
             })
             .collect();
-        let (recovered, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        let (recovered_from_chain, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
             records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
-        let recovered =
-            recovered.into_iter().map(|(number, it)| (number, (it.digest, it.at))).collect();
-        let keys = records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
-        let (keys, waiting_bytes) =
-            (keys.collect(), records.values().map(OrderedRecord::waiting_bytes).sum());
-        OwnRecords { keys, records, recovered, sent: None, waiting_bytes, waiting_from: 0 }
+        let recovered_from_chain = recovered_from_chain
+            .into_iter()
+            .map(|(number, it)| (number, (it.digest, it.at)))
+            .collect();
+        let numbers_by_idempotency_key =
+            records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
+        let (numbers_by_idempotency_key, unsealed_bytes) = (
+            numbers_by_idempotency_key.collect(),
+            records.values().map(OrderedRecord::unsealed_bytes).sum(),
+        );
+        OwnRecords {
+            numbers_by_idempotency_key,
+            records,
+            recovered_from_chain,
+            last_fully_sent_at: None,
+            unsealed_bytes,
+            first_unsealed_number: 0,
+        }
     }
 
     /// The answer to a repeated write. `None` if we do not know its idempotency key.
     pub(crate) fn answer_for_retry(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
-        let number = *self.keys.get(&order.key?)?;
+        let number = *self.numbers_by_idempotency_key.get(&order.key?)?;
         let digest = digest(&order.topic, &order.content);
         let is_same = self.records.get(&number).is_some_and(|record| record.digest == digest);
         Some(if is_same { Ok(number) } else { Err(WriteRefusal::KeyUsed) })
     }
 
     /// The numbers of recovered records that an earlier try of this write may have made.
-    pub(crate) fn candidates(&self, order: &WriteOrder) -> Vec<u64> {
+    pub(crate) fn possible_duplicates_of(&self, order: &WriteOrder) -> Vec<u64> {
         let wanted = digest(&order.topic, &order.content);
         let newest = |is_same: bool, most: usize| {
-            let all = self.recovered.iter().rev();
+            let all = self.recovered_from_chain.iter().rev();
             let alike = all.filter(move |(_, (digest, _))| (*digest == wanted) == is_same);
             alike.map(|(number, _)| *number).take(most)
         };
-        newest(true, SAME_TEXTS_MAX).chain(newest(false, OTHER_TEXTS_MAX)).collect()
+        newest(true, SAME_TEXT_CANDIDATES_MAX)
+            .chain(newest(false, OTHER_TEXT_CANDIDATES_MAX))
+            .collect()
     }
 
     /// Restores the idempotency key of a recovered record whose signature is marked with it.
-    pub(crate) fn restore_key(&mut self, ctx: &mut EventContext, record: Record, key: Hash) {
-        let Some((digest, at)) = self.recovered.get(&record.number).copied() else { return };
+    pub(crate) fn restore_idempotency_key(
+        &mut self,
+        ctx: &mut EventContext,
+        record: Record,
+        key: Hash,
+    ) {
+        let Some((digest, at)) = self.recovered_from_chain.get(&record.number).copied() else {
+            return;
+        };
         let (text, key) = (Some((record.topic, record.content)), Some(key));
         self.put(ctx, record.number, OrderedRecord { text, digest, key, at, is_displaced: false });
     }
@@ -182,7 +203,7 @@ impl OwnRecords {
         rules: RuleSet,
     ) -> Result<Vec<u64>, WriteRefusal> {
         let (mut numbers, mut new) = (Vec::new(), Vec::new());
-        let (mut next, mut waiting) = (self.next_number(last), self.waiting_bytes);
+        let (mut next, mut waiting) = (self.next_number(last), self.unsealed_bytes);
         for order in orders {
             let known = self.answer_for_retry(&order).transpose()?;
             if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
@@ -220,13 +241,14 @@ impl OwnRecords {
 
     /// Whether there may be records to send.
     pub fn is_due(&self, round: Round, last: u64) -> bool {
-        self.sent != Some((round, last)) && self.records.keys().next_back() > Some(&last)
+        self.last_fully_sent_at != Some((round, last))
+            && self.records.keys().next_back() > Some(&last)
     }
 
     /// Notes that we have sent all records that we can, until the round or our `last` number in the
     /// chain changes.
     pub fn sent(&mut self, round: Round, last: u64) {
-        self.sent = Some((round, last));
+        self.last_fully_sent_at = Some((round, last));
     }
 
     /// The records that come after our last one in the chain.
@@ -258,7 +280,7 @@ impl OwnRecords {
         for message in messages.iter().filter(|message| message.sender == *own) {
             if let Body::Record(record) = &message.body {
                 self.joined(ctx, record, height);
-                self.recover(ctx, record, at);
+                self.recover_from_chain(ctx, record, at);
             }
         }
     }
@@ -277,23 +299,30 @@ impl OwnRecords {
 
     /// Remembers one of our records that is in the chain but was not submitted to this database.
     /// `at` is the time of its block.
-    pub(crate) fn recover(&mut self, ctx: &mut EventContext, record: &Record, at: Timestamp) {
+    pub(crate) fn recover_from_chain(
+        &mut self,
+        ctx: &mut EventContext,
+        record: &Record,
+        at: Timestamp,
+    ) {
         if self.records.contains_key(&record.number) || is_expired(at, ctx.now.wall) {
             return;
         }
         let digest = digest(&record.topic, &record.content);
         let recovered = OrderedRecord { text: None, digest, key: None, at, is_displaced: false };
         ctx.db.put(Table::Outbox, key_of(record.number), &recovered);
-        self.recovered.insert(record.number, (digest, at));
+        self.recovered_from_chain.insert(record.number, (digest, at));
         self.expire_recovered(ctx);
     }
 
     fn expire_recovered(&mut self, ctx: &mut EventContext) {
-        while let Some((&number, &(_, at))) = self.recovered.first_key_value() {
-            if self.recovered.len() <= KEYS_MAX && !is_expired(at, ctx.now.wall) {
+        while let Some((&number, &(_, at))) = self.recovered_from_chain.first_key_value() {
+            if self.recovered_from_chain.len() <= IDEMPOTENCY_KEYS_MAX
+                && !is_expired(at, ctx.now.wall)
+            {
                 return;
             }
-            self.recovered.remove(&number);
+            self.recovered_from_chain.remove(&number);
             ctx.db.delete(Table::Outbox, key_of(number));
         }
     }
@@ -303,9 +332,9 @@ impl OwnRecords {
     /// last number in the chain, sealed or not.
     pub fn sealed(&mut self, ctx: &mut EventContext, last: u64, in_chain: u64) {
         self.expire_recovered(ctx);
-        let waiting = self.records.range(self.waiting_from..).map(|(number, _)| *number);
+        let waiting = self.records.range(self.first_unsealed_number..).map(|(number, _)| *number);
         let covered: Vec<u64> = waiting.take_while(|number| *number <= last).collect();
-        self.waiting_from = self.waiting_from.max(last.saturating_add(1));
+        self.first_unsealed_number = self.first_unsealed_number.max(last.saturating_add(1));
         for number in covered {
             let record = &self.records[&number];
             if record.is_displaced && record.text.is_some() {
@@ -320,7 +349,8 @@ impl OwnRecords {
             }
         }
         while let Some((&number, record)) = self.records.first_key_value() {
-            let is_old = is_expired(record.at, ctx.now.wall) || self.keys.len() > KEYS_MAX;
+            let is_old = is_expired(record.at, ctx.now.wall)
+                || self.numbers_by_idempotency_key.len() > IDEMPOTENCY_KEYS_MAX;
             if number > last || !is_old {
                 return;
             }
@@ -334,24 +364,24 @@ impl OwnRecords {
 
     fn put(&mut self, ctx: &mut EventContext, number: u64, record: OrderedRecord) {
         ctx.db.put(Table::Outbox, key_of(number), &record);
-        self.keys.extend(record.key.map(|key| (key, number)));
-        self.recovered.remove(&number);
+        self.numbers_by_idempotency_key.extend(record.key.map(|key| (key, number)));
+        self.recovered_from_chain.remove(&number);
         if record.text.is_some() {
-            self.waiting_from = self.waiting_from.min(number);
+            self.first_unsealed_number = self.first_unsealed_number.min(number);
         }
-        self.waiting_bytes += record.waiting_bytes();
-        self.waiting_bytes -=
-            self.records.insert(number, record).map_or(0, |it| it.waiting_bytes());
-        self.sent = None;
+        self.unsealed_bytes += record.unsealed_bytes();
+        self.unsealed_bytes -=
+            self.records.insert(number, record).map_or(0, |it| it.unsealed_bytes());
+        self.last_fully_sent_at = None;
     }
 
     fn remove(&mut self, ctx: &mut EventContext, number: u64) -> Option<OrderedRecord> {
         ctx.db.delete(Table::Outbox, key_of(number));
         let record = self.records.remove(&number)?;
-        self.waiting_bytes -= record.waiting_bytes();
-        debug_assert!(!self.records.is_empty() || self.waiting_bytes == 0);
+        self.unsealed_bytes -= record.unsealed_bytes();
+        debug_assert!(!self.records.is_empty() || self.unsealed_bytes == 0);
         if let Some(key) = record.key {
-            self.keys.remove(&key);
+            self.numbers_by_idempotency_key.remove(&key);
         }
         Some(record)
     }
@@ -430,7 +460,7 @@ mod tests {
         assert_eq!(test.order("a", None, Some(1)), Ok(1));
         assert_eq!(test.records.records.len(), 1, "what has no key is forgotten");
         test.event(|it, ctx| {
-            ctx.now.wall = ctx.now.wall.plus(KEY_LIFETIME_MS);
+            ctx.now.wall = ctx.now.wall.plus(IDEMPOTENCY_KEY_TTL_MS);
             it.sealed(ctx, 2, 2);
         });
         assert_eq!(test.records.records.len(), 0);

@@ -39,7 +39,7 @@ pub fn prove(
     Some(Proof {
         root: Root::of(network),
         in_block: Inclusion::in_list(&leaves, at)?,
-        writer: membership(db, network, &header.header.seal, &message.sender),
+        writer: membership_proof(db, network, &header.header.seal, &message.sender),
         header,
         message,
         in_history: history::inclusion(db, height, last.height.0)?,
@@ -56,23 +56,23 @@ pub(crate) fn first_seal_covering(
     let (mut low, mut high) = (1, last);
     while low < high {
         let middle = low.midpoint(high);
-        match tables::seal_from(db, middle)?.checkpoint().height >= height {
+        match tables::first_seal_from(db, middle)?.checkpoint().height >= height {
             true => high = middle,
             false => low = middle + 1,
         }
     }
-    Some(*tables::seal_from(db, low)?.checkpoint())
+    Some(*tables::first_seal_from(db, low)?.checkpoint())
         .filter(|it| it.height >= height && it.index <= last)
 }
 
 /// The entry of a member in the registry of a seal, if it has a name there.
-fn membership(
+fn membership_proof(
     db: &dyn Reader,
     network: &Network,
     seal: &SealRef,
     key: &PublicKey,
 ) -> Option<Membership> {
-    let (checkpoint, registry) = pruned::registry_after(db, network, seal.index)?;
+    let (checkpoint, registry) = pruned::seal_and_registry(db, network, seal.index)?;
     let address = network.address_of(key);
     let at = registry.binary_search_by(|entry| entry.address.cmp(&address)).ok()?;
     registry[at].name?;

@@ -14,28 +14,29 @@ use crate::types::key::PublicKey;
 use crate::types::tx::Body;
 
 /// The most blocks that one step reads.
-const STEP_BLOCKS: usize = 4;
-/// Counting old blocks stops after this many bytes of records, or after `PAST_BLOCKS_MAX` blocks.
-const PAST_BYTES_MAX: u64 = 256 << 20;
-const PAST_BLOCKS_MAX: u32 = 20_000;
+const BLOCKS_PER_STEP_MAX: usize = 4;
+/// Counting old blocks stops after this many bytes of records, or after `LOOKBACK_BLOCKS_MAX`
+/// blocks.
+const LOOKBACK_BYTES_MAX: u64 = 256 << 20;
+const LOOKBACK_BLOCKS_MAX: u32 = 20_000;
 
 /// A running count of the bytes of records that each member has stored.
 #[derive(Debug, Default)]
 pub(crate) struct StoredBytes {
     by_writer: BTreeMap<PublicKey, u64>,
     /// The lowest height that is counted, or `None` when the count goes back no further.
-    lowest: Option<Height>,
+    lowest_counted: Option<Height>,
     /// The highest height that is counted.
-    highest: Height,
-    past_bytes: u64,
-    past_blocks: u32,
+    highest_counted: Height,
+    old_bytes_counted: u64,
+    old_blocks_counted: u32,
 }
 
 impl StoredBytes {
     /// A count that begins at the final block.
     pub(crate) fn new(final_height: Height) -> StoredBytes {
-        let lowest = Some(final_height.next());
-        StoredBytes { lowest, highest: final_height, ..StoredBytes::default() }
+        let lowest_counted = Some(final_height.next());
+        StoredBytes { lowest_counted, highest_counted: final_height, ..StoredBytes::default() }
     }
 
     /// The member that has stored most, as far as the count has come.
@@ -45,25 +46,30 @@ impl StoredBytes {
 
     /// Whether blocks are left to count.
     pub(crate) fn has_work(&self, final_height: Height) -> bool {
-        self.lowest.is_some() || self.highest < final_height
+        self.lowest_counted.is_some() || self.highest_counted < final_height
     }
 
     /// Counts a few more blocks, new ones first.
-    pub(crate) fn step(&mut self, db: &dyn Reader, index: &RecordIndex, final_height: Height) {
-        for _ in 0..STEP_BLOCKS {
-            if self.highest < final_height {
-                let next = index.at_or_above(db, self.highest.next());
-                self.highest = next.min(final_height);
+    pub(crate) fn count_next_blocks(
+        &mut self,
+        db: &dyn Reader,
+        index: &RecordIndex,
+        final_height: Height,
+    ) {
+        for _ in 0..BLOCKS_PER_STEP_MAX {
+            if self.highest_counted < final_height {
+                let next = index.at_or_above(db, self.highest_counted.next());
+                self.highest_counted = next.min(final_height);
                 if next <= final_height {
                     self.count_block(db, next);
                 }
-            } else if let Some(lowest) = self.lowest {
+            } else if let Some(lowest) = self.lowest_counted {
                 let below = index.below(db, lowest);
-                self.past_bytes += below.map_or(0, |height| self.count_block(db, height));
-                self.past_blocks += 1;
-                let goes_on =
-                    self.past_bytes < PAST_BYTES_MAX && self.past_blocks < PAST_BLOCKS_MAX;
-                self.lowest = below.filter(|_| goes_on);
+                self.old_bytes_counted += below.map_or(0, |height| self.count_block(db, height));
+                self.old_blocks_counted += 1;
+                let goes_on = self.old_bytes_counted < LOOKBACK_BYTES_MAX
+                    && self.old_blocks_counted < LOOKBACK_BLOCKS_MAX;
+                self.lowest_counted = below.filter(|_| goes_on);
             }
         }
     }

@@ -21,24 +21,30 @@ use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// The read budget of one step. Each row and each KiB counts as one.
-const STEP_READS: u64 = 2_000;
+const READ_BUDGET_PER_STEP: u64 = 2_000;
 
 /// An incremental check that each sealed record is stored here or covered by a snapshot.
-pub(super) struct Audit {
+pub(super) struct MissingRecordsAudit {
     seal: Checkpoint,
-    next: Height,
+    next_height: Height,
     /// How many records are neither found yet nor covered by a snapshot.
-    missing: u64,
+    unaccounted_records: u64,
     /// The height of each topic's newest snapshot. `None` during the first walk, which finds them.
-    covered: Option<SnapshotHeights>,
+    snapshot_heights: Option<SnapshotHeights>,
     /// For each topic with a snapshot, how many of the covered records have not been found.
-    gone: BTreeMap<String, u64>,
+    pruned_count_by_topic: BTreeMap<String, u64>,
 }
 
-impl Audit {
-    pub(crate) fn new(seal: &Checkpoint, state: &SealedState) -> Audit {
-        let missing = state.writers.iter().map(|it| it.last).sum();
-        Audit { seal: *seal, next: Height(1), missing, covered: None, gone: BTreeMap::new() }
+impl MissingRecordsAudit {
+    pub(crate) fn new(seal: &Checkpoint, state: &SealedState) -> MissingRecordsAudit {
+        let unaccounted_records = state.writers.iter().map(|it| it.last).sum();
+        MissingRecordsAudit {
+            seal: *seal,
+            next_height: Height(1),
+            unaccounted_records,
+            snapshot_heights: None,
+            pruned_count_by_topic: BTreeMap::new(),
+        }
     }
 
     /// Reads the next blocks. Returns `None` until done, and then whether no record is missing.
@@ -49,47 +55,59 @@ impl Audit {
         index: &mut RecordIndex,
     ) -> Option<bool> {
         let mut read = 0;
-        while read < STEP_READS {
-            let next = pruned::block_from(db, self.next).filter(|it| it.height <= self.seal.height);
-            let Some(point) = next else { return self.end_walk(db) };
+        while read < READ_BUDGET_PER_STEP {
+            let next =
+                pruned::block_from(db, self.next_height).filter(|it| it.height <= self.seal.height);
+            let Some(point) = next else { return self.finish_pass(db) };
             let messages = tables::body(db, &point).unwrap_or_default();
-            match self.covered {
-                None => holders::count_holders(db, network, &point, &messages),
-                Some(_) => self.tally(db, index, &point, &messages),
+            match self.snapshot_heights {
+                None => holders::count_snapshot_holders(db, network, &point, &messages),
+                Some(_) => self.count_block_records(db, index, &point, &messages),
             }
             let reads = db.take_reads();
-            (self.next, read) = (point.height.next(), read + reads.rows + reads.bytes / 1024);
+            (self.next_height, read) =
+                (point.height.next(), read + reads.rows + reads.bytes / 1024);
         }
         None
     }
 
-    fn end_walk(&mut self, db: &mut Overlay) -> Option<bool> {
-        if let Some(covered) = &self.covered {
-            for (topic, _) in self.gone.iter().filter(|it| *it.1 > 0 && self.missing == 0) {
-                calls::note_gone(db, topic, covered[topic]);
+    fn finish_pass(&mut self, db: &mut Overlay) -> Option<bool> {
+        if let Some(covered) = &self.snapshot_heights {
+            for (topic, _) in self
+                .pruned_count_by_topic
+                .iter()
+                .filter(|it| *it.1 > 0 && self.unaccounted_records == 0)
+            {
+                calls::mark_topic_pruned(db, topic, covered[topic]);
             }
-            return Some(self.missing == 0);
+            return Some(self.unaccounted_records == 0);
         }
-        let covered = self.covered.insert(SnapshotHeights::new());
+        let covered = self.snapshot_heights.insert(SnapshotHeights::new());
         for it in snapshot::newest_per_topic(db) {
-            self.missing = self.missing.saturating_sub(it.records);
+            self.unaccounted_records = self.unaccounted_records.saturating_sub(it.records);
             covered.insert(it.topic.clone(), it.height);
-            self.gone.insert(it.topic, it.records);
+            self.pruned_count_by_topic.insert(it.topic, it.records);
         }
-        self.next = Height(1);
+        self.next_height = Height(1);
         None
     }
 
-    fn tally(&mut self, db: &mut Overlay, index: &mut RecordIndex, point: &Point, messages: &[Tx]) {
+    fn count_block_records(
+        &mut self,
+        db: &mut Overlay,
+        index: &mut RecordIndex,
+        point: &Point,
+        messages: &[Tx],
+    ) {
         let Some(covered) =
-            self.covered.as_ref().filter(|_| calls::records(messages).next().is_some())
+            self.snapshot_heights.as_ref().filter(|_| calls::records(messages).next().is_some())
         else {
             return;
         };
         let path = history::inclusion(db, point.height, self.seal.height.0);
         if path.and_then(|path| path.root(point.hash.0)) != Some(self.seal.history) {
             // The block is from before a jump. If the peers have pruned it, nobody has its path.
-            if calls::is_covered(covered, point.height, messages) {
+            if calls::is_covered_by_snapshots(covered, point.height, messages) {
                 calls::delete(db, index, point, messages);
             }
             return;
@@ -97,10 +115,10 @@ impl Audit {
         for record in calls::records(messages) {
             let is_covered = covered.get(&record.topic).is_some_and(|below| point.height < *below);
             let left = self
-                .gone
+                .pruned_count_by_topic
                 .get_mut(&record.topic)
                 .filter(|_| is_covered)
-                .unwrap_or(&mut self.missing);
+                .unwrap_or(&mut self.unaccounted_records);
             *left = left.saturating_sub(1);
         }
     }

@@ -8,7 +8,7 @@
 //! Where old calls may have gone, a hole proves nothing. Then the blocks are fetched to the end and
 //! counted (`audit.rs`), and all are asked for again if some are missing.
 
-use super::audit::Audit;
+use super::audit::MissingRecordsAudit;
 use super::old_blocks;
 use crate::blocks::history;
 use crate::contract::event::PeerId;
@@ -31,29 +31,29 @@ use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 
 /// A peer's turn lasts this many times `answer_ms`. It is blamed only for omissions within a turn.
-const TURN_TIMEOUTS: u64 = 4;
+const TIMEOUTS_PER_PEER_TURN: u64 = 4;
 /// The pause between two pages, and between two steps of an audit.
-const PAUSE_MS: u64 = 20;
+const PAUSE_BETWEEN_PAGES_MS: u64 = 20;
 const RETRY_MS: u64 = 1_000;
 /// Backfill numbers its requests from here, so that they differ from those of sync and the jump.
-const FIRST_REQUEST: u32 = 3 << 30;
+const FIRST_REQUEST_ID: u32 = 3 << 30;
 
 /// Fetches the old blocks that this node skipped in a jump, or has pruned and now wants again.
 pub(crate) struct Backfill {
-    answer_ms: u64,
-    gap: Option<MissingRecords>,
+    answer_timeout_ms: u64,
+    missing_records: Option<MissingRecords>,
     /// How far an archive node has refilled the history below its floor. `None` on other nodes.
-    fill: Option<(BackfillProgress, Floor)>,
+    archive_progress: Option<(BackfillProgress, Floor)>,
     /// Whether pruned calls may leave holes in record numbers, so that an audit is needed.
-    may_have_holes: bool,
-    audit: Option<Audit>,
-    source: Option<PeerTurn>,
+    may_have_number_gaps: bool,
+    audit: Option<MissingRecordsAudit>,
+    current_peer: Option<PeerTurn>,
     /// The number of the open request, and the seal against which its answer is verified.
-    asked: Option<(u32, Checkpoint)>,
-    lottery: Lottery,
+    pending_request: Option<(u32, Checkpoint)>,
+    peer_picker: Lottery,
     request_count: u32,
     /// When the next request is sent, or the open one times out.
-    next_at: Monotonic,
+    next_request_at: Monotonic,
 }
 
 #[derive(Clone, Copy)]
@@ -61,7 +61,7 @@ struct PeerTurn {
     peer: PeerId,
     until: Monotonic,
     /// The peer has been asked for every height from this one on.
-    from: Height,
+    first_requested_height: Height,
 }
 
 /// The heights `from..=until`: `all` their blocks, or only those with records.
@@ -69,7 +69,7 @@ struct PeerTurn {
 struct BlockRange {
     from: Height,
     until: Height,
-    all: bool,
+    with_recordless_blocks: bool,
 }
 
 /// The result of handling a page of old blocks.
@@ -86,48 +86,48 @@ impl Backfill {
     /// Resumes from the progress that is stored in the database.
     pub(crate) fn open(network: &Network, db: &dyn Reader) -> Backfill {
         let answer_ms = answer_ms(network.clock.slot_ms);
-        let (gap, lottery) =
+        let (missing_records, peer_picker) =
             (pruned::get(db, RowKind::MissingRecords, &[]), Lottery::new(answer_ms));
         Backfill {
-            answer_ms,
-            gap,
-            fill: None,
-            may_have_holes: false,
+            answer_timeout_ms: answer_ms,
+            missing_records,
+            archive_progress: None,
+            may_have_number_gaps: false,
             audit: None,
-            source: None,
-            asked: None,
-            lottery,
+            current_peer: None,
+            pending_request: None,
+            peer_picker,
             request_count: 0,
-            next_at: Monotonic(0),
+            next_request_at: Monotonic(0),
         }
     }
 
     /// Sets whether this is an archive node, which fetches all old blocks.
     pub(crate) fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
-        if is_archive != self.fill.is_some() {
+        if is_archive != self.archive_progress.is_some() {
             let floor = Some(Floor::of(db)).filter(|floor| is_archive && floor.is_above(Height(0)));
-            self.fill = floor.map(|floor| {
+            self.archive_progress = floor.map(|floor| {
                 (pruned::get(db, RowKind::BackfillProgress, &[]).unwrap_or_default(), floor)
             });
-            self.asked.take_if(|_| self.gap.is_none());
+            self.pending_request.take_if(|_| self.missing_records.is_none());
         }
     }
 
     /// Whether older records are missing.
     pub(crate) fn lacks_records(&self) -> bool {
-        self.gap.is_some()
+        self.missing_records.is_some()
     }
 
     /// The last number of a writer up to which its records are here, if later ones are missing.
-    pub(crate) fn missing_after(&self, writer: &PublicKey) -> Option<u64> {
-        let mut writers = self.gap.as_ref()?.writers.iter();
+    pub(crate) fn last_record_before_gap(&self, writer: &PublicKey) -> Option<u64> {
+        let mut writers = self.missing_records.as_ref()?.writers.iter();
         writers.find(|it| it.writer == *writer && it.have < it.all).map(|it| it.have)
     }
 
     /// The progress of fetching old records, and that of an archive node's old blocks and seals.
     pub(crate) fn status(&self) -> (Option<Fetching>, Option<Fetching>) {
-        let records = self.gap.as_ref().map(MissingRecords::progress);
-        let blocks = self.fill.map(|(filled, floor)| Fetching {
+        let records = self.missing_records.as_ref().map(MissingRecords::progress);
+        let blocks = self.archive_progress.map(|(filled, floor)| Fetching {
             have: filled.height.0 + filled.seal,
             all: floor.height.0 + floor.seal,
         });
@@ -137,14 +137,17 @@ impl Backfill {
     /// The seals that an archive node still lacks once it has all blocks: those after the first
     /// index, up to the second.
     pub(crate) fn missing_seals(&self) -> Option<(u64, u64)> {
-        let (filled, floor) = self.fill.filter(|(filled, floor)| filled.height >= floor.height)?;
+        let (filled, floor) =
+            self.archive_progress.filter(|(filled, floor)| filled.height >= floor.height)?;
         Some((filled.seal, floor.seal))
     }
 
     /// Records that the old seals up to `index` are stored. True if that completes the history.
     pub(crate) fn on_seals_stored(&mut self, db: &mut Overlay, index: u64) -> bool {
-        let Some((filled, floor)) =
-            self.fill.as_mut().filter(|(it, floor)| it.seal != index || index >= floor.seal)
+        let Some((filled, floor)) = self
+            .archive_progress
+            .as_mut()
+            .filter(|(it, floor)| it.seal != index || index >= floor.seal)
         else {
             return false;
         };
@@ -155,26 +158,26 @@ impl Backfill {
         }
         pruned::put(db, RowKind::Floor, &[], &Floor { height: Height(0), seal: 0, ..*floor });
         db.delete(Table::OwnRecords, RowKind::BackfillProgress.key(&[]));
-        self.fill = None;
+        self.archive_progress = None;
         true
     }
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.next_range().map(|_| self.next_at)
+        self.next_range().map(|_| self.next_request_at)
     }
 
     /// The blocks to request next. Missing records come before an archive node's other blocks.
     fn next_range(&self) -> Option<BlockRange> {
-        let records = self.gap.as_ref().map(|gap| BlockRange {
+        let records = self.missing_records.as_ref().map(|gap| BlockRange {
             from: gap.from,
             until: gap.until,
-            all: false,
+            with_recordless_blocks: false,
         });
-        let blocks = self.fill.map(|(filled, floor)| BlockRange {
+        let blocks = self.archive_progress.map(|(filled, floor)| BlockRange {
             from: filled.height.next(),
             until: floor.height,
-            all: true,
+            with_recordless_blocks: true,
         });
         records.or(blocks.filter(|range| range.from <= range.until))
     }
@@ -188,64 +191,78 @@ impl Backfill {
         peers: &mut Peers,
         index: &mut RecordIndex,
     ) {
-        self.may_have_holes =
+        self.may_have_number_gaps =
             sealed.state.rule_set().has_program_records() && network.source == Source::Members;
-        let Some(gap) = self.gap.as_mut().filter(|gap| gap.from > gap.until) else {
-            return self.ask(ctx, &sealed.checkpoint, peers);
+        let Some(gap) = self.missing_records.as_mut().filter(|gap| gap.from > gap.until) else {
+            return self.request_next_page(ctx, &sealed.checkpoint, peers);
         };
-        if ctx.now.mono < self.next_at {
+        if ctx.now.mono < self.next_request_at {
             return;
         }
-        self.next_at = ctx.now.mono.plus(PAUSE_MS);
-        let audit = self.audit.get_or_insert_with(|| Audit::new(&sealed.checkpoint, &sealed.state));
+        self.next_request_at = ctx.now.mono.plus(PAUSE_BETWEEN_PAGES_MS);
+        let audit = self
+            .audit
+            .get_or_insert_with(|| MissingRecordsAudit::new(&sealed.checkpoint, &sealed.state));
         match audit.step(&mut ctx.db, network, index) {
             None => {}
-            Some(true) => self.close_gap(ctx),
+            Some(true) => self.finish_record_fetch(ctx),
             Some(false) => {
                 gap.from = Height(1);
                 pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
-                self.source.take().inspect(|turn| peers.failed(turn.peer));
-                (self.audit, self.next_at) = (None, ctx.now.mono.plus(RETRY_MS));
+                self.current_peer.take().inspect(|turn| peers.failed(turn.peer));
+                (self.audit, self.next_request_at) = (None, ctx.now.mono.plus(RETRY_MS));
             }
         }
     }
 
-    fn close_gap(&mut self, ctx: &mut EventContext) {
+    fn finish_record_fetch(&mut self, ctx: &mut EventContext) {
         ctx.db.delete(Table::OwnRecords, RowKind::MissingRecords.key(&[]));
-        let count = self.gap.take().map_or(0, |gap| gap.progress().all);
+        let count = self.missing_records.take().map_or(0, |gap| gap.progress().all);
         ctx.out.note(Note::RecordsFetched { count });
-        (self.audit, self.source) = (None, None);
+        (self.audit, self.current_peer) = (None, None);
     }
 
-    fn ask(&mut self, ctx: &mut EventContext, sealed: &Checkpoint, peers: &mut Peers) {
+    fn request_next_page(
+        &mut self,
+        ctx: &mut EventContext,
+        sealed: &Checkpoint,
+        peers: &mut Peers,
+    ) {
         let now = ctx.now.mono;
-        let is_gone = self.source.is_some_and(|source| peers.get(source.peer).is_none());
-        let Some(BlockRange { from, until, all }) =
-            self.next_range().filter(|_| now >= self.next_at || is_gone)
+        let is_gone = self.current_peer.is_some_and(|source| peers.get(source.peer).is_none());
+        let Some(BlockRange { from, until, with_recordless_blocks: all }) =
+            self.next_range().filter(|_| now >= self.next_request_at || is_gone)
         else {
             return;
         };
-        if self.asked.take().is_some() || is_gone {
-            self.source.take().inspect(|source| peers.failed(source.peer));
+        if self.pending_request.take().is_some() || is_gone {
+            self.current_peer.take().inspect(|source| peers.failed(source.peer));
         }
         let has = |peer: &&Peer| {
-            let is_kept = peer.floor.is_some_and(|floor| !all || !pruned::is_above(floor, from));
+            let is_kept = peer
+                .has_blocks_from
+                .is_some_and(|floor| !all || !pruned::may_lack_block(floor, from));
             is_kept && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
         };
-        self.source = self.source.filter(|source| now < source.until).or_else(|| {
+        self.current_peer = self.current_peer.filter(|source| now < source.until).or_else(|| {
             let holders: Vec<PeerId> = peers.ready().filter(has).map(|peer| peer.id).collect();
-            let peer = self.lottery.draw(now, &holders, peers)?;
-            Some(PeerTurn { peer, until: now.plus(TURN_TIMEOUTS * self.answer_ms), from })
+            let peer = self.peer_picker.draw(now, &holders, peers)?;
+            Some(PeerTurn {
+                peer,
+                until: now.plus(TIMEOUTS_PER_PEER_TURN * self.answer_timeout_ms),
+                first_requested_height: from,
+            })
         });
-        let Some(source) = self.source else {
-            self.next_at = now.plus(RETRY_MS);
+        let Some(source) = self.current_peer else {
+            self.next_request_at = now.plus(RETRY_MS);
             return;
         };
         self.request_count = (self.request_count + 1) % (1 << 30);
-        let request = FIRST_REQUEST + self.request_count;
+        let request = FIRST_REQUEST_ID + self.request_count;
         let question = PastQuestion::Blocks { from, until, size: sealed.height.0, all };
         ctx.out.send(source.peer, Message::WantPast { request, question });
-        (self.asked, self.next_at) = (Some((request, *sealed)), now.plus(self.answer_ms));
+        (self.pending_request, self.next_request_at) =
+            (Some((request, *sealed)), now.plus(self.answer_timeout_ms));
     }
 
     /// Verifies and stores a peer's page of old blocks. `page` is `None` if the peer has none.
@@ -258,19 +275,20 @@ impl Backfill {
         network: &Network,
         peers: &mut Peers,
     ) -> PageOutcome {
-        let is_source = self.source.is_some_and(|source| source.peer == from);
-        let Some((_, seal)) = self.asked.take_if(|(number, _)| is_source && *number == request)
+        let is_source = self.current_peer.is_some_and(|source| source.peer == from);
+        let Some((_, seal)) =
+            self.pending_request.take_if(|(number, _)| is_source && *number == request)
         else {
             return PageOutcome::Unasked;
         };
         let now = ctx.now.mono;
-        let took_ms = self.answer_ms.saturating_sub(self.next_at.since(now));
+        let took_ms = self.answer_timeout_ms.saturating_sub(self.next_request_at.since(now));
         let Some(((blocks, next), range)) = page.zip(self.next_range()) else {
             peers.failed(from);
-            (self.source, self.next_at) = (None, now.plus(RETRY_MS));
+            (self.current_peer, self.next_request_at) = (None, now.plus(RETRY_MS));
             return PageOutcome::Stored(0);
         };
-        self.next_at = now.plus(PAUSE_MS);
+        self.next_request_at = now.plus(PAUSE_BETWEEN_PAGES_MS);
         let mut stored = 0;
         let is_honest = match verify_page(blocks, next, range, &seal) {
             None => false,
@@ -279,30 +297,37 @@ impl Backfill {
                     tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash)
                 }) =>
             {
-                (self.source, self.next_at) = (None, Monotonic(u64::MAX));
+                (self.current_peer, self.next_request_at) = (None, Monotonic(u64::MAX));
                 return PageOutcome::Contradicts;
             }
             Some(points) => {
                 let is_stored = |(point, block): &(&Point, &OldBlock)| {
-                    store(&mut ctx.db, network, point, block, &seal, range.all)
+                    store_block_with_proof(
+                        &mut ctx.db,
+                        network,
+                        point,
+                        block,
+                        &seal,
+                        range.with_recordless_blocks,
+                    )
                 };
                 stored = points.iter().zip(blocks).take_while(is_stored).count();
                 stored == blocks.len() && self.record_page(ctx, blocks, next)
             }
         };
         if is_honest {
-            peers.rate(from, true, took_ms, self.answer_ms);
+            peers.rate(from, true, took_ms, self.answer_timeout_ms);
         } else {
             peers.ban(ctx, from, ByeReason::Invalid);
-            self.source = None;
+            self.current_peer = None;
         }
         PageOutcome::Stored(stored)
     }
 
     /// Notes that a page is stored. False if its sender has left out a block.
     fn record_page(&mut self, ctx: &mut EventContext, blocks: &[OldBlock], next: Height) -> bool {
-        let Some(gap) = &mut self.gap else {
-            if let Some((filled, _)) = &mut self.fill {
+        let Some(gap) = &mut self.missing_records else {
+            if let Some((filled, _)) = &mut self.archive_progress {
                 filled.height = Height(next.0 - 1);
                 pruned::put(&mut ctx.db, RowKind::BackfillProgress, &[], filled);
                 // If the node prunes again, it must start from the lowest block.
@@ -327,17 +352,19 @@ impl Backfill {
         }
         let open = || gap.writers.iter().filter(|it| it.have < it.all);
         if open().next().is_none() {
-            self.close_gap(ctx);
+            self.finish_record_fetch(ctx);
             return true;
         }
         if next > gap.until {
             holes.extend(open().map(|it| it.above.next()));
         }
-        holes.retain(|_| !self.may_have_holes);
+        holes.retain(|_| !self.may_have_number_gaps);
         gap.from = holes.iter().copied().min().unwrap_or(next);
         pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
-        let Some(source) = self.source.as_mut().filter(|_| !holes.is_empty()) else { return true };
-        let asked_from = std::mem::replace(&mut source.from, gap.from);
+        let Some(source) = self.current_peer.as_mut().filter(|_| !holes.is_empty()) else {
+            return true;
+        };
+        let asked_from = std::mem::replace(&mut source.first_requested_height, gap.from);
         holes.iter().all(|hole| *hole < asked_from)
     }
 }
@@ -346,12 +373,12 @@ impl Backfill {
 fn verify_page(
     blocks: &[OldBlock],
     next: Height,
-    BlockRange { from, until, all }: BlockRange,
+    BlockRange { from, until, with_recordless_blocks }: BlockRange,
     seal: &Checkpoint,
 ) -> Option<Vec<Point>> {
     let points: Vec<Point> = blocks.iter().map(|block| block.header.point()).collect();
     let heights = || points.iter().map(|point| point.height);
-    let is_in_order = match all {
+    let is_in_order = match with_recordless_blocks {
         true => heights().chain([next]).eq((from.0..).map(Height).take(points.len() + 1)),
         false => {
             heights().chain([next]).is_sorted_by(|a, b| a < b) && heights().all(|it| it >= from)
@@ -361,28 +388,29 @@ fn verify_page(
         let (block, point) = (&blocks[at], points[at]);
         let is_sealed = match &block.path {
             Some(path) => {
-                inclusion(point.height, path, seal).root(point.hash.0) == Some(seal.history)
+                inclusion_proof(point.height, path, seal).root(point.hash.0) == Some(seal.history)
             }
             None => {
-                all && blocks
-                    .get(at + 1)
-                    .is_some_and(|child| child.header.header.previous == point.hash)
+                with_recordless_blocks
+                    && blocks
+                        .get(at + 1)
+                        .is_some_and(|child| child.header.header.previous == point.hash)
             }
         };
         is_sealed
             && old_blocks::body_matches(&block.header, &block.messages)
-            && (all || old_blocks::has_records(&block.messages))
+            && (with_recordless_blocks || old_blocks::has_records(&block.messages))
     };
     (is_in_order && from < next && next <= until.next() && (0..blocks.len()).all(is_proven))
         .then_some(points)
 }
 
-fn inclusion(height: Height, path: &[Hash], seal: &Checkpoint) -> Inclusion {
+fn inclusion_proof(height: Height, path: &[Hash], seal: &Checkpoint) -> Inclusion {
     Inclusion { at: height.0.saturating_sub(1), size: seal.height.0, path: path.to_vec() }
 }
 
 /// Stores a proven block with its path. False if the registry of its writers is wrong or missing.
-fn store(
+fn store_block_with_proof(
     db: &mut Overlay,
     network: &Network,
     point: &Point,
@@ -390,12 +418,12 @@ fn store(
     seal: &Checkpoint,
     all: bool,
 ) -> bool {
-    if !all && !old_blocks::store_names(db, network, block) {
+    if !all && !old_blocks::store_seal_and_registry(db, network, block) {
         return false;
     }
     old_blocks::store(db, point, block);
     if let Some(path) = &block.path {
-        history::store_path(db, &inclusion(point.height, path, seal));
+        history::store_path(db, &inclusion_proof(point.height, path, seal));
     }
     true
 }

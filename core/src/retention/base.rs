@@ -18,13 +18,13 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Height;
 use crate::types::header::SignedHeader;
 use crate::types::key::Verifier;
-use crate::types::message::past::{BASE_SEALS_MAX, Base, OldBlock};
+use crate::types::message::past::{Base, OldBlock, SEALS_PER_BASE_MAX};
 use crate::types::network::Network;
 use crate::types::point::SealRef;
 use crate::types::seal::{Quorum, Seal, Step};
 
 /// A base from which a node can start without earlier blocks, while it is received and verified.
-pub(crate) struct PendingBase {
+pub(crate) struct PendingSyncBase {
     base: Base,
     /// The states received so far, one for each round seal of the base, in the same order.
     states: Vec<SealedState>,
@@ -34,7 +34,7 @@ pub(crate) struct PendingBase {
 }
 
 /// Reads the base of an adopted seal. `None` if it needs too many seals, or right after a jump.
-pub(crate) fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
+pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
     let sealed = tables::header(db, &seal.point())?;
     let (first, mut headers) = (sealed.anchor.index, vec![sealed.header]);
     for height in (1..seal.height.0).rev() {
@@ -53,7 +53,7 @@ pub(crate) fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Opt
     // The first and last of a run of quick seals suffice to show that it hides no round seal.
     let mut later = BTreeSet::new();
     let mut index = seal.index;
-    while index > first && later.len() <= BASE_SEALS_MAX {
+    while index > first && later.len() <= SEALS_PER_BASE_MAX {
         let before = tables::round_seal_up_to(db, index - 1);
         later.extend([before + 1, (index - 1).max(before + 1), index]);
         index = before;
@@ -63,7 +63,7 @@ pub(crate) fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Opt
         .map(|index| Some(tables::seal(db, index)?.seal.certificate))
         .collect::<Option<_>>()?;
     let messages = tables::body(db, &seal.point())?;
-    (certificates.len() <= BASE_SEALS_MAX).then_some(Base {
+    (certificates.len() <= SEALS_PER_BASE_MAX).then_some(Base {
         anchor,
         certificates,
         headers,
@@ -84,7 +84,7 @@ impl Base {
     }
 
     /// The position in `round_seals` of the last round seal up to a position in `checkpoints`.
-    fn state_position(&self, position: usize) -> usize {
+    fn state_index_for_checkpoint(&self, position: usize) -> usize {
         self.checkpoints().skip(1).take(position).filter(|it| !it.is_quick()).count()
     }
 
@@ -106,14 +106,14 @@ impl Base {
             pair[1].header.previous == pair[0].hash() && pair[1].header.round == seal.round
         };
         let anchor = match first.header.round < seal.round {
-            true => Some(named_by(first, network)),
+            true => Some(seal_referenced_by(first, network)),
             false => (first.header.previous == genesis(network).hash)
                 .then(|| Anchor::genesis(network).seal),
         };
         let is_unlisted = |it: &Checkpoint| {
             network.listed(it.index).is_some_and(|listed| listed.checkpoint != *it)
         };
-        (1..=BASE_SEALS_MAX).contains(&self.certificates.len())
+        (1..=SEALS_PER_BASE_MAX).contains(&self.certificates.len())
             && self.checkpoints().zip(self.checkpoints().skip(1)).all(follows)
             && !(self.anchor.is_quick() || seal.is_quick())
             && !self.checkpoints().any(is_unlisted)
@@ -125,18 +125,22 @@ impl Base {
 }
 
 /// The seal that a block counts as naming (§2).
-fn named_by(header: &SignedHeader, network: &Network) -> SealRef {
+fn seal_referenced_by(header: &SignedHeader, network: &Network) -> SealRef {
     let mut listed = network.checkpoints.iter().filter(|it| it.voters.is_some());
     let listed = listed.find(|it| it.checkpoint.point() == header.point());
     listed.map_or(header.header.seal, |it| it.checkpoint.seal())
 }
 
-impl PendingBase {
+impl PendingSyncBase {
     /// Returns `None` unless the base is consistent and contains the trusted checkpoint.
-    pub(crate) fn new(base: Base, trusted: &Checkpoint, network: &Network) -> Option<PendingBase> {
+    pub(crate) fn new(
+        base: Base,
+        trusted: &Checkpoint,
+        network: &Network,
+    ) -> Option<PendingSyncBase> {
         let is_trusted = base.checkpoints().any(|it| it == trusted);
         let states = (base.anchor.index == 0).then(|| Anchor::genesis(network).state);
-        (is_trusted && base.is_consistent(network)).then(|| PendingBase {
+        (is_trusted && base.is_consistent(network)).then(|| PendingSyncBase {
             base,
             states: states.into_iter().collect(),
             verified_certificates: 0,
@@ -151,23 +155,24 @@ impl PendingBase {
 
     /// The state at the newest seal, once all states have arrived.
     pub(crate) fn state(&self) -> Option<&SealedState> {
-        self.states.last().filter(|_| self.missing_state().is_none())
+        self.states.last().filter(|_| self.next_seal_lacking_state().is_none())
     }
 
     /// Clamps the weight that the base claims to what is possible, given `weight` at `height`.
-    pub(crate) fn bound_weight(&mut self, height: Height, weight: u64) {
+    pub(crate) fn clamp_chain_weight(&mut self, height: Height, weight: u64) {
         let blocks = self.seal().height.0.saturating_sub(height.0);
         self.base.weight = self.base.weight.clamp(weight, weight.saturating_add(blocks));
     }
 
     /// The seal whose state has to come next.
-    pub(crate) fn missing_state(&self) -> Option<&Checkpoint> {
+    pub(crate) fn next_seal_lacking_state(&self) -> Option<&Checkpoint> {
         self.base.round_seals().nth(self.states.len())
     }
 
     /// Adds the next encoded state. False if it does not match its seal.
     pub(crate) fn add_state(&mut self, bytes: &[u8]) -> bool {
-        let Some((seal, state)) = self.missing_state().zip(SealedState::from_bytes(bytes).ok())
+        let Some((seal, state)) =
+            self.next_seal_lacking_state().zip(SealedState::from_bytes(bytes).ok())
         else {
             return false;
         };
@@ -186,8 +191,9 @@ impl PendingBase {
         while let Some(certificate) = self.base.certificates.get(self.verified_certificates) {
             let is_listed = network.listed(certificate.checkpoint.index).is_some();
             if !(is_listed && certificate.signatures.is_empty()) {
-                let before =
-                    self.states.get(self.base.state_position(self.verified_certificates))?;
+                let before = self
+                    .states
+                    .get(self.base.state_index_for_checkpoint(self.verified_certificates))?;
                 let electorate = Electorate::new(&before.voters);
                 electorate.check_weight(certificate).ok()?;
                 let (done, left) = (&mut self.verified_signatures, &mut *left);
@@ -205,7 +211,7 @@ impl PendingBase {
     }
 
     /// Whether the base's checkpoints equal our stored seals, up to the index `up_to`.
-    pub(crate) fn agrees_with(&self, db: &dyn Reader, up_to: u64) -> bool {
+    pub(crate) fn matches_stored_seals(&self, db: &dyn Reader, up_to: u64) -> bool {
         let mut shared = self.base.checkpoints().filter(|it| it.index <= up_to);
         shared.all(|it| tables::seal(db, it.index).is_none_or(|held| held.checkpoint() == it))
     }
@@ -217,8 +223,8 @@ impl PendingBase {
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
         old.into_iter().for_each(|key| db.delete(Table::States, key));
         let certificates = once(Quorum::new(*anchor, 0, &[])).chain(certificates.iter().cloned());
-        let states =
-            (0..).map_while(|position| self.states.get(self.base.state_position(position)));
+        let states = (0..)
+            .map_while(|position| self.states.get(self.base.state_index_for_checkpoint(position)));
         for (certificate, state) in certificates.zip(states) {
             let Checkpoint { index, round, .. } = certificate.checkpoint;
             if index > 0 {

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use super::sweep::{ITEM_ROWS, Progress, PruneLimit, STEP_MESSAGES, STEP_ROWS};
+use super::sweep::{
+    MESSAGES_PER_STEP_MAX, PruneLimit, PruneStepOutcome, ROWS_PER_PRUNED_ITEM_MAX,
+    ROWS_PER_STEP_MAX,
+};
 use crate::blocks::history;
 use crate::contract::pruned::{self, PruneProgress};
 use crate::contract::snapshot;
@@ -21,44 +24,52 @@ use crate::types::tx::{Body, Tx};
 pub(super) type SnapshotHeights = BTreeMap<String, Height>;
 
 /// One pass over all topics, which deletes the blocks whose records snapshots have replaced.
-pub(super) struct CallSweep {
-    covered: SnapshotHeights,
+pub(super) struct SnapshottedBlockPruner {
+    snapshot_heights: SnapshotHeights,
     /// The topics that are left, each with the next height to look at.
-    left: SnapshotHeights,
+    remaining_topics: SnapshotHeights,
 }
 
-impl CallSweep {
+impl SnapshottedBlockPruner {
     /// Starts a pass that uses only the snapshots agreed before the round of `limit`.
-    pub(crate) fn new(db: &dyn Reader, limit: PruneLimit) -> CallSweep {
+    pub(crate) fn new(db: &dyn Reader, limit: PruneLimit) -> SnapshottedBlockPruner {
         let swept = pruned::get::<PruneProgress>(db, RowKind::PruneProgress, &[])
             .unwrap_or_default()
             .height;
-        let covered: SnapshotHeights = snapshot::newest_per_topic(db)
+        let snapshot_heights: SnapshotHeights = snapshot::newest_per_topic(db)
             .filter_map(|newest| {
-                let old = snapshot::agreed(db, &newest.topic).find(|it| it.since < limit.round)?;
+                let old = snapshot::agreed_snapshots(db, &newest.topic)
+                    .find(|it| it.since < limit.round)?;
                 Some((old.snapshot.topic, old.snapshot.height.min(swept)))
             })
             .collect();
-        CallSweep { left: covered.keys().map(|it| (it.clone(), Height(1))).collect(), covered }
+        SnapshottedBlockPruner {
+            remaining_topics: snapshot_heights.keys().map(|it| (it.clone(), Height(1))).collect(),
+            snapshot_heights,
+        }
     }
 
     /// Deletes the next covered blocks, within the budget of one step.
-    pub(crate) fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> Progress {
-        let (end, mut read) = (db.written() + STEP_ROWS - ITEM_ROWS, 0);
-        while db.written() <= end && read < STEP_MESSAGES {
-            let Some((topic, from)) = self.left.pop_first() else { return Progress::Done };
+    pub(crate) fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> PruneStepOutcome {
+        let (end, mut read) = (db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX, 0);
+        while db.written() <= end && read < MESSAGES_PER_STEP_MAX {
+            let Some((topic, from)) = self.remaining_topics.pop_first() else {
+                return PruneStepOutcome::Done;
+            };
             let filter = Filter { topic: Some(topic.clone()), ..Filter::default() };
             let next = pruned::block_from(db, index.select(db, &filter).at_or_above(db, from));
-            let Some(point) = next.filter(|it| it.height < self.covered[&topic]) else { continue };
+            let Some(point) = next.filter(|it| it.height < self.snapshot_heights[&topic]) else {
+                continue;
+            };
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
             read += 1 + records(&messages).map(|it| 1 + it.content.len() / 1024).sum::<usize>();
-            if is_covered(&self.covered, point.height, &messages) {
+            if is_covered_by_snapshots(&self.snapshot_heights, point.height, &messages) {
                 delete(db, index, &point, &messages);
             }
-            self.left.insert(topic, point.height.next());
+            self.remaining_topics.insert(topic, point.height.next());
         }
-        Progress::More
+        PruneStepOutcome::More
     }
 }
 
@@ -69,12 +80,16 @@ pub(super) fn records(messages: &[Tx]) -> impl Iterator<Item = &Record> {
 }
 
 /// Whether snapshots cover all records of a block.
-pub(super) fn is_covered(covered: &SnapshotHeights, height: Height, messages: &[Tx]) -> bool {
+pub(super) fn is_covered_by_snapshots(
+    covered: &SnapshotHeights,
+    height: Height,
+    messages: &[Tx],
+) -> bool {
     records(messages).all(|it| covered.get(&it.topic).is_some_and(|below| height < *below))
 }
 
 /// Notes that records of a topic below a height may be gone.
-pub(super) fn note_gone(db: &mut Overlay, topic: &str, below: Height) {
+pub(super) fn mark_topic_pruned(db: &mut Overlay, topic: &str, below: Height) {
     if below > snapshot::calls_gone_below(db, topic) {
         pruned::put(db, RowKind::CallsPrunedBelow, topic.as_bytes(), &below);
     }
@@ -94,7 +109,7 @@ pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, m
         db.delete(Table::OwnRecords, RowKind::NamedCheckpoint.key(&seal.to_be_bytes()));
     }
     for record in records(messages) {
-        note_gone(db, &record.topic, height.next());
+        mark_topic_pruned(db, &record.topic, height.next());
         let own = record.number.to_be_bytes().to_vec();
         if db.get(Table::OwnRecords, &own).and_then(|it| tables::parse(&it)) == Some(height) {
             db.delete(Table::OwnRecords, own);
@@ -102,5 +117,5 @@ pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, m
     }
     index.remove(db, height, messages);
     super::sweep::delete_block(db, point);
-    history::prune_around(db, height, pruned::Floor::of(db).height);
+    history::prune_subtrees_around(db, height, pruned::Floor::of(db).height);
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::item::{Item, PRIVATE, Piece, Position, is_private};
+use super::item::{ExportPiece, Item, NODE_LOCAL_TABLES, Position, is_private};
 use super::old_blocks::BlockReader;
 use super::{base, extent};
 use crate::blocks::history;
@@ -21,7 +21,7 @@ use crate::types::network::Network;
 use crate::types::seal::Seal;
 
 /// The most certified seals above the adopted one that are exported. Peers supply the rest.
-const CERTIFIED_MAX: u64 = 16;
+const UNADOPTED_SEALS_MAX: u64 = 16;
 
 /// Why a database cannot be exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl<'a> Export<'a> {
                 .checkpoint(),
             None => Anchor::genesis(network).checkpoint,
         };
-        let lacks_base = sealed.index > 0 && base::read(db, network, &sealed).is_none();
+        let lacks_base = sealed.index > 0 && base::read_base(db, network, &sealed).is_none();
         if lacks_base || pruned::missing_records(db).is_some() {
             return Err(ExportError::Incomplete);
         }
@@ -75,12 +75,13 @@ impl<'a> Export<'a> {
     /// The newest agreed snapshot of each topic, as an import of this export finds them.
     pub fn newest_snapshots(&self) -> Vec<Snapshot> {
         // The node's index, which counts who holds a snapshot, may be behind the seal.
-        let (mut db, mut from) = (Overlay::new(self.db), RecordIndex::open(self.db).end().next());
+        let (mut db, mut from) =
+            (Overlay::new(self.db), RecordIndex::open(self.db).indexed_height().next());
         while let Some(point) =
             pruned::block_from(&db, from).filter(|it| it.height <= self.sealed.height)
         {
             let messages = tables::body(&db, &point).unwrap_or_default();
-            holders::count_holders(&mut db, self.network, &point, &messages);
+            holders::count_snapshot_holders(&mut db, self.network, &point, &messages);
             from = point.height.next();
         }
         extent::newest_snapshots(&db)
@@ -101,13 +102,14 @@ impl<'a> Export<'a> {
             let (pieces, index) =
                 self.next_seal_pieces(&mut at, from).ok_or(ExportError::Unconnected)?;
             from = index + 1;
-            let mut send = |piece: Piece, height: Height| {
+            let mut send = |piece: ExportPiece, height: Height| {
                 sink(Item(piece), height).then_some(()).ok_or(ExportError::Stopped)
             };
             self.send_blocks(before.height, at.checkpoint.height, &mut blocks, &mut send)?;
             let first = if before.index == 0 { Round(0) } else { before.round.next() };
-            let readings =
-                self.figure_pieces(first, at.checkpoint.round).filter(|_| at.checkpoint != before);
+            let readings = self
+                .member_statistics_pieces(first, at.checkpoint.round)
+                .filter(|_| at.checkpoint != before);
             pieces
                 .into_iter()
                 .chain(readings)
@@ -118,38 +120,41 @@ impl<'a> Export<'a> {
 
     /// The first seal from an index on as pieces, and its index. No pieces if it does not follow
     /// from the position.
-    fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<Piece>, u64)> {
+    fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<ExportPiece>, u64)> {
         let (db, network) = (self.db, self.network);
         let is_next = at.voters.is_some() && at.checkpoint.index + 1 == from;
         let brings_voters = network.listed(from).is_some_and(|it| it.voters.is_some());
         if let Some(stored) =
             tables::seal(db, from).filter(|it| is_next && it.is_certified() || brings_voters)
         {
-            let seal = if is_next { stored.seal } else { self.seal_with_lists(from)? };
+            let seal = if is_next { stored.seal } else { self.seal_with_member_lists(from)? };
             at.advance_to_seal(&seal);
-            return Some((vec![Piece::Seal(seal)], from));
+            return Some((vec![ExportPiece::Seal(seal)], from));
         }
-        let Some(link) =
-            links::first_from(db, network, from).filter(|it| it.index() <= self.sealed.index)
+        let Some(link) = links::first_signed_seal_from(db, network, from)
+            .filter(|it| it.index() <= self.sealed.index)
         else {
             // Only a listed checkpoint can be adopted without a certificate.
             return (from < self.sealed.index).then(|| (Vec::new(), self.sealed.index - 1));
         };
         let index = link.index();
-        if !at.trusted(index, network).leads_to(&link) {
+        if !at.trusted_seal_for(index, network).leads_to(&link) {
             return Some((Vec::new(), index));
         }
         at.advance_to_link(&link);
         let whole = self
-            .seal_with_lists(index)
+            .seal_with_member_lists(index)
             .map(|seal| Seal { certificate: link.certificate.clone(), ..seal });
         whole.iter().for_each(|seal| at.advance_to_seal(seal));
-        Some(([Piece::Link(link)].into_iter().chain(whole.map(Piece::Seal)).collect(), index))
+        Some((
+            [ExportPiece::Link(link)].into_iter().chain(whole.map(ExportPiece::Seal)).collect(),
+            index,
+        ))
     }
 
-    fn seal_with_lists(&self, index: u64) -> Option<Seal> {
+    fn seal_with_member_lists(&self, index: u64) -> Option<Seal> {
         let certificate = tables::seal(self.db, index)?.seal.certificate;
-        let (_, registry) = pruned::registry_after(self.db, self.network, index)?;
+        let (_, registry) = pruned::seal_and_registry(self.db, self.network, index)?;
         let voters = voters_after(self.db, self.network, index)?;
         Some(Seal { certificate, registry: Some(registry), voters: Some(voters) })
     }
@@ -161,36 +166,42 @@ impl<'a> Export<'a> {
         above: Height,
         until: Height,
         reader: &mut BlockReader,
-        send: &mut dyn FnMut(Piece, Height) -> Result<(), ExportError>,
+        send: &mut dyn FnMut(ExportPiece, Height) -> Result<(), ExportError>,
     ) -> Result<(), ExportError> {
         let db = self.db;
         if self.floor.is_above(above) {
             let end = until.min(self.floor.height);
             for (height, level, root) in
-                history::nodes(db, above.next()).take_while(|(it, ..)| *it <= end)
+                history::stored_subtree_roots(db, above.next()).take_while(|(it, ..)| *it <= end)
             {
-                send(Piece::Node(height, level, root), above)?;
+                send(ExportPiece::Node(height, level, root), above)?;
             }
         }
         let mut from = above.next();
         while let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) {
             let mut block = reader.read(db, &point).ok_or(ExportError::Damaged)?;
             if self.floor.seal > 0 && block.header.header.seal.index < self.floor.seal {
-                reader.add_names(db, self.network, &mut block).ok_or(ExportError::Damaged)?;
+                reader
+                    .attach_seal_and_registry(db, self.network, &mut block)
+                    .ok_or(ExportError::Damaged)?;
             }
-            send(Piece::Block(block), point.height)?;
+            send(ExportPiece::Block(block), point.height)?;
             from = point.height.next();
         }
         Ok(())
     }
 
-    fn figure_pieces(&self, first: Round, last: Round) -> impl Iterator<Item = Piece> {
+    fn member_statistics_pieces(
+        &self,
+        first: Round,
+        last: Round,
+    ) -> impl Iterator<Item = ExportPiece> {
         let db = self.db;
         tables::entries(db, Table::Figures, first.0.to_be_bytes().to_vec()).map_while(
             move |(key, value)| {
                 let round = Some(Round(u64::from_be_bytes(key[..].try_into().ok()?)))
                     .filter(|it| *it <= last)?;
-                Some(Piece::Reading(
+                Some(ExportPiece::Reading(
                     round,
                     tables::parse(&value)?,
                     pruned::registry_of_day(db, round),
@@ -202,44 +213,44 @@ impl<'a> Export<'a> {
     /// Sends the head to `sink`: the base and states of the last seal, and all that is above it.
     pub fn head(&self, sink: &mut Sink<'_>) -> Result<(), ExportError> {
         let (db, sealed) = (self.db, &self.sealed);
-        let mut send = |piece: Piece| {
+        let mut send = |piece: ExportPiece| {
             sink(Item(piece), sealed.height).then_some(()).ok_or(ExportError::Stopped)
         };
         if sealed.index > 0 {
-            let base = base::read(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
+            let base = base::read_base(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
             let with_state = base.round_seals().map(|it| it.index).filter(|it| *it > 0);
             let with_state: Vec<u64> = with_state.collect();
-            send(Piece::Base(base))?;
+            send(ExportPiece::Base(base))?;
             for index in with_state {
-                send(Piece::State(
+                send(ExportPiece::State(
                     db.get(Table::States, &tables::index_key(index)).ok_or(ExportError::Damaged)?,
                 ))?;
             }
         }
-        let later = (1..=CERTIFIED_MAX)
+        let later = (1..=UNADOPTED_SEALS_MAX)
             .map_while(|it| tables::seal(db, sealed.index + it).filter(|it| it.is_certified()));
-        later.into_iter().try_for_each(|stored| send(Piece::Certified(stored.seal)))?;
+        later.into_iter().try_for_each(|stored| send(ExportPiece::Certified(stored.seal)))?;
         for (point, stored) in tables::headers(db, sealed.height.next()) {
             let messages = tables::body(db, &point).ok_or(ExportError::Damaged)?;
-            send(Piece::Unsealed(Block { header: stored.header, messages }))?;
+            send(ExportPiece::Unsealed(Block { header: stored.header, messages }))?;
         }
         let prepared = db.get(Table::Prepared, &tables::index_key(sealed.index + 1));
         prepared
             .and_then(|it| tables::parse(&it))
             .into_iter()
-            .try_for_each(|it| send(Piece::Prepared(it)))
+            .try_for_each(|it| send(ExportPiece::Prepared(it)))
     }
 }
 
 /// What only this node knows: records and votes that wait, duties, evidence, a halt, addresses, and
 /// whom it watches.
 pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
-    (0..).zip(PRIVATE).flat_map(move |(position, table)| {
+    (0..).zip(NODE_LOCAL_TABLES).flat_map(move |(position, table)| {
         let from =
             if table == Table::OwnRecords { RowKind::Invitation.key(&[]) } else { Vec::new() };
         let rows =
             tables::entries(db, table, from).take_while(move |(key, _)| is_private(table, key));
-        rows.map(move |(key, value)| Item(Piece::Private(position, key, value)))
+        rows.map(move |(key, value)| Item(ExportPiece::Private(position, key, value)))
     })
 }
 

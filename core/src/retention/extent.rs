@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::item::{Item, Piece};
+use super::item::{ExportPiece, Item};
 use super::{calls, old_blocks};
 use crate::contract::pruned::{self, BackfillProgress, Floor, PruneProgress};
 use crate::contract::snapshot::{self, Snapshot};
@@ -11,28 +11,28 @@ use crate::types::clock::Height;
 use crate::types::key::PublicKey;
 
 /// The most topics that a [`GapFinder`] remembers. Any member can make up topics.
-const TOPICS_MAX: usize = 256;
+const TRACKED_TOPICS_MAX: usize = 256;
 
 /// How far pruning and fetching have come. Two views of a database with the same extent have the
 /// same sealed history, up to the last seal of the older view.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Extent {
+pub struct StoredHistoryExtent {
     floor: Floor,
-    swept: Option<PruneProgress>,
-    filled: Option<BackfillProgress>,
+    prune_progress: Option<PruneProgress>,
+    backfill_progress: Option<BackfillProgress>,
     lacks_records: bool,
-    calls_gone: Vec<(Vec<u8>, Height)>,
+    pruned_below_by_topic: Vec<(Vec<u8>, Height)>,
 }
 
-impl Extent {
+impl StoredHistoryExtent {
     /// The extent of a database as the reader shows it.
-    pub fn of(db: &dyn Reader) -> Extent {
-        Extent {
+    pub fn of(db: &dyn Reader) -> StoredHistoryExtent {
+        StoredHistoryExtent {
             floor: Floor::of(db),
-            swept: pruned::get(db, RowKind::PruneProgress, &[]),
-            filled: pruned::get(db, RowKind::BackfillProgress, &[]),
+            prune_progress: pruned::get(db, RowKind::PruneProgress, &[]),
+            backfill_progress: pruned::get(db, RowKind::BackfillProgress, &[]),
             lacks_records: pruned::missing_records(db).is_some(),
-            calls_gone: pruned::rows(db, RowKind::CallsPrunedBelow, &[]).collect(),
+            pruned_below_by_topic: pruned::rows(db, RowKind::CallsPrunedBelow, &[]).collect(),
         }
     }
 }
@@ -46,31 +46,31 @@ pub fn newest_snapshots(db: &dyn Reader) -> Vec<Snapshot> {
 #[derive(Debug, Default)]
 pub struct GapFinder {
     /// The highest record number seen from each writer.
-    numbers: BTreeMap<PublicKey, u64>,
+    last_record_numbers: BTreeMap<PublicKey, u64>,
     has_gaps: bool,
     /// The topics of which a member has said that it holds a snapshot. Only their calls can be
     /// pruned.
-    topics: BTreeSet<String>,
+    snapshotted_topics: BTreeSet<String>,
 }
 
 impl GapFinder {
     /// Notes the record numbers and snapshots in the next item of the history.
     pub fn add(&mut self, item: &Item) {
-        let Piece::Block(block) = &item.0 else { return };
+        let ExportPiece::Block(block) = &item.0 else { return };
         for (writer, (low, high)) in old_blocks::record_number_ranges(&block.messages) {
-            let last = self.numbers.insert(writer, high).unwrap_or(0);
+            let last = self.last_record_numbers.insert(writer, high).unwrap_or(0);
             self.has_gaps |= last.checked_add(1) != Some(low);
         }
         let said = calls::records(&block.messages).filter(|it| it.topic == snapshot::TOPIC);
         for snapshot in said.filter_map(|it| Snapshot::parse(&it.content)) {
-            if self.topics.len() < TOPICS_MAX {
-                self.topics.insert(snapshot.topic);
+            if self.snapshotted_topics.len() < TRACKED_TOPICS_MAX {
+                self.snapshotted_topics.insert(snapshot.topic);
             }
         }
     }
 
     /// The topics that may lack calls. It is empty if no writer's numbers have a gap.
     pub fn finish(self) -> BTreeSet<String> {
-        if self.has_gaps { self.topics } else { BTreeSet::new() }
+        if self.has_gaps { self.snapshotted_topics } else { BTreeSet::new() }
     }
 }

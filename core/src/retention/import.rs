@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
-use super::audit::Audit;
-use super::base::{self, PendingBase};
-use super::item::{Item, PRIVATE, Piece, Position, is_private};
+use super::audit::MissingRecordsAudit;
+use super::base::{self, PendingSyncBase};
+use super::item::{ExportPiece, Item, NODE_LOCAL_TABLES, Position, is_private};
 use super::old_blocks;
-use super::sweep::{self, Progress, PruneLimit};
+use super::sweep::{self, PruneLimit, PruneStepOutcome};
 use crate::blocks::chain::{Chain, HeaderVerdict};
 use crate::blocks::history;
 use crate::contract::event::Outbox;
@@ -42,9 +42,9 @@ use crate::types::point::Point;
 use crate::types::seal::{Seal, Step};
 
 /// The most runs of blocks that end without a seal or records. A refilling archive node has one.
-const LOOSE_ENDS_MAX: usize = 64;
+const UNPROVEN_BLOCK_RUNS_MAX: usize = 64;
 /// How many steps of pruning are written in one batch.
-const PRUNING_STEPS: usize = 16;
+const PRUNING_STEPS_PER_BATCH: usize = 16;
 
 /// Why an export is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,26 +65,26 @@ pub enum ImportError {
 pub struct Import {
     network: Rc<Network>,
     verifier: Verifier,
-    own: Option<(PublicKey, OwnRecords)>,
-    at: Position,
+    own_key_and_records: Option<(PublicKey, OwnRecords)>,
+    position: Position,
     /// The newest listed checkpoint, until a seal has vouched for it.
-    listed: Option<Checkpoint>,
+    unconfirmed_checkpoint: Option<Checkpoint>,
     /// The last imported block, and whether a seal has proven it or its Merkle path will.
-    last: (Point, bool),
+    last_block: (Point, bool),
     /// The index of the seal that is the anchor of the last imported block's round.
-    anchor: u64,
-    loose_ends: Vec<Height>,
+    anchor_seal_index: u64,
+    unproven_run_ends: Vec<Height>,
     /// The highest record number seen from each writer.
-    numbers: BTreeMap<PublicKey, u64>,
-    has_holes: bool,
-    floor: Floor,
-    head: Head,
+    last_record_numbers: BTreeMap<PublicKey, u64>,
+    has_record_gaps: bool,
+    history_floor: Floor,
+    head: HeadImportStage,
 }
 
 /// The progress of importing the head of an export: the newest seal's base, and what is above it.
-enum Head {
+enum HeadImportStage {
     Awaited,
-    Begun(Box<PendingBase>),
+    Begun(Box<PendingSyncBase>),
     Stored(Box<(Chain, Certificates)>),
 }
 
@@ -93,23 +93,23 @@ impl Import {
     pub fn new(network: Rc<Network>, own: Option<PublicKey>, db: &dyn Reader) -> Import {
         Import {
             verifier: Verifier::default(),
-            own: own.map(|key| (key, OwnRecords::open(db))),
-            at: Position::genesis(&network),
-            listed: network.checkpoints.last().map(|it| it.checkpoint),
-            last: (genesis(&network), true),
-            anchor: 0,
-            loose_ends: Vec::new(),
-            numbers: BTreeMap::new(),
-            has_holes: false,
-            floor: Floor::default(),
-            head: Head::Awaited,
+            own_key_and_records: own.map(|key| (key, OwnRecords::open(db))),
+            position: Position::genesis(&network),
+            unconfirmed_checkpoint: network.checkpoints.last().map(|it| it.checkpoint),
+            last_block: (genesis(&network), true),
+            anchor_seal_index: 0,
+            unproven_run_ends: Vec::new(),
+            last_record_numbers: BTreeMap::new(),
+            has_record_gaps: false,
+            history_floor: Floor::default(),
+            head: HeadImportStage::Awaited,
             network,
         }
     }
 
     /// The height of the last sealed block that was imported.
     pub fn height(&self) -> Height {
-        self.last.0.height
+        self.last_block.0.height
     }
 
     /// Checks the next items. The batch must be written before the next call.
@@ -125,81 +125,84 @@ impl Import {
         Ok(ctx.db.into_batch())
     }
 
-    fn add_piece(&mut self, ctx: &mut EventContext, piece: Piece) -> Result<(), ImportError> {
-        if !matches!(self.head, Head::Awaited) {
-            return self.add_head(ctx, piece);
+    fn add_piece(&mut self, ctx: &mut EventContext, piece: ExportPiece) -> Result<(), ImportError> {
+        if !matches!(self.head, HeadImportStage::Awaited) {
+            return self.add_head_piece(ctx, piece);
         }
         match piece {
-            Piece::Node(height, level, root) => {
+            ExportPiece::Node(height, level, root) => {
                 // At or below the last block, this node of the tree could overwrite a computed one.
-                if height <= self.last.0.height {
+                if height <= self.last_block.0.height {
                     return Err(ImportError::Block(height));
                 }
                 history::store_node(&mut ctx.db, height, level, &root);
                 Ok(())
             }
-            Piece::Block(block) => self.add_block(ctx, &block),
-            Piece::Seal(seal) => self.add_seal(&mut ctx.db, seal),
-            Piece::Link(link) => self.add_link(&mut ctx.db, &link),
-            Piece::Reading(round, figures, registry) => {
+            ExportPiece::Block(block) => self.add_block(ctx, &block),
+            ExportPiece::Seal(seal) => self.add_seal(&mut ctx.db, seal),
+            ExportPiece::Link(link) => self.add_link(&mut ctx.db, &link),
+            ExportPiece::Reading(round, figures, registry) => {
                 store_figures(&mut ctx.db, round, &figures, registry.as_deref());
                 Ok(())
             }
-            Piece::Base(_)
-            | Piece::State(_)
-            | Piece::Certified(_)
-            | Piece::Unsealed(_)
-            | Piece::Prepared(_)
-            | Piece::Private(..) => self.add_head(ctx, piece),
+            ExportPiece::Base(_)
+            | ExportPiece::State(_)
+            | ExportPiece::Certified(_)
+            | ExportPiece::Unsealed(_)
+            | ExportPiece::Prepared(_)
+            | ExportPiece::Private(..) => self.add_head_piece(ctx, piece),
         }
     }
 
     /// Prunes some of what was taken, so that a long history fits on a small machine. It keeps
     /// `keep_ms` before the round `newest`. `None` when there is no more to prune.
     pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
-        let limit = PruneLimit::new(db, &self.network, newest, self.anchor, keep_ms);
-        let mut db = Some(Overlay::new(db)).filter(|_| matches!(self.head, Head::Awaited))?;
-        (0..PRUNING_STEPS)
-            .all(|_| sweep::step(&mut db, &self.network, limit, &|_| None) == Progress::More);
+        let limit = PruneLimit::new(db, &self.network, newest, self.anchor_seal_index, keep_ms);
+        let mut db =
+            Some(Overlay::new(db)).filter(|_| matches!(self.head, HeadImportStage::Awaited))?;
+        (0..PRUNING_STEPS_PER_BATCH).all(|_| {
+            sweep::prune_step(&mut db, &self.network, limit, &|_| None) == PruneStepOutcome::More
+        });
         Some(db.into_batch()).filter(|batch| !batch.0.is_empty())
     }
 
     /// Ends the import and returns its newest seal. Fails if the export was incomplete.
     pub fn finish(self) -> Result<Checkpoint, ImportError> {
-        let is_empty = self.at.checkpoint.index == 0 && self.last.0.height == Height(0);
+        let is_empty = self.position.checkpoint.index == 0 && self.last_block.0.height == Height(0);
         match self.head {
-            Head::Stored(_) => Ok(self.at.checkpoint),
-            Head::Awaited if is_empty => Ok(self.at.checkpoint),
-            Head::Awaited | Head::Begun(_) => Err(ImportError::Head),
+            HeadImportStage::Stored(_) => Ok(self.position.checkpoint),
+            HeadImportStage::Awaited if is_empty => Ok(self.position.checkpoint),
+            HeadImportStage::Awaited | HeadImportStage::Begun(_) => Err(ImportError::Head),
         }
     }
 
     fn add_block(&mut self, ctx: &mut EventContext, block: &OldBlock) -> Result<(), ImportError> {
-        let (point, (last, is_proven)) = (block.header.point(), self.last);
+        let (point, (last, is_proven)) = (block.header.point(), self.last_block);
         let is_next = point.height == last.height.next();
         let is_linked = !is_next || block.header.header.previous == last.hash;
-        let is_new = point.height > last.height.max(self.at.checkpoint.height);
+        let is_new = point.height > last.height.max(self.position.checkpoint.height);
         let is_good =
             is_new && is_linked && old_blocks::body_matches(&block.header, &block.messages);
-        if !is_good || !old_blocks::store_names(&mut ctx.db, &self.network, block) {
+        if !is_good || !old_blocks::store_seal_and_registry(&mut ctx.db, &self.network, block) {
             return Err(ImportError::Block(point.height));
         }
         if !is_next {
-            self.floor.height = point.height;
-            self.loose_ends.extend((!is_proven).then_some(last.height));
-            if self.loose_ends.len() > LOOSE_ENDS_MAX {
+            self.history_floor.height = point.height;
+            self.unproven_run_ends.extend((!is_proven).then_some(last.height));
+            if self.unproven_run_ends.len() > UNPROVEN_BLOCK_RUNS_MAX {
                 return Err(ImportError::Block(last.height));
             }
         }
         let numbers = old_blocks::record_number_ranges(&block.messages);
-        self.last = (point, !numbers.is_empty());
+        self.last_block = (point, !numbers.is_empty());
         for (writer, (low, high)) in numbers {
-            self.has_holes |=
-                self.numbers.insert(writer, high).unwrap_or(0).checked_add(1) != Some(low);
+            self.has_record_gaps |=
+                self.last_record_numbers.insert(writer, high).unwrap_or(0).checked_add(1)
+                    != Some(low);
         }
         old_blocks::store(&mut ctx.db, &point, block);
-        self.anchor = block.anchor.index.min(block.header.header.seal.index);
-        if let Some((key, own_records)) = &mut self.own {
+        self.anchor_seal_index = block.anchor.index.min(block.header.header.seal.index);
+        if let Some((key, own_records)) = &mut self.own_key_and_records {
             own_records.scan_block(
                 ctx,
                 key,
@@ -213,22 +216,22 @@ impl Import {
 
     fn add_link(&mut self, db: &mut Overlay, link: &SignedSeal) -> Result<(), ImportError> {
         let (index, checkpoint) = (link.index(), link.certificate.checkpoint);
-        let trusted = self.at.trusted(index, &self.network);
+        let trusted = self.position.trusted_seal_for(index, &self.network);
         link.check(&trusted, &self.network, &self.verifier)
             .map_err(|_| ImportError::Seal(index))?;
-        self.check_certified(&checkpoint)?;
+        self.check_seal_consistency(&checkpoint)?;
         pruned::put(db, RowKind::Link, &index.to_be_bytes(), link);
-        self.at.advance_to_link(link);
-        self.floor.height = self.floor.height.max(checkpoint.height);
-        self.floor.seal = index + 1;
+        self.position.advance_to_link(link);
+        self.history_floor.height = self.history_floor.height.max(checkpoint.height);
+        self.history_floor.seal = index + 1;
         Ok(())
     }
 
     fn add_seal(&mut self, db: &mut Overlay, seal: Seal) -> Result<(), ImportError> {
-        let (checkpoint, before) = (seal.certificate.checkpoint, self.at.checkpoint);
+        let (checkpoint, before) = (seal.certificate.checkpoint, self.position.checkpoint);
         let listed = self.network.listed(checkpoint.index);
         let follows = checkpoint.index == before.index + 1 && before.may_precede(&checkpoint);
-        let voters = self.at.voters.as_ref().filter(|_| follows);
+        let voters = self.position.voters.as_ref().filter(|_| follows);
         let is_certified = match voters {
             // A listed checkpoint that replaces the voters has no certificate.
             _ if listed.is_some_and(|it| it.voters.is_some()) => checkpoint.index > before.index,
@@ -244,7 +247,7 @@ impl Import {
             None => {
                 let link =
                     pruned::get::<SignedSeal>(db, RowKind::Link, &checkpoint.index.to_be_bytes());
-                self.at.voters.is_none()
+                self.position.voters.is_none()
                     && checkpoint == before
                     && link.is_some_and(|it| it.certificate == seal.certificate)
             }
@@ -258,26 +261,28 @@ impl Import {
             return Err(ImportError::Seal(checkpoint.index));
         }
         if voters.is_none() {
-            self.floor.height = self.floor.height.max(checkpoint.height);
-            self.floor.seal = checkpoint.index + 1;
+            self.history_floor.height = self.history_floor.height.max(checkpoint.height);
+            self.history_floor.seal = checkpoint.index + 1;
         }
-        self.check_certified(&checkpoint)?;
-        self.at.advance_to_seal(&seal);
+        self.check_seal_consistency(&checkpoint)?;
+        self.position.advance_to_seal(&seal);
         base::store_seal(db, seal, Some(&before).filter(|it| it.index == 0));
         Ok(())
     }
 
     /// Compares a verified seal with the network file and with the last block.
-    fn check_certified(&mut self, seal: &Checkpoint) -> Result<(), ImportError> {
+    fn check_seal_consistency(&mut self, seal: &Checkpoint) -> Result<(), ImportError> {
         if self.network.listed(seal.index).is_some_and(|listed| listed.checkpoint != *seal) {
             return Err(ImportError::Listed(seal.index));
         }
-        if let Some(listed) = self.listed.take_if(|listed| listed.index <= seal.index) {
+        if let Some(listed) =
+            self.unconfirmed_checkpoint.take_if(|listed| listed.index <= seal.index)
+        {
             if !seal.vouches_for(&listed) {
                 return Err(ImportError::Listed(listed.index));
             }
         }
-        let (last, is_proven) = &mut self.last;
+        let (last, is_proven) = &mut self.last_block;
         if last.height > seal.height || last.height == seal.height && last.hash != seal.block {
             return Err(ImportError::Block(last.height));
         }
@@ -286,20 +291,22 @@ impl Import {
     }
 
     /// Checks what only the newest seal can prove, and writes the floor.
-    fn audit(
+    fn verify_against_last_seal(
         &self,
         db: &mut Overlay,
         seal: &Checkpoint,
         state: &SealedState,
     ) -> Result<(), ImportError> {
-        if self.last.0 != seal.point() {
+        if self.last_block.0 != seal.point() {
             return Err(ImportError::Block(seal.height));
         }
         let last_numbers = state.writers.iter().map(|it| (&it.public_key, &it.last));
-        let has_holes = self.has_holes || !last_numbers.eq(&self.numbers);
+        let has_holes = self.has_record_gaps || !last_numbers.eq(&self.last_record_numbers);
         let pruned_to = Floor::of(db);
-        let (height, first) =
-            (self.floor.height.max(pruned_to.height), self.floor.seal.max(pruned_to.seal));
+        let (height, first) = (
+            self.history_floor.height.max(pruned_to.height),
+            self.history_floor.seal.max(pruned_to.seal),
+        );
         if height == Height(0) {
             return (!has_holes).then_some(()).ok_or(ImportError::Records);
         }
@@ -312,7 +319,8 @@ impl Import {
         let mut from = Height(0);
         while let Some(point) = pruned::block_from(db, from) {
             let messages = tables::body(db, &point).unwrap_or_default();
-            if old_blocks::has_records(&messages) || self.loose_ends.contains(&point.height) {
+            if old_blocks::has_records(&messages) || self.unproven_run_ends.contains(&point.height)
+            {
                 let path = history::inclusion(db, point.height, seal.height.0);
                 if path.and_then(|path| path.root(point.hash.0)) != Some(seal.history) {
                     return Err(ImportError::Block(point.height));
@@ -320,38 +328,44 @@ impl Import {
             }
             from = point.height.next();
         }
-        let (mut audit, mut index) = (Audit::new(seal, state), RecordIndex::open(db));
+        let (mut audit, mut index) = (MissingRecordsAudit::new(seal, state), RecordIndex::open(db));
         let mut steps = std::iter::repeat_with(|| audit.step(db, &self.network, &mut index));
         let is_whole = !has_holes || steps.find_map(|verdict| verdict) == Some(true);
         is_whole.then_some(()).ok_or(ImportError::Records)
     }
 
-    fn add_head(&mut self, ctx: &mut EventContext, piece: Piece) -> Result<(), ImportError> {
-        match (std::mem::replace(&mut self.head, Head::Awaited), piece) {
-            (Head::Awaited, Piece::Base(base)) => {
-                let start = PendingBase::new(base, &self.at.checkpoint, &self.network)
-                    .filter(|it| *it.seal() == self.at.checkpoint);
-                self.head = Head::Begun(Box::new(start.ok_or(ImportError::Head)?));
+    fn add_head_piece(
+        &mut self,
+        ctx: &mut EventContext,
+        piece: ExportPiece,
+    ) -> Result<(), ImportError> {
+        match (std::mem::replace(&mut self.head, HeadImportStage::Awaited), piece) {
+            (HeadImportStage::Awaited, ExportPiece::Base(base)) => {
+                let start = PendingSyncBase::new(base, &self.position.checkpoint, &self.network)
+                    .filter(|it| *it.seal() == self.position.checkpoint);
+                self.head = HeadImportStage::Begun(Box::new(start.ok_or(ImportError::Head)?));
             }
-            (Head::Begun(mut start), Piece::State(bytes)) => {
+            (HeadImportStage::Begun(mut start), ExportPiece::State(bytes)) => {
                 start.add_state(&bytes).then_some(()).ok_or(ImportError::Head)?;
-                self.head = match start.missing_state() {
-                    Some(_) => Head::Begun(start),
+                self.head = match start.next_seal_lacking_state() {
+                    Some(_) => HeadImportStage::Begun(start),
                     None => self.store_base(ctx, &mut start)?,
                 };
             }
             // A network without a seal has no base, so the chain opens at genesis.
-            (Head::Awaited, piece)
-                if self.at.checkpoint.index == 0 && self.height() == Height(0) =>
+            (HeadImportStage::Awaited, piece)
+                if self.position.checkpoint.index == 0 && self.height() == Height(0) =>
             {
                 self.head = self.open_chain(ctx)?;
-                return self.add_head(ctx, piece);
+                return self.add_head_piece(ctx, piece);
             }
-            (Head::Stored(mut open), piece) => {
+            (HeadImportStage::Stored(mut open), piece) => {
                 self.add_above_seal(ctx, &mut open, piece).ok_or(ImportError::Head)?;
-                self.head = Head::Stored(open);
+                self.head = HeadImportStage::Stored(open);
             }
-            (Head::Awaited | Head::Begun(_), _) => return Err(ImportError::Head),
+            (HeadImportStage::Awaited | HeadImportStage::Begun(_), _) => {
+                return Err(ImportError::Head);
+            }
         }
         Ok(())
     }
@@ -359,25 +373,26 @@ impl Import {
     fn store_base(
         &self,
         ctx: &mut EventContext,
-        start: &mut PendingBase,
-    ) -> Result<Head, ImportError> {
+        start: &mut PendingSyncBase,
+    ) -> Result<HeadImportStage, ImportError> {
         let mut signatures = usize::MAX;
         let is_verified =
             start.verify(&mut signatures, &self.network, &self.verifier) == Some(true);
-        let state = start.state().filter(|_| is_verified && start.agrees_with(&ctx.db, u64::MAX));
+        let state =
+            start.state().filter(|_| is_verified && start.matches_stored_seals(&ctx.db, u64::MAX));
         let state = state.ok_or(ImportError::Head)?;
         start.store(&mut ctx.db);
-        self.audit(&mut ctx.db, start.seal(), state)?;
+        self.verify_against_last_seal(&mut ctx.db, start.seal(), state)?;
         self.open_chain(ctx)
     }
 
-    fn open_chain(&self, ctx: &EventContext) -> Result<Head, ImportError> {
+    fn open_chain(&self, ctx: &EventContext) -> Result<HeadImportStage, ImportError> {
         let (network, verifier) = (self.network.clone(), self.verifier.clone());
         let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(&network))));
         let certificates = Certificates::open(network.clone(), verifier.clone(), &ctx.db);
         let chain = Chain::open(network, plans, verifier, &ctx.db).map(|(chain, _)| chain);
         let open = chain.ok().zip(certificates.ok()).ok_or(ImportError::Head)?;
-        Ok(Head::Stored(Box::new(open)))
+        Ok(HeadImportStage::Stored(Box::new(open)))
     }
 
     /// Imports a piece above the newest adopted seal. `None` if it is provably wrong.
@@ -385,22 +400,24 @@ impl Import {
         &mut self,
         ctx: &mut EventContext,
         (chain, certificates): &mut (Chain, Certificates),
-        piece: Piece,
+        piece: ExportPiece,
     ) -> Option<()> {
         match piece {
-            Piece::Certified(seal) => {
+            ExportPiece::Certified(seal) => {
                 let checkpoint = seal.certificate.checkpoint;
                 (certificates.add(ctx, seal) == AddSealResult::Added).then_some(())?;
                 chain.certified(&checkpoint, &ctx.db);
             }
-            Piece::Unsealed(Block { header, messages }) => {
+            ExportPiece::Unsealed(Block { header, messages }) => {
                 let hash = header.hash();
                 let verdict = chain.add_header(ctx.now, Rc::new(header), true, &ctx.db);
                 (!matches!(verdict, HeaderVerdict::Refused(why) if why.is_provable()))
                     .then_some(())?;
                 chain.add_body(&hash, &messages, &mut ctx.db).ok()?;
             }
-            Piece::Prepared(quorum) if quorum.checkpoint.index == certificates.last().index + 1 => {
+            ExportPiece::Prepared(quorum)
+                if quorum.checkpoint.index == certificates.last().index + 1 =>
+            {
                 certificates
                     .electorate()
                     .check(&quorum, Step::Prepare, &self.network, &self.verifier)
@@ -408,25 +425,26 @@ impl Import {
                 ctx.db.put(Table::Prepared, tables::index_key(quorum.checkpoint.index), &quorum);
             }
             // A prepare quorum is of no use for any seal but the next.
-            Piece::Prepared(_) => {}
-            Piece::Private(position, key, value) => {
-                let table =
-                    PRIVATE.get(usize::from(position)).filter(|it| is_private(**it, &key))?;
+            ExportPiece::Prepared(_) => {}
+            ExportPiece::Private(position, key, value) => {
+                let table = NODE_LOCAL_TABLES
+                    .get(usize::from(position))
+                    .filter(|it| is_private(**it, &key))?;
                 ctx.db.put_bytes(*table, key, value);
             }
-            Piece::Node(..)
-            | Piece::Block(_)
-            | Piece::Seal(_)
-            | Piece::Link(_)
-            | Piece::Reading(..)
-            | Piece::Base(_)
-            | Piece::State(_) => {
+            ExportPiece::Node(..)
+            | ExportPiece::Block(_)
+            | ExportPiece::Seal(_)
+            | ExportPiece::Link(_)
+            | ExportPiece::Reading(..)
+            | ExportPiece::Base(_)
+            | ExportPiece::State(_) => {
                 return None;
             }
         }
         while chain.has_work() {
             let change = chain.advance(&mut ctx.db, &mut SignatureBudget::default());
-            let Some((key, own_records)) = &mut self.own else { continue };
+            let Some((key, own_records)) = &mut self.own_key_and_records else { continue };
             for block in &change.applied {
                 let at = pruned::header_at(&ctx.db, block.point.height)
                     .map_or(ctx.now.wall, |it| it.header.header.timestamp);

@@ -19,7 +19,7 @@ use crate::types::seal::{Quorum, Seal};
 pub const ITEM_BYTES_MAX: usize = STATE_BYTES_MAX + 16;
 
 /// The tables that hold what only this node knows.
-pub(super) const PRIVATE: [Table; 10] = [
+pub(super) const NODE_LOCAL_TABLES: [Table; 10] = [
     Table::Pool,
     Table::Duties,
     Table::Evidence,
@@ -34,11 +34,11 @@ pub(super) const PRIVATE: [Table; 10] = [
 
 /// One piece of an export. The *history* comes first, ascending; then the *head*.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Item(pub(super) Piece);
+pub struct Item(pub(super) ExportPiece);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "one at a time")]
-pub(super) enum Piece {
+pub(super) enum ExportPiece {
     /// A node of the tree over all blocks, where blocks are missing: its last block, its level, and
     /// its root.
     Node(Height, u8, Hash),
@@ -55,14 +55,14 @@ pub(super) enum Piece {
     Certified(Seal),
     Unsealed(Block),
     Prepared(Quorum),
-    /// A private row: the position of its table in [`PRIVATE`], its key, and its value.
+    /// A private row: the position of its table in [`NODE_LOCAL_TABLES`], its key, and its value.
     Private(u8, Vec<u8>, Vec<u8>),
 }
 
 impl Item {
     /// Whether the item holds data of the exporting node alone, which is not part of the chain.
     pub fn is_private(&self) -> bool {
-        matches!(self.0, Piece::Private(..))
+        matches!(self.0, ExportPiece::Private(..))
     }
 }
 
@@ -83,7 +83,7 @@ impl Position {
     }
 
     /// The seal against which to verify the link at `index`: this one, or a listed one in between.
-    pub(super) fn trusted(&self, index: u64, network: &Network) -> Trusted {
+    pub(super) fn trusted_seal_for(&self, index: u64, network: &Network) -> Trusted {
         let mut listed = network
             .checkpoints
             .iter()
@@ -91,7 +91,7 @@ impl Position {
             .filter(|it| (self.checkpoint.index..index).contains(&it.checkpoint.index));
         let brought = listed.find_map(|it| Some((it.checkpoint, it.voters.as_ref()?)));
         let (checkpoint, voters) = brought.unwrap_or((self.checkpoint, &self.signers));
-        Trusted::at(checkpoint, voters)
+        Trusted::from_checkpoint(checkpoint, voters)
     }
 
     pub(super) fn advance_to_link(&mut self, link: &SignedSeal) {
@@ -114,7 +114,8 @@ impl Position {
     }
 }
 
-/// Whether a row of one of the [`PRIVATE`] tables is private. The others follow from the blocks.
+/// Whether a row of one of the [`NODE_LOCAL_TABLES`] tables is private. The others follow from the
+/// blocks.
 pub(super) fn is_private(table: Table, key: &[u8]) -> bool {
     table != Table::OwnRecords || RowKind::Invitation.strip_prefix(key).is_some()
 }

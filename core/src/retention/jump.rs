@@ -17,7 +17,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
 use crate::contract::status::JumpState;
 use crate::contract::tables::Reader;
@@ -31,35 +31,35 @@ use crate::types::message::past::{PastAnswer, PastQuestion};
 use crate::types::message::{ByeReason, Message};
 use crate::types::network::Network;
 
-use download::Download;
+use download::BaseDownload;
 pub(crate) use landing::VerifiedJump;
-use search::{Failure, Search, SearchStep};
-use trigger::{Cause, Trigger};
+use search::{SealChainSearch, SearchFailure, SearchStep};
+use trigger::{JumpCause, JumpTrigger};
 
 /// Peers asked in one attempt: first those that we have dialled, then members.
-const ASKED_MAX: usize = 8;
+const PEERS_PER_ATTEMPT_MAX: usize = 8;
 /// Once one peer has proven a seal, the others get this many times `answer_ms` to finish.
-const GRACE_TIMEOUTS: u64 = 2;
+const SLOW_PEER_GRACE_TIMEOUTS: u64 = 2;
 /// Only a seal of this many last rounds can dispute the newest. Anybody can replay an older one.
-const RECENT_ROUNDS: u64 = 16;
+const DISPUTE_WINDOW_ROUNDS: u64 = 16;
 /// The pause between attempts, and the base of the exponential backoff for peers that fail.
 const BACKOFF_MS: u64 = 250;
-const DOUBLINGS_MAX: u32 = 9;
+const BACKOFF_DOUBLINGS_MAX: u32 = 9;
 /// The most peers whose failures are remembered.
 const BACKOFF_PEERS_MAX: usize = 256;
 /// The jump numbers its requests from here, so that they differ from those of sync.
-const FIRST_REQUEST: u32 = 1 << 31;
+const FIRST_REQUEST_ID: u32 = 1 << 31;
 
 /// Decides when this node skips to the newest seal instead of replaying blocks, and does so.
 pub(crate) struct Jump {
     network: Rc<Network>,
     verifier: Verifier,
-    answer_ms: u64,
-    trigger: Trigger,
-    attempt: Option<Attempt>,
+    answer_timeout_ms: u64,
+    trigger: JumpTrigger,
+    attempt: Option<JumpAttempt>,
     /// How often each key has failed, and until when it is left out.
     backoff: BTreeMap<PublicKey, (u32, Monotonic)>,
-    lottery: Lottery,
+    peer_picker: Lottery,
     request_count: u32,
     state: Option<JumpState>,
     /// Since when there has been a reason to jump.
@@ -68,14 +68,14 @@ pub(crate) struct Jump {
     due: Option<Monotonic>,
 }
 
-struct Attempt {
-    cause: Cause,
-    searches: BTreeMap<PeerId, Search>,
+struct JumpAttempt {
+    cause: JumpCause,
+    searches: BTreeMap<PeerId, SealChainSearch>,
     /// The number and the deadline of each peer's open request.
-    asked: BTreeMap<PeerId, (u32, Monotonic)>,
+    pending_requests: BTreeMap<PeerId, (u32, Monotonic)>,
     /// The deadline for the remaining searches, set when the first one succeeds.
     search_deadline: Option<Monotonic>,
-    download: Option<(PeerId, Download)>,
+    download: Option<(PeerId, BaseDownload)>,
 }
 
 impl Jump {
@@ -84,11 +84,11 @@ impl Jump {
         Jump {
             network,
             verifier,
-            answer_ms,
-            trigger: Trigger::default(),
+            answer_timeout_ms: answer_ms,
+            trigger: JumpTrigger::default(),
             attempt: None,
             backoff: BTreeMap::new(),
-            lottery: Lottery::new(answer_ms),
+            peer_picker: Lottery::new(answer_ms),
             request_count: 0,
             state: None,
             wanted_since: None,
@@ -117,8 +117,11 @@ impl Jump {
     /// a node whose own clock says that it is far behind waits at all.
     pub(crate) fn delays_seal_fetch_until(&self, now: Now, chain: &Chain) -> Option<Monotonic> {
         let (round, _) = self.network.clock.at(now.wall)?;
-        let is_far = round.0 >= Cause::FarBehind.least_index(chain.sealed().checkpoint.round.0);
-        let until = self.wanted_since.map(|since| since.plus(GRACE_TIMEOUTS * self.answer_ms));
+        let is_far = round.0
+            >= JumpCause::FarBehind.min_target_seal_index(chain.sealed().checkpoint.round.0);
+        let until = self
+            .wanted_since
+            .map(|since| since.plus(SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms));
         until.filter(|until| is_far && now.mono < *until)
     }
 
@@ -136,9 +139,11 @@ impl Jump {
         is_archive: bool,
     ) -> Option<VerifiedJump> {
         let now = ctx.now.mono;
-        let wanted = self.trigger.evaluate(now, chain, peers, is_archive, self.answer_ms);
+        let wanted = self.trigger.evaluate(now, chain, peers, is_archive, self.answer_timeout_ms);
         // A peer that keeps reconnecting must not delay the ordinary fetching of seals each time.
-        let is_recent = |since: &Monotonic| now.since(*since) < 8 * GRACE_TIMEOUTS * self.answer_ms;
+        let is_recent = |since: &Monotonic| {
+            now.since(*since) < 8 * SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms
+        };
         self.wanted_since = self.wanted_since.filter(is_recent).or(wanted.map(|_| now));
         let Some((cause, at)) = wanted else {
             self.stop();
@@ -146,23 +151,23 @@ impl Jump {
         };
         self.due = Some(at.max(self.next_attempt));
         if self.attempt.is_none() && self.due.is_some_and(|at| at <= now) {
-            self.begin(ctx, cause, chain, peers);
+            self.begin_attempt(ctx, cause, chain, peers);
         }
         let mut attempt = self.attempt.take()?;
         self.due = None;
         let late = attempt
-            .asked
+            .pending_requests
             .iter()
             .filter(|(id, (_, until))| *until <= now || peers.get(**id).is_none());
         for peer in late.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.fail(&mut attempt, peers, peer, now, DOUBLINGS_MAX - 1);
+            self.drop_failed_peer(&mut attempt, peers, peer, now, BACKOFF_DOUBLINGS_MAX - 1);
         }
         if attempt.download.is_none() && self.advance_searches(ctx, &mut attempt, peers) {
             self.choose_seal(ctx, &mut attempt, chain, peers);
         }
         let landing = self.advance_download(ctx, &mut attempt, peers);
         if landing.is_none() && (attempt.download.is_some() || !attempt.searches.is_empty()) {
-            let deadlines = attempt.asked.values().map(|(_, until)| *until);
+            let deadlines = attempt.pending_requests.values().map(|(_, until)| *until);
             self.due = deadlines.chain(attempt.search_deadline).chain(self.due).min();
             self.attempt = Some(attempt);
         } else {
@@ -181,10 +186,11 @@ impl Jump {
         message: &Message,
         peers: &mut Peers,
     ) -> bool {
-        let is_asked =
-            |it: &mut Attempt| it.asked.get(&from).is_some_and(|(number, _)| *number == request);
+        let is_asked = |it: &mut JumpAttempt| {
+            it.pending_requests.get(&from).is_some_and(|(number, _)| *number == request)
+        };
         let Some(mut attempt) = self.attempt.take_if(is_asked) else { return false };
-        attempt.asked.remove(&from);
+        attempt.pending_requests.remove(&from);
         let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
         let is_good = match (&mut attempt.download, attempt.searches.get_mut(&from)) {
             (Some((_, download)), _) => match (past, message) {
@@ -208,32 +214,38 @@ impl Jump {
             },
         };
         if !is_good {
-            self.fail(&mut attempt, peers, from, now, 1);
+            self.drop_failed_peer(&mut attempt, peers, from, now, 1);
         }
         self.attempt = Some(attempt);
         true
     }
 
-    fn begin(&mut self, ctx: &EventContext, cause: Cause, chain: &Chain, peers: &Peers) {
-        let (now, adopted) = (ctx.now.mono, chain.adopted().index);
+    fn begin_attempt(
+        &mut self,
+        ctx: &EventContext,
+        cause: JumpCause,
+        chain: &Chain,
+        peers: &Peers,
+    ) {
+        let (now, adopted) = (ctx.now.mono, chain.newest_adopted_seal().index);
         let is_of_use = |peer: &&Peer| {
             let is_backed_off = peer
                 .key
                 .and_then(|key| self.backoff.get(&key))
                 .is_some_and(|(_, until)| *until > now);
             !is_backed_off
-                && peer.floor.is_some()
+                && peer.has_blocks_from.is_some()
                 && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
         };
         let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
         asked.sort_by_key(|peer| (!peer.dialled, !peer.masternode));
         let root = trusted_root(&ctx.db, chain);
-        let search = |peer: &&Peer| (peer.id, Search::new(root.clone(), &self.network));
-        let searches = asked.iter().take(ASKED_MAX).map(search).collect();
-        self.attempt = Some(Attempt {
+        let search = |peer: &&Peer| (peer.id, SealChainSearch::new(root.clone(), &self.network));
+        let searches = asked.iter().take(PEERS_PER_ATTEMPT_MAX).map(search).collect();
+        self.attempt = Some(JumpAttempt {
             cause,
             searches,
-            asked: BTreeMap::new(),
+            pending_requests: BTreeMap::new(),
             search_deadline: None,
             download: None,
         });
@@ -243,18 +255,22 @@ impl Jump {
     fn advance_searches(
         &mut self,
         ctx: &mut EventContext,
-        attempt: &mut Attempt,
+        attempt: &mut JumpAttempt,
         peers: &mut Peers,
     ) -> bool {
         let now = ctx.now.mono;
-        let idle: Vec<PeerId> =
-            attempt.searches.keys().copied().filter(|id| !attempt.asked.contains_key(id)).collect();
+        let idle: Vec<PeerId> = attempt
+            .searches
+            .keys()
+            .copied()
+            .filter(|id| !attempt.pending_requests.contains_key(id))
+            .collect();
         for peer in idle {
             let Some(search) = attempt.searches.get_mut(&peer) else { continue };
             match search.advance(ctx, &self.network, &self.verifier) {
                 Ok(SearchStep::Link(from)) => {
                     let question = PastQuestion::Link { from };
-                    self.ask(ctx, attempt, peer, |request| {
+                    self.send_request(ctx, attempt, peer, |request| {
                         Some(Message::WantPast { request, question })
                     });
                 }
@@ -262,11 +278,11 @@ impl Jump {
                 Ok(SearchStep::Done) => {
                     attempt
                         .search_deadline
-                        .get_or_insert(now.plus(GRACE_TIMEOUTS * self.answer_ms));
+                        .get_or_insert(now.plus(SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms));
                 }
                 Err(failure) => {
-                    self.fail(attempt, peers, peer, now, 1);
-                    if failure == Failure::Invalid {
+                    self.drop_failed_peer(attempt, peers, peer, now, 1);
+                    if failure == SearchFailure::Invalid {
                         peers.ban(ctx, peer, ByeReason::Invalid);
                     }
                 }
@@ -276,13 +292,17 @@ impl Jump {
         // Strangers can come in any number, so nobody waits for them.
         let counts =
             |id: &PeerId| peers.get(*id).is_some_and(|peer| peer.dialled || peer.masternode);
-        let open =
-            attempt.searches.iter().filter(|(id, search)| search.newest().is_none() && counts(id));
+        let open = attempt
+            .searches
+            .iter()
+            .filter(|(id, search)| search.peer_newest_seal().is_none() && counts(id));
         let open: Vec<PeerId> = open.map(|(id, _)| *id).collect();
         if now < until && !open.is_empty() {
             return false;
         }
-        open.into_iter().for_each(|peer| self.fail(attempt, peers, peer, now, DOUBLINGS_MAX - 1));
+        open.into_iter().for_each(|peer| {
+            self.drop_failed_peer(attempt, peers, peer, now, BACKOFF_DOUBLINGS_MAX - 1)
+        });
         true
     }
 
@@ -290,14 +310,17 @@ impl Jump {
     fn choose_seal(
         &mut self,
         ctx: &mut EventContext,
-        attempt: &mut Attempt,
+        attempt: &mut JumpAttempt,
         chain: &Chain,
         peers: &mut Peers,
     ) {
         let (now, searches) = (ctx.now.mono, std::mem::take(&mut attempt.searches));
-        (attempt.asked, attempt.search_deadline) = (BTreeMap::new(), None);
-        let proven =
-            || searches.iter().filter_map(|(id, search)| Some((*id, search.newest()?, search)));
+        (attempt.pending_requests, attempt.search_deadline) = (BTreeMap::new(), None);
+        let proven = || {
+            searches
+                .iter()
+                .filter_map(|(id, search)| Some((*id, search.peer_newest_seal()?, search)))
+        };
         let Some((_, _, best)) = proven().max_by_key(|(_, it, _)| it.checkpoint.round) else {
             return;
         };
@@ -306,14 +329,14 @@ impl Jump {
             return;
         };
         let seal = goal.certificate.checkpoint;
-        if seal.index < attempt.cause.least_index(chain.adopted().index) {
-            self.next_attempt = now.plus(self.answer_ms);
+        if seal.index < attempt.cause.min_target_seal_index(chain.newest_adopted_seal().index) {
+            self.next_attempt = now.plus(self.answer_timeout_ms);
             return;
         }
         let present =
             self.network.clock.at(ctx.now.wall).map(|(round, _)| round).unwrap_or_default();
         // The newest true seal of a quiet network can be a beat old.
-        let recent = RECENT_ROUNDS + Beats::rarest(&self.network).rounds() - 1;
+        let recent = DISPUTE_WINDOW_ROUNDS + Beats::rarest(&self.network).rounds() - 1;
         let is_against = |other: &Trusted| {
             let is_recent =
                 other.checkpoint.round.0.saturating_add(recent) >= seal.round.min(present).0;
@@ -323,7 +346,7 @@ impl Jump {
             if self.state.replace(JumpState::Disputed) != Some(JumpState::Disputed) {
                 ctx.out.note(Note::JumpDisputed { seal: seal.seal() });
             }
-            self.next_attempt = now.plus(self.answer_ms);
+            self.next_attempt = now.plus(self.answer_timeout_ms);
             return;
         }
         let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
@@ -331,8 +354,8 @@ impl Jump {
         weights.sort_unstable();
         let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
         let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();
-        let source = self.lottery.draw(now, &holders, peers);
-        attempt.download = source.map(|peer| (peer, Download::new(links.to_vec(), weight)));
+        let source = self.peer_picker.draw(now, &holders, peers);
+        attempt.download = source.map(|peer| (peer, BaseDownload::new(links.to_vec(), weight)));
         self.state = Some(JumpState::Asking);
     }
 
@@ -340,19 +363,20 @@ impl Jump {
     fn advance_download(
         &mut self,
         ctx: &mut EventContext,
-        attempt: &mut Attempt,
+        attempt: &mut JumpAttempt,
         peers: &mut Peers,
     ) -> Option<VerifiedJump> {
-        let (peer, mut download) = attempt.download.take_if(|_| attempt.asked.is_empty())?;
-        if !self.ask(ctx, attempt, peer, |request| download.next_request(request)) {
-            let most = ctx.budget.left_for(Consumer::Certificates);
+        let (peer, mut download) =
+            attempt.download.take_if(|_| attempt.pending_requests.is_empty())?;
+        if !self.send_request(ctx, attempt, peer, |request| download.next_request(request)) {
+            let most = ctx.budget.left_for(SignatureConsumer::Certificates);
             let mut left = most;
             let verified =
                 download.start.as_mut()?.verify(&mut left, &self.network, &self.verifier);
             ctx.budget.spend(most - left);
             match verified {
                 Some(true) => {
-                    return Some(VerifiedJump { links: download.links, start: download.start? });
+                    return Some(VerifiedJump { links: download.links, base: download.start? });
                 }
                 Some(false) => self.due = Some(ctx.now.mono),
                 None => {
@@ -366,33 +390,34 @@ impl Jump {
     }
 
     /// Sends the request that `question` builds from a request number. False if it builds none.
-    fn ask(
+    fn send_request(
         &mut self,
         ctx: &mut EventContext,
-        attempt: &mut Attempt,
+        attempt: &mut JumpAttempt,
         peer: PeerId,
         question: impl FnOnce(u32) -> Option<Message>,
     ) -> bool {
-        self.request_count = (self.request_count + 1) % (FIRST_REQUEST / 2);
-        let Some(question) = question(FIRST_REQUEST + self.request_count) else { return false };
+        self.request_count = (self.request_count + 1) % (FIRST_REQUEST_ID / 2);
+        let Some(question) = question(FIRST_REQUEST_ID + self.request_count) else { return false };
         ctx.out.send(peer, question);
-        attempt
-            .asked
-            .insert(peer, (FIRST_REQUEST + self.request_count, ctx.now.mono.plus(self.answer_ms)));
+        attempt.pending_requests.insert(
+            peer,
+            (FIRST_REQUEST_ID + self.request_count, ctx.now.mono.plus(self.answer_timeout_ms)),
+        );
         self.state.get_or_insert(JumpState::Asking);
         true
     }
 
     /// Drops a peer from this attempt, and doubles its backoff `doublings` times.
-    fn fail(
+    fn drop_failed_peer(
         &mut self,
-        attempt: &mut Attempt,
+        attempt: &mut JumpAttempt,
         peers: &mut Peers,
         peer: PeerId,
         now: Monotonic,
         doublings: u32,
     ) {
-        attempt.asked.remove(&peer);
+        attempt.pending_requests.remove(&peer);
         attempt.searches.remove(&peer);
         attempt.download.take_if(|(source, _)| *source == peer);
         peers.failed(peer);
@@ -401,7 +426,7 @@ impl Jump {
             self.backoff.pop_first();
         }
         let (failures, until) = self.backoff.entry(key).or_default();
-        *failures = (*failures + doublings).min(DOUBLINGS_MAX);
+        *failures = (*failures + doublings).min(BACKOFF_DOUBLINGS_MAX);
         *until = now.plus(BACKOFF_MS << *failures);
     }
 }
@@ -415,5 +440,5 @@ fn trusted_root(db: &dyn Reader, chain: &Chain) -> Trusted {
     }
     // Proofs go on from a seal with those who could sign it, so the links must connect to these.
     let signers = links::signed_seal(db, network, sealed.seal.index).map(|it| it.voters);
-    Trusted::at(sealed.checkpoint, signers.as_ref().unwrap_or(&sealed.state.voters))
+    Trusted::from_checkpoint(sealed.checkpoint, signers.as_ref().unwrap_or(&sealed.state.voters))
 }

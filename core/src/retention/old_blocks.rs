@@ -21,7 +21,7 @@ use crate::types::tx::Tx;
 /// Reads blocks one after another, and sends no seal or registry twice in a row.
 #[derive(Default)]
 pub(crate) struct BlockReader {
-    named: Option<Checkpoint>,
+    last_attached_seal: Option<Checkpoint>,
 }
 
 impl BlockReader {
@@ -33,16 +33,18 @@ impl BlockReader {
     }
 
     /// Adds what a proof needs to show the names of the block's writers.
-    pub(crate) fn add_names(
+    pub(crate) fn attach_seal_and_registry(
         &mut self,
         db: &dyn Reader,
         network: &Network,
         block: &mut OldBlock,
     ) -> Option<()> {
         let seal = block.header.header.seal;
-        if needs_names(network, block) && self.named.is_none_or(|it| it.index != seal.index) {
-            let (checkpoint, registry) = pruned::registry_after(db, network, seal.index)?;
-            let before = self.named.replace(checkpoint);
+        if needs_writer_registry(network, block)
+            && self.last_attached_seal.is_none_or(|it| it.index != seal.index)
+        {
+            let (checkpoint, registry) = pruned::seal_and_registry(db, network, seal.index)?;
+            let before = self.last_attached_seal.replace(checkpoint);
             block.named = Some(checkpoint);
             block.registry =
                 before.is_none_or(|it| it.registry != checkpoint.registry).then_some(registry);
@@ -75,8 +77,12 @@ pub(crate) fn body_matches(header: &SignedHeader, messages: &[Tx]) -> bool {
 
 /// Stores the seal and the registry that come with a proven block. False if they are not the ones
 /// that it names, or are missing.
-pub(crate) fn store_names(db: &mut Overlay, network: &Network, block: &OldBlock) -> bool {
-    if !needs_names(network, block) {
+pub(crate) fn store_seal_and_registry(
+    db: &mut Overlay,
+    network: &Network,
+    block: &OldBlock,
+) -> bool {
+    if !needs_writer_registry(network, block) {
         return true;
     }
     let seal = block.header.header.seal;
@@ -88,7 +94,8 @@ pub(crate) fn store_names(db: &mut Overlay, network: &Network, block: &OldBlock)
             pruned::store_registry(db, &named.registry, registry);
         }
     }
-    pruned::registry_after(db, network, seal.index).is_some_and(|(named, _)| named.seal() == seal)
+    pruned::seal_and_registry(db, network, seal.index)
+        .is_some_and(|(named, _)| named.seal() == seal)
 }
 
 /// Stores a proven block as one of the best chain, unless it is there.
@@ -111,7 +118,7 @@ pub(crate) fn store(db: &mut Overlay, point: &Point, block: &OldBlock) {
     history::add(db, point.height);
 }
 
-fn needs_names(network: &Network, block: &OldBlock) -> bool {
+fn needs_writer_registry(network: &Network, block: &OldBlock) -> bool {
     network.source == Source::Members
         && block.header.header.seal.index > 0
         && has_records(&block.messages)

@@ -8,7 +8,7 @@ use crate::types::clock::DAY_MS;
 /// How long blocks are kept once `Keep::Auto` starts to prune.
 pub const DEFAULT_KEEP_MS: u64 = 30 * DAY_MS;
 /// How many passes of pruning run within one `keep` period, if that is more than one a day.
-const PASSES_PER_KEEP: u64 = 8;
+const PRUNES_PER_RETENTION_PERIOD: u64 = 8;
 
 /// How long the node's owner wants blocks to be kept.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +55,7 @@ impl Retention {
 
     /// The time between two passes of pruning, if there are any.
     pub fn pass_ms(&self, round_ms: u64) -> Option<u64> {
-        self.keep_ms().map(|keep_ms| (keep_ms / PASSES_PER_KEEP).min(DAY_MS).max(round_ms))
+        self.keep_ms()
+            .map(|keep_ms| (keep_ms / PRUNES_PER_RETENTION_PERIOD).min(DAY_MS).max(round_ms))
     }
 }

@@ -1,23 +1,23 @@
 //! When a node prunes: once a day, in small steps, and not what a member with an older program
 //! still needs.
 
-use super::calls::CallSweep;
+use super::calls::SnapshottedBlockPruner;
 use super::policy::{Retention, Room};
-use super::sweep::{self, Progress, PruneLimit};
+use super::sweep::{self, PruneLimit, PruneStepOutcome};
 use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::{self, Floor};
-use crate::membership::versions::{self, Versions};
+use crate::membership::versions::{self, MemberVersions};
 use crate::p2p::peers::Peers;
 use crate::records::index::RecordIndex;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 use crate::types::tx::Tx;
-use crate::types::version::FIRST_THAT_JUMPS;
+use crate::types::version::FIRST_WITH_CHECKPOINT_SYNC;
 
 /// The pause between two steps. It leaves most of the time to other work.
-const PAUSE_MS: u64 = 50;
+const PAUSE_BETWEEN_STEPS_MS: u64 = 50;
 
 /// Schedules the passes of pruning, and runs each in small steps.
 #[derive(Default)]
@@ -25,30 +25,30 @@ pub(crate) struct Pruner {
     retention: Retention,
     is_paused: bool,
     /// The pass that is under way, and the floor before it.
-    pass: Option<(PruneLimit, Floor)>,
+    current_pass: Option<(PruneLimit, Floor)>,
     /// The last phase of the current pass, which deletes calls that snapshots cover.
-    calls: Option<CallSweep>,
+    snapshotted_blocks: Option<SnapshottedBlockPruner>,
     next_step_at: Monotonic,
-    waits_for: Option<PublicKey>,
+    blocking_member: Option<PublicKey>,
 }
 
 impl Pruner {
     /// Takes the setting, and how much room is left. While `is_paused`, nothing is deleted.
     pub(crate) fn set_retention(&mut self, retention: Retention, is_paused: bool) {
         if retention != self.retention {
-            (self.next_step_at, self.waits_for) = (Monotonic(0), None);
+            (self.next_step_at, self.blocking_member) = (Monotonic(0), None);
         }
         // A pass goes on when it has made room. Otherwise the database would stay at the threshold,
         // and prune all day.
         if retention.keep != self.retention.keep || retention.room > self.retention.room {
-            self.pass = None;
+            self.current_pass = None;
         }
         (self.retention, self.is_paused) = (retention, is_paused);
     }
 
     /// Abandons the current pass and schedules a new one, because a jump has replaced the chain.
     pub(crate) fn restart(&mut self) {
-        (self.pass, self.next_step_at) = (None, Monotonic(0));
+        (self.current_pass, self.next_step_at) = (None, Monotonic(0));
     }
 
     pub(crate) fn retention(&self) -> Retention {
@@ -56,17 +56,17 @@ impl Pruner {
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        self.pass.is_some()
+        self.current_pass.is_some()
     }
 
     /// The member because of whom the last pass has ended early.
-    pub(crate) fn waits_for(&self) -> Option<PublicKey> {
-        self.waits_for
+    pub(crate) fn blocking_member(&self) -> Option<PublicKey> {
+        self.blocking_member
     }
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        let has_work = self.pass.is_some() || self.retention.keep_ms().is_some();
+        let has_work = self.current_pass.is_some() || self.retention.keep_ms().is_some();
         (has_work && !self.is_paused).then_some(self.next_step_at)
     }
 
@@ -76,7 +76,7 @@ impl Pruner {
         ctx: &mut EventContext,
         chain: &Chain,
         peers: &Peers,
-        versions: &Versions,
+        versions: &MemberVersions,
         index: &mut RecordIndex,
     ) -> bool {
         let (now, network) = (ctx.now.mono, chain.network());
@@ -84,43 +84,50 @@ impl Pruner {
             return false;
         }
         let (sealed, keep_ms) = (chain.sealed(), self.retention.keep_ms().unwrap_or(u64::MAX));
-        let (limit, before) = *self.pass.get_or_insert_with(|| {
-            self.calls = None;
+        let (limit, before) = *self.current_pass.get_or_insert_with(|| {
+            self.snapshotted_blocks = None;
             let (newest, anchor) = (sealed.checkpoint.round, chain.oldest_state_index(&ctx.db));
             (PruneLimit::new(&ctx.db, network, newest, anchor, keep_ms), Floor::of(&ctx.db))
         });
         let must_prune = self.retention.room >= Room::Short;
         let connected = peers
             .ready()
-            .find(|peer| peer.masternode && peer.floor.is_none() && peer.tip.is_some());
+            .find(|peer| peer.masternode && peer.has_blocks_from.is_none() && peer.tip.is_some());
         let needed_by = |messages: &[Tx]| {
             let mut old = versions::heartbeat_versions(messages)
-                .filter(|it| it.1 < FIRST_THAT_JUMPS)
+                .filter(|it| it.1 < FIRST_WITH_CHECKPOINT_SYNC)
                 .map(|it| it.0);
             let is_member =
                 |key: &PublicKey| sealed.state.member(&network.address_of(key)).is_some();
-            let heard =
-                old.find(|key| versions.since(key, FIRST_THAT_JUMPS).is_none() && is_member(key));
+            let heard = old.find(|key| {
+                versions.runs_version_since(key, FIRST_WITH_CHECKPOINT_SYNC).is_none()
+                    && is_member(key)
+            });
             connected.and_then(|peer| peer.key).or(heard).filter(|_| !must_prune)
         };
-        let mut progress = match &mut self.calls {
+        let mut progress = match &mut self.snapshotted_blocks {
             Some(calls) => calls.step(&mut ctx.db, index),
-            None => sweep::step(&mut ctx.db, network, limit, &needed_by),
+            None => sweep::prune_step(&mut ctx.db, network, limit, &needed_by),
         };
         let is_whole = pruned::missing_records(&ctx.db).is_none();
-        if progress == Progress::Done && self.calls.is_none() && is_whole {
-            progress = self.calls.insert(CallSweep::new(&ctx.db, limit)).step(&mut ctx.db, index);
+        if progress == PruneStepOutcome::Done && self.snapshotted_blocks.is_none() && is_whole {
+            progress = self
+                .snapshotted_blocks
+                .insert(SnapshottedBlockPruner::new(&ctx.db, limit))
+                .step(&mut ctx.db, index);
         }
         let round_ms = network.clock.round_ms();
-        (self.waits_for, self.next_step_at) = match progress {
-            Progress::More => (None, now.plus(PAUSE_MS)),
-            Progress::NeededBy(member) => (Some(member), now.plus(2 * round_ms)),
-            Progress::Done => (None, now.plus(self.retention.pass_ms(round_ms).unwrap_or(0))),
+        (self.blocking_member, self.next_step_at) = match progress {
+            PruneStepOutcome::More => (None, now.plus(PAUSE_BETWEEN_STEPS_MS)),
+            PruneStepOutcome::NeededBy(member) => (Some(member), now.plus(2 * round_ms)),
+            PruneStepOutcome::Done => {
+                (None, now.plus(self.retention.pass_ms(round_ms).unwrap_or(0)))
+            }
         };
-        if progress == Progress::More {
+        if progress == PruneStepOutcome::More {
             return false;
         }
-        self.pass = None;
+        self.current_pass = None;
         let floor = Floor::of(&ctx.db).height;
         if floor != before.height {
             ctx.out.note(Note::Pruned { below: floor });

@@ -12,13 +12,13 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Height;
 use crate::types::codec;
 use crate::types::message::BODIES_BYTES_MAX;
-use crate::types::message::past::{OLD_BLOCKS_MAX, OldBlock, PastAnswer, PastQuestion};
+use crate::types::message::past::{OLD_BLOCKS_PER_ANSWER_MAX, OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
 
 /// A page ends once it has this many bytes. Its last block and registry may add twice as many.
 const PAGE_BYTES: usize = 256 * 1024;
 /// The most blocks with records in a page. Each needs a path, which the peer's budget pays for.
-const PATHS_MAX: usize = 32;
+const MERKLE_PATHS_PER_PAGE_MAX: usize = 32;
 
 /// The data from which requests for links, bases and old blocks are answered.
 pub(crate) struct HistoryServer<'a> {
@@ -35,12 +35,12 @@ impl HistoryServer<'_> {
         let HistoryServer { db, network, sealed, .. } = *self;
         let answer = match *question {
             PastQuestion::Link { from } => {
-                let link = links::first_from(db, network, from.min(sealed.index))?;
+                let link = links::first_signed_seal_from(db, network, from.min(sealed.index))?;
                 let weight =
                     tables::header(db, &link.certificate.checkpoint.point()).map(|it| it.weight);
                 PastAnswer::Link { certificate: link.certificate, voters: link.voters, weight }
             }
-            PastQuestion::Base => PastAnswer::Base(base::read(db, network, sealed)?),
+            PastQuestion::Base => PastAnswer::Base(base::read_base(db, network, sealed)?),
             PastQuestion::Blocks { from, until, size, all } => {
                 let is_here = match all {
                     true => !Floor::of(db).is_above(from),
@@ -62,7 +62,7 @@ impl HistoryServer<'_> {
     ) -> Option<PastAnswer> {
         let (db, mut reader) = (self.db, BlockReader::default());
         let (mut blocks, mut bytes): (Vec<OldBlock>, usize) = (Vec::new(), 0);
-        for _ in 0..OLD_BLOCKS_MAX {
+        for _ in 0..OLD_BLOCKS_PER_ANSWER_MAX {
             let from = if all { next } else { self.index.at_or_above(db, next) };
             let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) else {
                 next = until.next();
@@ -71,13 +71,13 @@ impl HistoryServer<'_> {
             let mut block = reader.read(db, &point)?;
             let is_wanted = all || has_records(&block.messages);
             if is_wanted && !all {
-                reader.add_names(db, self.network, &mut block)?;
+                reader.attach_seal_and_registry(db, self.network, &mut block)?;
                 block.path = Some(history::inclusion(db, point.height, size)?.path);
             }
             bytes += codec::encode(&block).len();
             blocks.extend(is_wanted.then_some(block));
             next = point.height.next();
-            if bytes >= PAGE_BYTES || !all && blocks.len() == PATHS_MAX {
+            if bytes >= PAGE_BYTES || !all && blocks.len() == MERKLE_PATHS_PER_PAGE_MAX {
                 break;
             }
         }

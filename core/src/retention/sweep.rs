@@ -20,15 +20,15 @@ use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// The most rows that one step of pruning writes or deletes.
-pub(super) const STEP_ROWS: usize = 256;
-pub(super) const STEP_MESSAGES: usize = 2_000;
+pub(super) const ROWS_PER_STEP_MAX: usize = 256;
+pub(super) const MESSAGES_PER_STEP_MAX: usize = 2_000;
 /// The most rows that pruning one block or seal changes: up to two on each level of the tree.
-pub(super) const ITEM_ROWS: usize = 72;
+pub(super) const ROWS_PER_PRUNED_ITEM_MAX: usize = 72;
 /// The blocks of this many round seals stay, however old they are. A start reads the last rounds
 /// that have blocks.
-const KEPT_SEALS: u64 = 8;
+const RECENT_SEALS_KEPT: u64 = 8;
 /// A link is kept when 1/N of the voters' weight has changed, so that links share enough voters.
-const LINK_CHANGE_DIVISOR: u64 = 10;
+const VOTER_TURNOVER_DIVISOR: u64 = 10;
 
 /// Where pruning stops: it deletes only blocks that are both before `round` and below `height`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,11 +38,11 @@ pub(crate) struct PruneLimit {
 }
 
 /// Names a member that still needs the block with these messages, if there is one.
-type NeededBy<'a> = &'a dyn Fn(&[Tx]) -> Option<PublicKey>;
+type FindMemberNeedingBlock<'a> = &'a dyn Fn(&[Tx]) -> Option<PublicKey>;
 
 /// Why a step has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum PruneStepOutcome {
     More,
     Done,
     /// The next block is still needed by this member.
@@ -63,7 +63,7 @@ impl PruneLimit {
     ) -> PruneLimit {
         let round = Round(newest.0.saturating_sub(keep_ms.div_ceil(network.clock.round_ms())));
         let before = |index: u64, _| tables::round_seal_up_to(db, index.saturating_sub(1));
-        let kept = tables::seal(db, (0..KEPT_SEALS).fold(anchor, before));
+        let kept = tables::seal(db, (0..RECENT_SEALS_KEPT).fold(anchor, before));
         PruneLimit {
             round,
             height: kept.map_or_else(|| Floor::of(db).height, |it| it.checkpoint().height),
@@ -72,16 +72,16 @@ impl PruneLimit {
 }
 
 /// Prunes the next blocks and seals, within the budget of one step.
-pub(crate) fn step(
+pub(crate) fn prune_step(
     db: &mut Overlay,
     network: &Network,
     limit: PruneLimit,
-    needed_by: NeededBy,
-) -> Progress {
+    needed_by: FindMemberNeedingBlock,
+) -> PruneStepOutcome {
     let before = (pruned::get(db, RowKind::PruneProgress, &[]).unwrap_or_default(), Floor::of(db));
-    let mut sweep = Sweep { db, network, swept: before.0, floor: before.1 };
+    let mut sweep = PruneStep { db, network, progress: before.0, floor: before.1 };
     let progress = sweep.run(limit, needed_by);
-    let Sweep { swept, floor, .. } = sweep;
+    let PruneStep { progress: swept, floor, .. } = sweep;
     if (swept, floor) != before {
         pruned::put(db, RowKind::PruneProgress, &[], &swept);
         pruned::put(db, RowKind::Floor, &[], &floor);
@@ -90,22 +90,24 @@ pub(crate) fn step(
     progress
 }
 
-struct Sweep<'a, 'b> {
+struct PruneStep<'a, 'b> {
     db: &'a mut Overlay<'b>,
     network: &'a Network,
-    swept: PruneProgress,
+    progress: PruneProgress,
     floor: Floor,
 }
 
-impl Sweep<'_, '_> {
-    fn run(&mut self, limit: PruneLimit, needed_by: NeededBy) -> Progress {
-        let (end, mut read) = (self.db.written() + STEP_ROWS - ITEM_ROWS, 0);
-        while self.db.written() <= end && read < STEP_MESSAGES {
-            let Some(point) = pruned::block_from(self.db, self.swept.height) else {
-                return Progress::Done;
+impl PruneStep<'_, '_> {
+    fn run(&mut self, limit: PruneLimit, needed_by: FindMemberNeedingBlock) -> PruneStepOutcome {
+        let (end, mut read) = (self.db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX, 0);
+        while self.db.written() <= end && read < MESSAGES_PER_STEP_MAX {
+            let Some(point) = pruned::block_from(self.db, self.progress.height) else {
+                return PruneStepOutcome::Done;
             };
-            let Some(stored) = tables::header(self.db, &point) else { return Progress::Done };
-            let seal = self.db.next(Table::Seals, &tables::index_key(self.swept.seal + 1));
+            let Some(stored) = tables::header(self.db, &point) else {
+                return PruneStepOutcome::Done;
+            };
+            let seal = self.db.next(Table::Seals, &tables::index_key(self.progress.seal + 1));
             let seal = seal.and_then(|(_, value)| tables::parse::<StoredSeal>(&value));
             if let Some(seal) = seal.filter(|it| it.checkpoint().index < stored.anchor.index) {
                 read += seal.seal.certificate.signatures.len();
@@ -114,40 +116,44 @@ impl Sweep<'_, '_> {
             }
             let round = stored.header.header.round;
             if round >= limit.round || point.height >= limit.height {
-                return Progress::Done;
+                return PruneStepOutcome::Done;
             }
             let duty = self.db.next(Table::Duties, &[]).map(|(key, _)| key);
             if let Some(key) = duty.filter(|key| key[..] < round.0.to_be_bytes()[..]) {
                 self.db.delete(Table::Duties, key);
                 continue;
             }
-            let Some(messages) = tables::body(self.db, &point) else { return Progress::Done };
+            let Some(messages) = tables::body(self.db, &point) else {
+                return PruneStepOutcome::Done;
+            };
             if let Some(member) = needed_by(&messages) {
-                return Progress::NeededBy(member);
+                return PruneStepOutcome::NeededBy(member);
             }
             read += 1 + messages.len();
             self.prune_block(&point, &stored, &messages);
         }
-        Progress::More
+        PruneStepOutcome::More
     }
 
     fn prune_block(&mut self, point: &Point, stored: &StoredHeader, messages: &[Tx]) {
         if super::old_blocks::has_records(messages) {
-            self.keep_names(stored.header.header.seal.index);
+            self.keep_registry_of_seal(stored.header.header.seal.index);
         } else {
             delete_block(self.db, point);
         }
-        history::prune(self.db, point.height);
-        self.swept.height = point.height.next();
-        self.floor.height = self.floor.height.max(self.swept.height);
+        history::prune_subtrees_ending_at(self.db, point.height);
+        self.progress.height = point.height.next();
+        self.floor.height = self.floor.height.max(self.progress.height);
     }
 
     /// Keeps the registry of a seal, because proofs of records take the writer's name from it.
-    fn keep_names(&mut self, index: u64) {
+    fn keep_registry_of_seal(&mut self, index: u64) {
         if self.network.source != Source::Members || index == 0 {
             return;
         }
-        if let Some((checkpoint, registry)) = pruned::registry_after(self.db, self.network, index) {
+        if let Some((checkpoint, registry)) =
+            pruned::seal_and_registry(self.db, self.network, index)
+        {
             pruned::put(self.db, RowKind::NamedCheckpoint, &index.to_be_bytes(), &checkpoint);
             pruned::store_registry(self.db, &checkpoint.registry, &registry);
         }
@@ -157,49 +163,49 @@ impl Sweep<'_, '_> {
     fn prune_seal(&mut self, stored: &StoredSeal) {
         let checkpoint = stored.checkpoint();
         if !checkpoint.is_quick() {
-            self.keep_link(checkpoint.index);
-            self.thin_figures(checkpoint);
+            self.keep_seal_as_link(checkpoint.index);
+            self.keep_only_daily_figures(checkpoint);
         }
         if let (Source::Members, Some(registry)) = (self.network.source, &stored.seal.registry) {
             pruned::store_registry(self.db, &checkpoint.registry, registry);
         }
-        if let Some(before) = tables::seal(self.db, self.swept.seal) {
-            let over = BTreeSet::from([self.swept.seal, before.registry_at, before.voters_at]);
+        if let Some(before) = tables::seal(self.db, self.progress.seal) {
+            let over = BTreeSet::from([self.progress.seal, before.registry_at, before.voters_at]);
             for index in over {
                 if ![0, stored.registry_at, stored.voters_at].contains(&index) {
                     self.db.delete(Table::Seals, tables::index_key(index));
                 }
             }
         }
-        self.swept.seal = checkpoint.index;
+        self.progress.seal = checkpoint.index;
         self.floor.seal = self.floor.seal.max(checkpoint.index + 1);
     }
 
-    fn keep_link(&mut self, index: u64) {
+    fn keep_seal_as_link(&mut self, index: u64) {
         let kept =
             |index: u64| pruned::get::<SignedSeal>(self.db, RowKind::Link, &index.to_be_bytes());
         if kept(index).is_some() {
-            self.swept.link = index;
+            self.progress.link = index;
             return;
         }
         let Some(link) = links::signed_seal(self.db, self.network, index) else { return };
         let after = |index: u64| voters_after(self.db, self.network, index).unwrap_or_default();
-        let last = kept(self.swept.link).map_or_else(|| after(0), |link| link.voters);
+        let last = kept(self.progress.link).map_or_else(|| after(0), |link| link.voters);
         let is_listed = self
             .network
             .checkpoints
             .iter()
-            .any(|it| (self.swept.link..=index).contains(&it.checkpoint.index));
+            .any(|it| (self.progress.link..=index).contains(&it.checkpoint.index));
         let is_last = self.db.get(Table::Seals, &tables::index_key(index + 1)).is_none();
         let has_changed = |voters: &[Voter]| voters_differ_much(&last, voters);
         if is_listed || is_last || has_changed(&link.voters) || has_changed(&after(index)) {
             pruned::put(self.db, RowKind::Link, &index.to_be_bytes(), &link);
-            self.swept.link = index;
+            self.progress.link = index;
         }
     }
 
     /// Keeps only the last figures of each day, with the registry that says who is paid.
-    fn thin_figures(&mut self, seal: &Checkpoint) {
+    fn keep_only_daily_figures(&mut self, seal: &Checkpoint) {
         let key = seal.round.0.to_be_bytes();
         let day = |round: Round| self.network.clock.end_of_forging(round).0 / DAY_MS;
         let next = self.db.next(Table::Figures, &seal.round.next().0.to_be_bytes());
@@ -207,7 +213,9 @@ impl Sweep<'_, '_> {
         if next.is_some_and(|next| day(next) == day(seal.round)) {
             self.db.delete(Table::Figures, key.to_vec());
         } else if self.db.get(Table::Figures, &key).is_some() {
-            if let Some((_, registry)) = pruned::registry_after(self.db, self.network, seal.index) {
+            if let Some((_, registry)) =
+                pruned::seal_and_registry(self.db, self.network, seal.index)
+            {
                 pruned::put(self.db, RowKind::DailyRegistry, &key, &seal.registry);
                 pruned::store_registry(self.db, &seal.registry, &registry);
             }
@@ -220,7 +228,7 @@ pub(super) fn delete_block(db: &mut Overlay, point: &Point) {
     db.delete(Table::Main, tables::height_key(point.height));
     db.delete(Table::Headers, tables::point_key(point));
     db.delete(Table::Bodies, tables::point_key(point));
-    history::keep_leaf(db, point);
+    history::store_leaf_hash(db, point);
 }
 
 /// Whether a tenth of the weight has come or gone between two lists of voters.
@@ -234,5 +242,5 @@ fn voters_differ_much(old: &[Voter], new: &[Voter]) -> bool {
     let mut change = |it: &Voter| it.weight.abs_diff(weights.remove(&it.public_key).unwrap_or(0));
     let come: u64 = new.iter().map(|it| u64::from(change(it))).sum();
     let gone: u64 = weights.into_values().map(u64::from).sum();
-    (come + gone) * LINK_CHANGE_DIVISOR >= total
+    (come + gone) * VOTER_TURNOVER_DIVISOR >= total
 }

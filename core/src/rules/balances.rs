@@ -22,22 +22,22 @@ const SHARD_BITS: u32 = 10;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Balances {
     /// Empty until the first balance comes, then 1,024 maps.
-    maps: Vec<BTreeMap<PowAddress, i128>>,
+    shards: Vec<BTreeMap<PowAddress, i128>>,
 }
 
 impl Balances {
     /// The balance of an address.
     pub(crate) fn get(&self, address: &PowAddress) -> i128 {
-        let map = self.maps.get(shard_index(address));
+        let map = self.shards.get(shard_index(address));
         map.and_then(|map| map.get(address)).copied().unwrap_or(0)
     }
 
     /// Adds to the balance of an address; `by` may be negative.
     pub(crate) fn add(&mut self, address: &PowAddress, by: i128) {
-        if self.maps.is_empty() {
-            self.maps.resize_with(1 << SHARD_BITS, BTreeMap::new);
+        if self.shards.is_empty() {
+            self.shards.resize_with(1 << SHARD_BITS, BTreeMap::new);
         }
-        let map = &mut self.maps[shard_index(address)];
+        let map = &mut self.shards[shard_index(address)];
         let balance = map.entry(*address).or_default();
         *balance += by;
         if *balance == 0 {
@@ -47,7 +47,7 @@ impl Balances {
 
     /// All balances that are not zero, sorted by address.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PowAddress, i128)> + '_ {
-        self.maps.iter().flatten().map(|(address, units)| (*address, *units))
+        self.shards.iter().flatten().map(|(address, units)| (*address, *units))
     }
 }
 

@@ -30,7 +30,7 @@ impl Beacon {
     }
 
     /// Adds the secret that the next block reveals.
-    pub(crate) fn reveal(&mut self, secret: &Hash) {
+    pub(crate) fn add_revealed_secret(&mut self, secret: &Hash) {
         self.0.update(&secret.0);
     }
 

@@ -9,13 +9,13 @@ use crate::types::clock::Round;
 use crate::types::network::{BEAT_ROUNDS, Network};
 
 /// The longest time from one beat to the next.
-const INTERVAL_MS_MAX: u64 = 6 * 3_600_000;
+const BEAT_INTERVAL_MS_MAX: u64 = 6 * 3_600_000;
 
 /// The schedule of beats: the rounds in which a network forges even when it is idle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Beats {
     /// The number of rounds from one beat to the next. It is never 0.
-    rounds: u64,
+    interval_rounds: u64,
 }
 
 /// The beat schedules of a block's round and of the round before. It may hold messages of both.
@@ -28,17 +28,17 @@ pub struct BlockBeats {
 
 impl Beats {
     /// The schedule in which every round is a beat, as under rules 1.
-    pub const ALWAYS: Beats = Beats { rounds: 1 };
+    pub const ALWAYS: Beats = Beats { interval_rounds: 1 };
 
     /// The schedule with one beat in this many rounds. 0 counts as 1.
     pub fn every(rounds: u64) -> Beats {
-        Beats { rounds: rounds.max(1) }
+        Beats { interval_rounds: rounds.max(1) }
     }
 
     /// The schedule that the members have decided on, or `None` under rules 1.
     pub fn decided(state: &SealedState, network: &Network) -> Option<Beats> {
-        let rounds = state.later_parameter(BEAT_ROUNDS)?;
-        Some(Beats::every(rounds.min(Beats::rarest(network).rounds)))
+        let rounds = state.extension_parameter(BEAT_ROUNDS)?;
+        Some(Beats::every(rounds.min(Beats::rarest(network).interval_rounds)))
     }
 
     /// The schedule in force in a sealed state. Under rules 1 every round is a beat.
@@ -48,22 +48,22 @@ impl Beats {
 
     /// The schedule with the longest interval between beats that this network allows.
     pub fn rarest(network: &Network) -> Beats {
-        Beats::every(INTERVAL_MS_MAX / network.clock.round_ms())
+        Beats::every(BEAT_INTERVAL_MS_MAX / network.clock.round_ms())
     }
 
     /// The number of rounds from one beat to the next, at least 1.
     pub fn rounds(self) -> u64 {
-        self.rounds
+        self.interval_rounds
     }
 
     /// Whether this round is a beat.
     pub fn has(self, round: Round) -> bool {
-        round.0 % self.rounds == 0
+        round.0 % self.interval_rounds == 0
     }
 
     /// The first beat at or after this round.
     pub fn from(self, round: Round) -> Round {
-        Round(round.0.checked_next_multiple_of(self.rounds).unwrap_or(u64::MAX))
+        Round(round.0.checked_next_multiple_of(self.interval_rounds).unwrap_or(u64::MAX))
     }
 
     /// The round in which the secret is due that a heartbeat of this round commits to. Outside

@@ -23,7 +23,7 @@ pub struct ChainWeight {
 
 /// The first block in which two chains differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Fork {
+pub(crate) struct FirstDivergentBlock {
     pub round: Round,
     pub slot: Slot,
     pub hash: BlockHash,
@@ -38,7 +38,7 @@ impl ChainWeight {
 
 /// Compares two chains of the same weight and height by their first blocks that differ: `Greater`
 /// when `a` is better.
-pub(crate) fn compare_forks(a: &Fork, b: &Fork) -> Ordering {
+pub(crate) fn compare_forks(a: &FirstDivergentBlock, b: &FirstDivergentBlock) -> Ordering {
     (b.round, b.slot).cmp(&(a.round, a.slot)).then_with(|| b.hash.cmp(&a.hash))
 }
 
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn fork_with_earlier_slot_wins_and_hash_decides_only_between_equal_slots() {
-        let fork = |round, slot, byte| Fork {
+        let fork = |round, slot, byte| FirstDivergentBlock {
             round: Round(round),
             slot: Slot(slot),
             hash: BlockHash(Hash([byte; 32])),

@@ -106,7 +106,7 @@ pub fn tally(
     if ballots.is_empty() {
         return Vec::new();
     }
-    let may_decide = |voter: &&Voter| decided.may_decide(&voter.public_key, network);
+    let may_decide = |voter: &&Voter| decided.may_vote_on_decisions(&voter.public_key, network);
     let voters: Vec<&Voter> = voters.iter().filter(may_decide).collect();
     let total = voters.iter().map(|voter| u64::from(voter.weight)).sum();
     let mut open: BTreeMap<Decision, Tally> = BTreeMap::new();
@@ -159,7 +159,7 @@ pub fn decide(
         });
         let is_voter = voters.iter().any(|voter| voter.public_key == *member);
         let is_there = is_voter || decided.is_registered(&network.address_of(member));
-        !choices.is_empty() && is_there && decided.may_decide(member, network)
+        !choices.is_empty() && is_there && decided.may_vote_on_decisions(member, network)
     });
     (decided, ballots)
 }
@@ -185,7 +185,7 @@ impl Decided {
     /// voided cannot, although it may vote on seals until others have taken over. One that has left
     /// the registry of a PoW ledger can: nobody has decided against it. Otherwise the first founder
     /// of a ledger network who registers there could decide everything alone.
-    fn may_decide(&self, key: &PublicKey, network: &Network) -> bool {
+    fn may_vote_on_decisions(&self, key: &PublicKey, network: &Network) -> bool {
         let address = network.address_of(key);
         match network.source {
             Source::Members => self.is_registered(&address),
@@ -234,7 +234,7 @@ impl Decided {
                 }
             }
             Decision::Drop { member } => registry.retain(|entry| entry.address != *member),
-            Decision::Set(setting) => after.set(*setting, network)?,
+            Decision::Set(setting) => after.set_parameter(*setting, network)?,
             Decision::Void { member } => {
                 if let Err(at) = after.voids.binary_search(member) {
                     after.voids.insert(at, *member);
@@ -242,7 +242,7 @@ impl Decided {
             }
             Decision::Unvoid { member } => after.voids.retain(|void| void != member),
         }
-        let stays = |it: &Voter| after.may_decide(&it.public_key, network);
+        let stays = |it: &Voter| after.may_vote_on_decisions(&it.public_key, network);
         let has_room = after.registry.len().max(after.voids.len()) <= REGISTRY_MAX;
         let can_go_on = has_room && voters.iter().any(stays);
         can_go_on.then_some(after)
@@ -262,7 +262,7 @@ impl Decided {
     /// The bounds of later parameters are not known here. All versions must come to the same state,
     /// so the value is taken as it is, and a version that knows the parameter has to read a value
     /// out of bounds as the nearest one within.
-    fn set(&mut self, setting: Setting, network: &Network) -> Option<()> {
+    fn set_parameter(&mut self, setting: Setting, network: &Network) -> Option<()> {
         let Some(known) = Parameter::of(setting.parameter) else {
             let later = &mut self.later_parameters;
             match later.binary_search_by_key(&setting.parameter, |it| it.parameter) {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::rules::figures::{Figures, MemberFigures};
 use crate::rules::plan::Plan;
-use crate::rules::test_results::{RoundReports, TestResult};
+use crate::rules::test_results::{RoundTestReports, TestResult};
 use crate::types::address::Address;
 use crate::types::clock::Round;
 use crate::types::header::Header;
@@ -16,21 +16,27 @@ use crate::types::tx::{Body, Tx};
 
 /// Updates the members' performance figures with each block since the last seal.
 #[derive(Debug, Clone)]
-pub(crate) struct FigureCounter {
-    rounds: u64,
+pub(crate) struct MemberStatsCounter {
+    rounds_counted: u64,
     members: BTreeMap<Address, MemberFigures>,
     /// The present round, and who was heard in it.
     round: Round,
-    heard: BTreeSet<PublicKey>,
+    active_this_round: BTreeSet<PublicKey>,
     /// The test reports in the blocks of the current round.
-    reports: Option<RoundReports>,
+    test_reports: Option<RoundTestReports>,
 }
 
-impl FigureCounter {
+impl MemberStatsCounter {
     /// Starts from the figures of the last seal, whose block is of `round`.
-    pub(crate) fn new(last: &Figures, round: Round) -> FigureCounter {
+    pub(crate) fn new(last: &Figures, round: Round) -> MemberStatsCounter {
         let members = last.members.iter().map(|it| (it.address, *it)).collect();
-        FigureCounter { rounds: last.rounds, members, round, heard: BTreeSet::new(), reports: None }
+        MemberStatsCounter {
+            rounds_counted: last.rounds,
+            members,
+            round,
+            active_this_round: BTreeSet::new(),
+            test_reports: None,
+        }
     }
 
     /// Called before the first block of a round, with the plans of this round and of the round
@@ -44,8 +50,8 @@ impl FigureCounter {
     ) {
         self.end_round(network, weight_of);
         self.round = plan.round;
-        self.reports = Some(RoundReports::new(plan_before));
-        self.rounds += 1;
+        self.test_reports = Some(RoundTestReports::new(plan_before));
+        self.rounds_counted += 1;
         for juror in plan.jurors.iter().take(network.clock.slots as usize) {
             self.member(*juror).slots += 1;
         }
@@ -63,7 +69,7 @@ impl FigureCounter {
     }
 
     /// Counts a block of the current round. Only the first block of a forging slot earns credit.
-    pub(crate) fn add(
+    pub(crate) fn count_block(
         &mut self,
         header: &Header,
         is_further: bool,
@@ -72,17 +78,19 @@ impl FigureCounter {
     ) {
         self.member(network.address_of(&header.forger)).blocks +=
             u64::from(!is_further && network.clock.is_forging(header.slot));
-        self.heard.insert(header.forger);
+        self.active_this_round.insert(header.forger);
         for message in messages {
-            self.heard.insert(message.sender);
-            if let (Body::TestReports(list), Some(reports)) = (&message.body, &mut self.reports) {
+            self.active_this_round.insert(message.sender);
+            if let (Body::TestReports(list), Some(reports)) =
+                (&message.body, &mut self.test_reports)
+            {
                 reports.add(&message.sender_address(network), list);
             }
         }
     }
 
     /// The figures that these members would have if the current round ended now.
-    pub(crate) fn read(
+    pub(crate) fn current_figures(
         &self,
         network: &Network,
         weight_of: impl Fn(&Address) -> u64,
@@ -92,18 +100,18 @@ impl FigureCounter {
         all.end_round(network, weight_of);
         let mut members: Vec<MemberFigures> = members.map(|it| *all.member(it)).collect();
         members.sort_by_key(|member| member.address);
-        Figures { rounds: all.rounds, members }
+        Figures { rounds: all.rounds_counted, members }
     }
 
     fn end_round(&mut self, network: &Network, weight_of: impl Fn(&Address) -> u64) {
-        for key in std::mem::take(&mut self.heard) {
+        for key in std::mem::take(&mut self.active_this_round) {
             let address = network.address_of(&key);
             let weight = weight_of(&address);
             let member = self.member(address);
             member.rounds += 1;
             member.shares += weight;
         }
-        let Some(reports) = self.reports.take() else { return };
+        let Some(reports) = self.test_reports.take() else { return };
         for (test, result) in reports.results() {
             let tested = &mut self.member(test.tested).tests;
             match result {

@@ -4,7 +4,7 @@ use crate::rules::sealed::SealedState;
 use crate::types::network::{BEAT_ROUNDS, PACE_MS, RuleSet};
 
 /// The first *late* view under rules 2, in which a seal may add at most one block.
-pub(crate) const LATE_VIEW: u32 = 3;
+pub(crate) const FIRST_SINGLE_BLOCK_VIEW: u32 = 3;
 /// Under rules 2, a chain may grow by this many rounds' worth of blocks above the newest seal.
 pub(crate) const UNSEALED_ROUNDS_MAX: u64 = 3;
 
@@ -20,12 +20,13 @@ impl SealedState {
     }
 
     /// The shortest time between two blocks of one slot, if records are sealed at once.
-    pub(crate) fn pace_ms(&self) -> Option<u64> {
-        self.later_parameter(PACE_MS).filter(|pace| *pace > 0 && self.rule_set().has_quick_seals())
+    pub(crate) fn min_block_interval_ms(&self) -> Option<u64> {
+        self.extension_parameter(PACE_MS)
+            .filter(|pace| *pace > 0 && self.rule_set().has_quick_seals())
     }
 
     /// The value of a parameter that was added after rules 1, if the members have decided on one.
-    pub(crate) fn later_parameter(&self, number: u16) -> Option<u64> {
+    pub(crate) fn extension_parameter(&self, number: u16) -> Option<u64> {
         self.later_parameters.iter().find(|it| it.parameter == number).map(|it| it.value)
     }
 

@@ -26,7 +26,7 @@ use crate::types::network::{Network, Source, TestKind};
 use crate::types::point::SealRef;
 
 /// The most plans in the cache: enough for the rounds around now, and for blocks being fetched.
-const PLANS_MAX: usize = 16;
+const CACHED_PLANS_MAX: usize = 16;
 
 /// The jurors and the tests of a round.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct Test {
 impl Plan {
     /// Draws the plan of a round from the state of its anchor.
     pub fn new(network: &Network, state: &SealedState, round: Round) -> Plan {
-        let seal_slots = state.pace_ms().map_or(0, |_| network.clock.seal_slots);
+        let seal_slots = state.min_block_interval_ms().map_or(0, |_| network.clock.seal_slots);
         let jurors = draw_jurors(state, round, (network.clock.slots + seal_slots) as usize);
         // Tests are reported in the next round, so draw them only if that is sure to have blocks.
         let has_tests = Beats::of(state, network).has(round.next());
@@ -266,7 +266,7 @@ pub struct Plans {
 #[derive(Debug, Default)]
 struct PlanCache {
     plans: BTreeMap<(SealRef, Round), (u64, Rc<Plan>)>,
-    lookups: u64,
+    lru_counter: u64,
 }
 
 impl Plans {
@@ -283,7 +283,7 @@ impl Plans {
     }
 
     /// Forgets the anchors below an index.
-    pub(crate) fn retain_from(&self, index: u64) {
+    pub(crate) fn retain_anchors_from(&self, index: u64) {
         let mut anchors = self.anchors.borrow_mut();
         let keep = anchors.split_off(&index);
         *anchors = keep;
@@ -300,7 +300,7 @@ impl Plans {
     }
 
     /// The newest seal whose block is at or below a height.
-    pub(crate) fn newest_below(&self, height: Height) -> Option<Rc<Anchor>> {
+    pub(crate) fn newest_anchor_up_to(&self, height: Height) -> Option<Rc<Anchor>> {
         let anchors = self.anchors.borrow();
         anchors.values().rev().find(|anchor| anchor.checkpoint.height <= height).cloned()
     }
@@ -322,22 +322,22 @@ impl Plans {
     /// The plan of a round with this anchor.
     pub fn of(&self, anchor: &Anchor, round: Round) -> Rc<Plan> {
         let mut cache = self.cache.borrow_mut();
-        cache.lookups += 1;
-        let lookups = cache.lookups;
+        cache.lru_counter += 1;
+        let lookups = cache.lru_counter;
         let key = (anchor.seal, round);
         if let Some((last, plan)) = cache.plans.get_mut(&key) {
             *last = lookups;
             return plan.clone();
         }
         let plan = Rc::new(Plan::new(&self.network, &anchor.state, round));
-        if cache.plans.len() >= PLANS_MAX {
+        if cache.plans.len() >= CACHED_PLANS_MAX {
             // The plan of the present round is used at every event, so it stays while old rounds
             // are being fetched.
             let oldest = cache.plans.iter().min_by_key(|(_, (last, _))| *last).map(|(it, _)| *it);
             oldest.map(|key| cache.plans.remove(&key));
         }
         cache.plans.insert(key, (lookups, plan.clone()));
-        debug_assert!(cache.plans.len() <= PLANS_MAX);
+        debug_assert!(cache.plans.len() <= CACHED_PLANS_MAX);
         plan
     }
 }

@@ -50,7 +50,7 @@ use crate::types::tx::{Body, Tx};
 mod mailed;
 
 /// The first line of a proof.
-const TITLE: &str = "hypernode-proof/1";
+const PROOF_HEADER_LINE: &str = "hypernode-proof/1";
 /// The longest proof that is read, in bytes. One of a network with 4,096 members takes 800 KiB for
 /// each seal in it.
 pub const PROOF_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -167,11 +167,11 @@ impl Trusted {
             let genesis = Anchor::genesis(network);
             (genesis.checkpoint, genesis.state.voters)
         });
-        Trusted::at(checkpoint, &voters)
+        Trusted::from_checkpoint(checkpoint, &voters)
     }
 
     /// Begins with a seal that is known to be true, and its voters.
-    pub(crate) fn at(checkpoint: Checkpoint, voters: &[Voter]) -> Trusted {
+    pub(crate) fn from_checkpoint(checkpoint: Checkpoint, voters: &[Voter]) -> Trusted {
         Trusted { checkpoint, voters: Electorate::new(voters) }
     }
 
@@ -229,13 +229,13 @@ impl Proof {
             record: record.clone(),
             at: header.timestamp,
             writer: message.sender,
-            name: self.name(network)?,
+            name: self.verified_writer_name(network)?,
             seal,
             signed,
         })
     }
 
-    fn name(&self, network: &Network) -> Result<Option<Name>, ProofError> {
+    fn verified_writer_name(&self, network: &Network) -> Result<Option<Name>, ProofError> {
         let Some(Membership { seal, entry, in_registry }) = &self.writer else { return Ok(None) };
         let is_named = seal.seal() == self.header.header.seal
             && in_registry.root(entry.leaf()) == Some(seal.registry)
@@ -245,7 +245,7 @@ impl Proof {
 
     /// The text of the proof: a line for each part, with its name and its canonical bytes in hex.
     pub fn to_text(&self) -> String {
-        let mut text = format!("{TITLE}\n");
+        let mut text = format!("{PROOF_HEADER_LINE}\n");
         let mut put = |name: &str, bytes: Vec<u8>| {
             text.extend([name, " ", &hex::encode(&bytes), "\n"]);
         };
@@ -270,40 +270,44 @@ impl Proof {
     /// may change the ends of its lines.
     pub fn parse(text: &str) -> Result<Proof, ProofError> {
         let text: String = text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect();
-        let mut lines = Lines { rest: text.lines().peekable(), number: 0 };
-        if lines.next() != Some((TITLE, "")) {
+        let mut lines = ProofLineReader { rest: text.lines().peekable(), lines_read: 0 };
+        if lines.next() != Some((PROOF_HEADER_LINE, "")) {
             return Err(ProofError::Text(1));
         }
         let proof = Proof {
             root: Root {
-                network: lines.bytes("network")?,
-                listed: match lines.has("listed") {
-                    true => Some(lines.value("listed")?),
+                network: lines.read_hex_field("network")?,
+                listed: match lines.is_next_field("listed") {
+                    true => Some(lines.decode_field("listed")?),
                     false => None,
                 },
             },
-            message: lines.value("message")?,
-            in_block: lines.value("in-block")?,
-            header: lines.value("block")?,
-            writer: match lines.has("writer") {
+            message: lines.decode_field("message")?,
+            in_block: lines.decode_field("in-block")?,
+            header: lines.decode_field("block")?,
+            writer: match lines.is_next_field("writer") {
                 true => {
-                    let (seal, entry, in_registry) = lines.value("writer")?;
+                    let (seal, entry, in_registry) = lines.decode_field("writer")?;
                     Some(Membership { seal, entry, in_registry })
                 }
                 false => None,
             },
-            in_history: lines.value("in-history")?,
+            in_history: lines.decode_field("in-history")?,
             seals: {
                 let mut seals = Vec::new();
-                while lines.has("seal") {
-                    let (certificate, voters) = lines.value("seal")?;
+                while lines.is_next_field("seal") {
+                    let (certificate, voters) = lines.decode_field("seal")?;
                     seals.push(SignedSeal { certificate, voters });
                 }
                 seals
             },
         };
         // Comparing with the canonical text also rejects upper case, extra spaces and extra lines.
-        if proof.to_text() == text { Ok(proof) } else { Err(ProofError::Text(lines.number + 1)) }
+        if proof.to_text() == text {
+            Ok(proof)
+        } else {
+            Err(ProofError::Text(lines.lines_read + 1))
+        }
     }
 }
 
@@ -319,7 +323,7 @@ impl SignedSeal {
         network: &Network,
         verifier: &Verifier,
     ) -> Result<(), ProofError> {
-        let checked = self.electorate(before, network)?.check(
+        let checked = self.checked_electorate(before, network)?.check(
             &self.certificate,
             Step::Commit,
             network,
@@ -329,7 +333,7 @@ impl SignedSeal {
     }
 
     /// Checks everything about this seal except its signatures, and returns its voters.
-    pub(crate) fn electorate(
+    pub(crate) fn checked_electorate(
         &self,
         before: &Trusted,
         network: &Network,
@@ -353,13 +357,13 @@ impl SignedSeal {
 }
 
 /// The lines of a proof, each a name and a value.
-struct Lines<'a> {
+struct ProofLineReader<'a> {
     rest: std::iter::Peekable<std::str::Lines<'a>>,
     /// How many lines have been consumed.
-    number: usize,
+    lines_read: usize,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> ProofLineReader<'a> {
     fn peek(&mut self) -> Option<(&'a str, &'a str)> {
         self.rest.peek().map(|&line| line.split_once(' ').unwrap_or((line, "")))
     }
@@ -367,23 +371,26 @@ impl<'a> Lines<'a> {
     fn next(&mut self) -> Option<(&'a str, &'a str)> {
         let line = self.peek();
         self.rest.next();
-        self.number += 1;
+        self.lines_read += 1;
         line
     }
 
-    fn has(&mut self, name: &str) -> bool {
+    fn is_next_field(&mut self, name: &str) -> bool {
         self.peek().is_some_and(|(found, _)| found == name)
     }
 
-    fn bytes(&mut self, name: &str) -> Result<Vec<u8>, ProofError> {
+    fn read_hex_field(&mut self, name: &str) -> Result<Vec<u8>, ProofError> {
         let line = self.next().filter(|(found, _)| *found == name);
         let bytes = line.and_then(|(_, value)| hex::decode(value).ok());
-        bytes.ok_or(ProofError::Text(self.number))
+        bytes.ok_or(ProofError::Text(self.lines_read))
     }
 
-    fn value<T: Serialize + DeserializeOwned>(&mut self, name: &str) -> Result<T, ProofError> {
-        let bytes = self.bytes(name)?;
-        codec::decode(&bytes, PROOF_BYTES_MAX).map_err(|_| ProofError::Text(self.number))
+    fn decode_field<T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+    ) -> Result<T, ProofError> {
+        let bytes = self.read_hex_field(name)?;
+        codec::decode(&bytes, PROOF_BYTES_MAX).map_err(|_| ProofError::Text(self.lines_read))
     }
 }
 
@@ -391,7 +398,7 @@ impl fmt::Display for ProofError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ProofError::Text(line) => write!(f, "line {line} of the proof is damaged"),
-            ProofError::Missing => write!(f, "no line says {TITLE}"),
+            ProofError::Missing => write!(f, "no line says {PROOF_HEADER_LINE}"),
             ProofError::OtherNetwork => f.write_str("the proof is of another network"),
             ProofError::OtherRoot => f.write_str(
                 "the network has got new voters by a listed checkpoint, and the proof or the network file is older than that",

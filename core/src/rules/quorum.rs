@@ -18,7 +18,7 @@ pub struct Electorate {
     voters: Vec<Voter>,
     positions: BTreeMap<PublicKey, u16>,
     /// The sum of the weights of `voters`.
-    total: u64,
+    total_weight: u64,
 }
 
 /// Why a quorum is not valid.
@@ -38,8 +38,8 @@ impl Electorate {
         let voters: Vec<Voter> =
             voters.iter().take(crate::types::checkpoint::REGISTRY_MAX).copied().collect();
         let positions = (0..).zip(&voters).map(|(at, voter)| (voter.public_key, at)).collect();
-        let total = voters.iter().map(|voter| u64::from(voter.weight)).sum();
-        Electorate { voters, positions, total }
+        let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+        Electorate { voters, positions, total_weight }
     }
 
     /// All voters, by position.
@@ -49,7 +49,7 @@ impl Electorate {
 
     /// Sum of all weights.
     pub fn total(&self) -> u64 {
-        self.total
+        self.total_weight
     }
 
     /// The position of a voter.
@@ -69,13 +69,13 @@ impl Electorate {
 
     /// Whether this weight is more than two thirds.
     pub fn is_quorum(&self, weight: u64) -> bool {
-        is_two_thirds(weight, self.total)
+        is_two_thirds(weight, self.total_weight)
     }
 
     /// Whether this weight is more than one third. Then at least one honest voter is among those
     /// who have it.
     pub(crate) fn exceeds_one_third(&self, weight: u64) -> bool {
-        3 * weight > self.total
+        3 * weight > self.total_weight
     }
 
     /// The voter that may propose in a view of the seal `index`, by its position in `voters()`.

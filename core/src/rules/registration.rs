@@ -58,7 +58,7 @@ pub struct Terms {
 }
 
 /// The parts of `ip:port:address[,key=value]…`, not yet checked.
-struct DataFields<'a> {
+struct RawRegistrationFields<'a> {
     ip: &'a str,
     port: &'a str,
     address: &'a str,
@@ -120,7 +120,7 @@ impl Registration {
         terms: &Terms,
         forms: AddressForms,
     ) -> Result<Registration, Verdict> {
-        let data = DataFields::split(&order.data).ok_or(Verdict::BadData)?;
+        let data = RawRegistrationFields::split(&order.data).ok_or(Verdict::BadData)?;
         let owner = forms.read(&order.sender).ok_or(Verdict::BadSender)?;
         data.check_source(&order.sender)?;
         let ip = parse_ip(data.ip, terms).ok_or(Verdict::BadIp)?;
@@ -135,9 +135,9 @@ impl Registration {
     }
 
     /// The texts of the owner's address and of the reward address in a row.
-    pub(crate) fn texts(order: &Order) -> impl Iterator<Item = &str> {
-        let reward =
-            DataFields::split(&order.data).and_then(|data| data.options.get("reward").copied());
+    pub(crate) fn address_texts(order: &Order) -> impl Iterator<Item = &str> {
+        let reward = RawRegistrationFields::split(&order.data)
+            .and_then(|data| data.options.get("reward").copied());
         [order.sender.as_str()].into_iter().chain(reward)
     }
 
@@ -165,7 +165,7 @@ pub struct Removal<'a> {
 impl<'a> Removal<'a> {
     /// Reads a row that unregisters.
     pub fn read(order: &'a Order) -> Result<Removal<'a>, Verdict> {
-        let data = DataFields::split(&order.data).ok_or(Verdict::BadData)?;
+        let data = RawRegistrationFields::split(&order.data).ok_or(Verdict::BadData)?;
         data.check_source(&order.sender)?;
         let reason = data.options.get("reason").copied();
         Ok(Removal { ip: data.ip, port: data.port, address: data.address, reason })
@@ -179,8 +179,8 @@ impl<'a> Removal<'a> {
     }
 }
 
-impl DataFields<'_> {
-    fn split(text: &str) -> Option<DataFields<'_>> {
+impl RawRegistrationFields<'_> {
+    fn split(text: &str) -> Option<RawRegistrationFields<'_>> {
         if text.len() > DATA_MAX {
             return None;
         }
@@ -197,7 +197,7 @@ impl DataFields<'_> {
                 return None;
             }
         }
-        Some(DataFields { ip, port, address, options })
+        Some(RawRegistrationFields { ip, port, address, options })
     }
 
     fn check_source(&self, sender: &str) -> Result<(), Verdict> {

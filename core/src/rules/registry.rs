@@ -45,9 +45,9 @@ pub struct Scope {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registry {
     scope: Scope,
-    forms: AddressForms,
+    address_forms: AddressForms,
     /// The text of each `Bis1` address ever registered. Former members may still be owed rewards.
-    texts: BTreeMap<PowAddress, String>,
+    address_texts: BTreeMap<PowAddress, String>,
     balances: Balances,
     /// The registered members. `owners` and `ips` have exactly one entry for each of them.
     by_owner: BTreeMap<PowAddress, Registered>,
@@ -66,7 +66,7 @@ pub enum Change {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Undo {
     /// By how many units each balance grew; negative where it shrank.
-    balances: Vec<(PowAddress, i128)>,
+    balance_deltas: Vec<(PowAddress, i128)>,
     /// The additions and removals of members, in the order in which they happened.
     pub changes: Vec<Change>,
 }
@@ -102,7 +102,7 @@ impl Scope {
 impl Registry {
     /// The registry of a network before the first block: no balances, and nobody registered.
     pub fn of(network: &Network) -> Registry {
-        Registry { forms: network.address_forms(), ..Registry::new(Scope::new(network)) }
+        Registry { address_forms: network.address_forms(), ..Registry::new(Scope::new(network)) }
     }
 
     /// An empty registry that takes hex addresses only. [`Registry::of`] takes what the network
@@ -110,8 +110,8 @@ impl Registry {
     pub fn new(scope: Scope) -> Registry {
         Registry {
             scope,
-            forms: AddressForms::Hex,
-            texts: BTreeMap::new(),
+            address_forms: AddressForms::Hex,
+            address_texts: BTreeMap::new(),
             balances: Balances::default(),
             by_owner: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -141,21 +141,21 @@ impl Registry {
     }
 
     /// Gives a restored registry its accepted address forms and the texts of `Bis1` addresses.
-    pub(crate) fn with_texts(mut self, forms: AddressForms, texts: &[String]) -> Registry {
-        self.forms = forms;
+    pub(crate) fn with_address_texts(mut self, forms: AddressForms, texts: &[String]) -> Registry {
+        self.address_forms = forms;
         texts.iter().for_each(|text| self.remember_address_text(text));
         self
     }
 
     /// The texts of all `Bis1` addresses that were ever registered.
-    pub(crate) fn texts(&self) -> impl Iterator<Item = &String> {
-        self.texts.values()
+    pub(crate) fn address_texts(&self) -> impl Iterator<Item = &String> {
+        self.address_texts.values()
     }
 
     /// An address as the ledger writes it. A `Bis1` address that was never registered here is shown
     /// as its digest.
     pub fn text_of(&self, address: &PowAddress) -> String {
-        self.texts.get(address).cloned().unwrap_or_else(|| address.to_string())
+        self.address_texts.get(address).cloned().unwrap_or_else(|| address.to_string())
     }
 
     /// The parameters that this registry was built with.
@@ -217,7 +217,7 @@ impl Registry {
                 applied.dropped.push(entry);
             }
         }
-        undo.balances = touched;
+        undo.balance_deltas = touched;
         for order in block.rows.iter().filter_map(|row| row.order.as_deref()) {
             if self.scope.includes(order) {
                 let verdict = match order.kind {
@@ -245,15 +245,15 @@ impl Registry {
                 Change::Removed(entry) => self.add(*entry),
             }
         }
-        for (address, grown) in &undo.balances {
+        for (address, grown) in &undo.balance_deltas {
             self.balances.add(address, -grown);
         }
     }
 
     fn register(&mut self, order: &Order, height: u64) -> Result<Change, Verdict> {
-        let registration = Registration::read_with(order, &self.scope.terms, self.forms)?;
+        let registration = Registration::read_with(order, &self.scope.terms, self.address_forms)?;
         let weight = self.judge(&registration)?;
-        Registration::texts(order).for_each(|text| self.remember_address_text(text));
+        Registration::address_texts(order).for_each(|text| self.remember_address_text(text));
         let Registration { owner, endpoint, address, reward } = registration;
         let (ip, port) = (*endpoint.ip(), endpoint.port());
         let entry =
@@ -264,7 +264,7 @@ impl Registry {
 
     fn unregister(&mut self, order: &Order) -> Result<Change, Verdict> {
         let removal = Removal::read(order)?;
-        let sender = self.forms.read(&order.sender);
+        let sender = self.address_forms.read(&order.sender);
         let fits = |entry: &&Registered| removal.fits(&entry.endpoint(), &entry.address);
         let entry = if sender == Some(self.scope.controller) {
             let prefix = self.scope.terms.prefix;
@@ -282,8 +282,8 @@ impl Registry {
     }
 
     fn remember_address_text(&mut self, text: &str) {
-        if let Some(address) = self.forms.read(text).filter(PowAddress::is_digest) {
-            self.texts.insert(address, text.to_owned());
+        if let Some(address) = self.address_forms.read(text).filter(PowAddress::is_digest) {
+            self.address_texts.insert(address, text.to_owned());
         }
     }
 

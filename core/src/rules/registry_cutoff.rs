@@ -23,9 +23,9 @@ use crate::types::network::{LedgerRules, Network};
 pub struct RegistryCutoff {
     /// The start of the round before: blocks mined later do not count. None for round 0, for which
     /// no block counts, and which never settles: its registry are the founders.
-    start: Option<Timestamp>,
+    cutoff_time: Option<Timestamp>,
     /// The height of the last ledger block that was mined no later than `start`.
-    last: u64,
+    last_height_before_cutoff: u64,
     is_settled: bool,
 }
 
@@ -33,8 +33,8 @@ impl RegistryCutoff {
     /// Begins the search for this round, before any block.
     pub fn new(network: &Network, round: Round) -> RegistryCutoff {
         let before = round.0.checked_sub(1);
-        let start = before.map(|before| network.clock.start_of(Round(before), Slot(0)));
-        RegistryCutoff { start, last: 0, is_settled: false }
+        let cutoff_time = before.map(|before| network.clock.start_of(Round(before), Slot(0)));
+        RegistryCutoff { cutoff_time, last_height_before_cutoff: 0, is_settled: false }
     }
 
     /// Takes the next block into account. In the ledger only transactions have times, and that of
@@ -42,9 +42,9 @@ impl RegistryCutoff {
     /// written by other software, so a block may lack such a transaction: it has no time then, and
     /// is skipped.
     pub fn observe(&mut self, height: u64, mined_at: Option<Timestamp>) {
-        let (Some(start), Some(mined_at)) = (self.start, mined_at) else { return };
+        let (Some(start), Some(mined_at)) = (self.cutoff_time, mined_at) else { return };
         match mined_at <= start {
-            true => self.last = height,
+            true => self.last_height_before_cutoff = height,
             false => self.is_settled = true,
         }
     }
@@ -65,7 +65,7 @@ impl RegistryCutoff {
     /// multiple of `step`. 0 means that no block counts.
     pub fn height(&self, values: &LedgerRules) -> u64 {
         let step = values.step.max(1);
-        self.last.saturating_sub(values.depth) / step * step
+        self.last_height_before_cutoff.saturating_sub(values.depth) / step * step
     }
 }
 

@@ -157,7 +157,7 @@ impl SealedState {
     pub fn from_bytes(bytes: &[u8]) -> Result<SealedState, StateError> {
         let state: SealedState =
             codec::decode(bytes, STATE_BYTES_MAX).map_err(StateError::Codec)?;
-        if state.is_ordered() { Ok(state) } else { Err(StateError::Lists) }
+        if state.is_well_formed() { Ok(state) } else { Err(StateError::Lists) }
     }
 
     /// Encodes the state in its canonical form.
@@ -342,7 +342,7 @@ impl SealedState {
         }
     }
 
-    fn is_ordered(&self) -> bool {
+    fn is_well_formed(&self) -> bool {
         let lengths =
             [self.registry.len(), self.leaving.len(), self.voids.len(), self.voters.len()];
         lengths.iter().all(|count| *count <= REGISTRY_MAX)
@@ -367,7 +367,7 @@ impl SealedState {
     /// Whether the members have decided that records are served only to members.
     pub(crate) fn is_private(&self) -> bool {
         self.rule_set().can_be_private()
-            && self.later_parameter(PRIVATE).is_some_and(|value| value > 0)
+            && self.extension_parameter(PRIVATE).is_some_and(|value| value > 0)
     }
 
     /// Whether a key may read on a private network: it is registered, or still a voter.

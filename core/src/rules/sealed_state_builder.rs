@@ -30,7 +30,7 @@
 //!   their names; as a rule there is one seal in a round.
 //! - The voters change only when the new ones could still seal if any single one of them failed.
 //!   Otherwise the old ones go on (`next_voters`), but for those whom the members have dropped
-//!   (`without_dropped`).
+//!   (`voters_without_dropped`).
 //!
 //! No block can be taken back here. After a reorganisation the caller begins at the last seal again
 //! (`core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid,
@@ -43,12 +43,12 @@ use std::rc::Rc;
 use crate::rules::beacon::Beacon;
 use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
-use crate::rules::figure_counter::FigureCounter;
+use crate::rules::figure_counter::MemberStatsCounter;
 use crate::rules::figures::Figures;
 use crate::rules::plan::Plan;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writer};
-use crate::rules::state::{OFFENCE_SPAN, commitment_of, may_be_proven};
+use crate::rules::state::{EVIDENCE_AGE_MAX, commitment_of, is_within_evidence_age};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{Round, Slot};
@@ -66,27 +66,27 @@ use crate::types::tx::{Body, Statement, Subject, Tx, TxKey};
 #[derive(Clone)]
 pub struct SealedStateBuilder {
     /// The last seal, from which the building begins.
-    before: Rc<Anchor>,
+    previous_seal: Rc<Anchor>,
     /// Round of the last block added.
-    round: Round,
+    last_block_round: Round,
     /// The round and slot of the last block added, or `None` before the first.
-    slot: Option<(Round, Slot)>,
+    last_block_slot: Option<(Round, Slot)>,
     beats: BlockBeats,
     /// Whether any block added so far is in a round that is a beat.
-    has_beat: bool,
+    has_block_in_beat_round: bool,
     /// The tree over the hashes of all blocks so far.
-    history: GrowingTree,
+    block_hash_tree: GrowingTree,
     /// The seal that the last block names. It tells how old an equivocation is: two votes of one
-    /// key for seal i can be proven only in blocks that name a seal before i + `OFFENCE_SPAN`.
-    named_seal: SealRef,
+    /// key for seal i can be proven only in blocks that name a seal before i + `EVIDENCE_AGE_MAX`.
+    last_referenced_seal: SealRef,
     /// Round of the first block since the last seal.
     first_round: Option<Round>,
     /// The members heard since the last seal: those that forged a block or have a message in one.
     /// With the round of the last such block.
-    seen: BTreeMap<PublicKey, Round>,
+    last_seen_rounds: BTreeMap<PublicKey, Round>,
     beacon: Beacon,
     commitments: BTreeMap<(Round, PublicKey), Hash>,
-    statements: BTreeSet<Statement>,
+    included_message_keys: BTreeSet<Statement>,
     /// Proven equivocations. They are kept so that no later block can report one of them again.
     offences: BTreeSet<Offence>,
     /// Keys whose equivocations were proven since the last seal. The next seal takes their tickets
@@ -95,8 +95,8 @@ pub struct SealedStateBuilder {
     /// The votes of members for open decisions.
     ballots: Ballots,
     /// The number of the last record of each member that has written one.
-    written: BTreeMap<PublicKey, u64>,
-    figures: FigureCounter,
+    last_record_numbers: BTreeMap<PublicKey, u64>,
+    figures: MemberStatsCounter,
 }
 
 impl SealedStateBuilder {
@@ -105,40 +105,40 @@ impl SealedStateBuilder {
         let state = &before.state;
         let commitments = state.commitments.iter();
         SealedStateBuilder {
-            round: state.round,
+            last_block_round: state.round,
             beats: BlockBeats::always(state.round),
-            has_beat: false,
-            slot: None,
-            history: state.history.clone(),
+            has_block_in_beat_round: false,
+            last_block_slot: None,
+            block_hash_tree: state.history.clone(),
             // The round seal before the last can be hundreds of indices older, and blocks may still
             // name it.
-            named_seal: SealRef {
+            last_referenced_seal: SealRef {
                 index: if state.rule_set().has_quick_seals() { 0 } else { before.seal.index },
                 ..before.seal
             },
             first_round: None,
-            seen: BTreeMap::new(),
+            last_seen_rounds: BTreeMap::new(),
             beacon: Beacon::new(&state.beacon),
             commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
-            statements: state.statements.iter().copied().collect(),
+            included_message_keys: state.statements.iter().copied().collect(),
             offences: state.offences.iter().copied().collect(),
             offenders: BTreeSet::new(),
             ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect(),
-            written: state.writers.iter().map(|it| (it.public_key, it.last)).collect(),
-            figures: FigureCounter::new(&state.figures, state.round),
-            before,
+            last_record_numbers: state.writers.iter().map(|it| (it.public_key, it.last)).collect(),
+            figures: MemberStatsCounter::new(&state.figures, state.round),
+            previous_seal: before,
         }
     }
 
     /// The seal from which the building begins.
     pub fn before(&self) -> &Rc<Anchor> {
-        &self.before
+        &self.previous_seal
     }
 
     /// Whether the last block added is of this round. If not, `begin_round` is due before a block
     /// of this round.
     pub fn is_in_round(&self, round: Round) -> bool {
-        self.first_round.is_some() && self.round == round
+        self.first_round.is_some() && self.last_block_round == round
     }
 
     /// Prepares for the first block of the round that has this plan. The plan of the round before
@@ -155,42 +155,51 @@ impl SealedStateBuilder {
         plan: &Plan,
         plan_before: Rc<Plan>,
     ) {
-        (self.round, self.beats) = (plan.round, beats);
+        (self.last_block_round, self.beats) = (plan.round, beats);
         self.forget_before(plan.round);
         match beats.is_beat() {
-            true => self.figures.begin_round(plan, plan_before, network, weights(&self.before)),
-            false => self.figures.skip_round(plan.round, network, weights(&self.before)),
+            true => self.figures.begin_round(
+                plan,
+                plan_before,
+                network,
+                weight_lookup(&self.previous_seal),
+            ),
+            false => {
+                self.figures.skip_round(plan.round, network, weight_lookup(&self.previous_seal))
+            }
         }
     }
 
     /// Adds the next block of the chain. The block must be valid: nothing is checked here.
     pub fn apply(&mut self, network: &Network, hash: &BlockHash, header: &Header, messages: &[Tx]) {
-        self.history.push(hash.0);
-        self.named_seal = header.seal;
+        self.block_hash_tree.push(hash.0);
+        self.last_referenced_seal = header.seal;
         self.first_round.get_or_insert(header.round);
-        self.seen.insert(header.forger, header.round);
+        self.last_seen_rounds.insert(header.forger, header.round);
         let at = (header.round, header.slot);
-        let is_further = self.slot.replace(at) == Some(at);
+        let is_further = self.last_block_slot.replace(at) == Some(at);
         if self.beats.is_beat() {
-            self.has_beat = true;
-            self.figures.add(header, is_further, messages, network);
+            self.has_block_in_beat_round = true;
+            self.figures.count_block(header, is_further, messages, network);
             header
                 .reveal
                 .iter()
                 .filter(|_| !is_further)
-                .for_each(|secret| self.beacon.reveal(secret));
+                .for_each(|secret| self.beacon.add_revealed_secret(secret));
         }
         for message in messages {
-            self.seen.insert(message.sender, header.round);
+            self.last_seen_rounds.insert(message.sender, header.round);
             match message.key() {
                 TxKey::Statement(statement) => {
-                    self.statements.insert(statement);
+                    self.included_message_keys.insert(statement);
                 }
                 TxKey::Offence(offence) => {
                     self.offences.insert(offence);
                     self.offenders.insert(offence.offender);
                 }
-                TxKey::Record { sender, .. } => *self.written.entry(sender).or_default() += 1,
+                TxKey::Record { sender, .. } => {
+                    *self.last_record_numbers.entry(sender).or_default() += 1
+                }
             }
             if let Some((key, commitment)) = commitment_of(message, &self.beats) {
                 self.commitments.insert(key, commitment);
@@ -206,11 +215,11 @@ impl SealedStateBuilder {
     /// what it is about.
     fn record_ballot(&mut self, message: &Tx, decisions: &[Decision]) {
         let (round, sender) = (message.round, message.sender);
-        if self.before.checkpoint.closes(round) {
+        if self.previous_seal.checkpoint.closes(round) {
             return;
         }
         let later = Statement { round: round.next(), sender, subject: Subject::Ballot };
-        if !self.statements.contains(&later) {
+        if !self.included_message_keys.contains(&later) {
             decisions::cast(&mut self.ballots, sender, round, decisions);
         }
     }
@@ -219,40 +228,47 @@ impl SealedStateBuilder {
     /// ledger that the seal takes in, sorted by address; if there is none, the present one stays,
     /// but for what the members have decided.
     pub fn build(&self, network: &Network, renewed: Option<&[Registered]>) -> SealedState {
-        let before = &self.before.state;
+        let before = &self.previous_seal.state;
         let later_parameters = before.inherited_parameters();
         let mut decided = Decided { later_parameters, ..Decided::from(before) };
         if let Some(renewed) = renewed {
             decided.registry = renewed.to_vec();
         }
-        let (decided, ballots) =
-            decisions::decide(self.ballots.clone(), &before.voters, decided, self.round, network);
+        let (decided, ballots) = decisions::decide(
+            self.ballots.clone(),
+            &before.voters,
+            decided,
+            self.last_block_round,
+            network,
+        );
         let registered = |entry: &&Registered| decided.is_registered(&entry.address);
         let registered: Vec<Registered> =
             decided.registry.iter().filter(registered).copied().collect();
         let values = &before.parameters;
-        let full_seals = self.full_seals(values.voting_rounds as usize);
+        let full_seals = self.recent_full_seal_rounds(values.voting_rounds as usize);
         // The first round that counts as "within the last `count` full seals": every round, if
         // there are fewer than `count` full seals.
         let since = |count: u32| {
             let at = full_seals.len().checked_sub(count as usize);
             at.map_or(Round(0), |at| full_seals[at])
         };
-        let mut heard = self.heard(network);
+        let mut heard = self.last_heard_by_member(network);
         heard.retain(|_, entry| entry.last_round >= since(values.voting_rounds));
-        let voters = next_voters(&registered, &heard, &self.seen)
-            .or_else(|| self.without_dropped(network, &registered))
+        let voters = next_voters(&registered, &heard, &self.last_seen_rounds)
+            .or_else(|| self.voters_without_dropped(network, &registered))
             .unwrap_or_else(|| before.voters.clone());
-        let leaving = self.leaving(network, &registered, &voters);
+        let leaving = self.leaving_voters(network, &registered, &voters);
         let active_since = since(values.activity_rounds);
-        let next = self.round.next();
+        let next = self.last_block_round.next();
         let commitments = self.commitments.iter().filter(|((due, _), _)| *due >= next);
-        let statements = self.statements.iter().filter(|it| it.round >= self.round);
-        let provable = |it: &&Offence| may_be_proven(&it.kind, next, &self.named_seal);
+        let statements =
+            self.included_message_keys.iter().filter(|it| it.round >= self.last_block_round);
+        let provable =
+            |it: &&Offence| is_within_evidence_age(&it.kind, next, &self.last_referenced_seal);
         let mut state = SealedState {
-            round: self.round,
-            history: self.history.clone(),
-            signers: self.before.checkpoint.voters,
+            round: self.last_block_round,
+            history: self.block_hash_tree.clone(),
+            signers: self.previous_seal.checkpoint.voters,
             registry: decided.registry,
             leaving,
             voids: decided.voids,
@@ -261,7 +277,11 @@ impl SealedStateBuilder {
             heard: Vec::new(),
             active_since,
             full_seals,
-            beacon: if self.is_quiet() { before.beacon } else { self.beacon.finish() },
+            beacon: if self.has_only_non_beat_blocks() {
+                before.beacon
+            } else {
+                self.beacon.finish()
+            },
             commitments: commitments.map(|(key, value)| Commitment::from((*key, *value))).collect(),
             statements: statements.copied().collect(),
             offences: self.offences.iter().filter(provable).copied().collect(),
@@ -278,20 +298,23 @@ impl SealedStateBuilder {
         state.heard = members.collect();
         state.writers = self.writers(network, &state);
         let members = state.members().map(|member| member.address);
-        state.figures = self.figures.read(network, weights(&self.before), members);
+        state.figures =
+            self.figures.current_figures(network, weight_lookup(&self.previous_seal), members);
         state
     }
 
     /// Whether blocks were added, and none of them is in a round that is a beat.
-    fn is_quiet(&self) -> bool {
-        self.first_round.is_some() && !self.has_beat
+    fn has_only_non_beat_blocks(&self) -> bool {
+        self.first_round.is_some() && !self.has_block_in_beat_round
     }
 
     /// All members that have written records, and of the former ones as many as a registry may
     /// have: those who have written most.
     fn writers(&self, network: &Network, state: &SealedState) -> Vec<Writer> {
-        let writers =
-            self.written.iter().map(|(key, last)| Writer { public_key: *key, last: *last });
+        let writers = self
+            .last_record_numbers
+            .iter()
+            .map(|(key, last)| Writer { public_key: *key, last: *last });
         let is_member = |it: &Writer| state.member(&network.address_of(&it.public_key)).is_some();
         let (mut writers, mut former): (Vec<Writer>, Vec<Writer>) = writers.partition(is_member);
         former.sort_by_key(|it| (Reverse(it.last), it.public_key));
@@ -304,16 +327,18 @@ impl SealedStateBuilder {
     /// Forgets messages, commitments and offences that concern no block from this round on.
     /// Otherwise a long time without seals would fill the memory.
     fn forget_before(&mut self, round: Round) {
-        self.statements.retain(|it| it.round.next() >= round);
+        self.included_message_keys.retain(|it| it.round.next() >= round);
         self.commitments.retain(|(due, _), _| *due >= round);
-        self.offences.retain(|it| may_be_proven(&it.kind, round, &self.named_seal));
+        self.offences
+            .retain(|it| is_within_evidence_age(&it.kind, round, &self.last_referenced_seal));
     }
 
     /// The last `window` full seals, each as the round of its first block. By these the absence of
     /// members is measured. The seal of the last block is added if it is full.
-    fn full_seals(&self, window: usize) -> Vec<Round> {
-        let is_full = !self.is_quiet() && self.are_two_thirds_heard(&self.before.state.voters);
-        let mut rounds = self.before.state.full_seals.clone();
+    fn recent_full_seal_rounds(&self, window: usize) -> Vec<Round> {
+        let is_full = !self.has_only_non_beat_blocks()
+            && self.are_two_thirds_heard(&self.previous_seal.state.voters);
+        let mut rounds = self.previous_seal.state.full_seals.clone();
         rounds.extend(self.first_round.filter(|_| is_full));
         rounds.split_off(rounds.len().saturating_sub(window))
     }
@@ -325,16 +350,16 @@ impl SealedStateBuilder {
         for voter in voters {
             let weight = u64::from(voter.weight);
             total += weight;
-            heard += if self.seen.contains_key(&voter.public_key) { weight } else { 0 };
+            heard += if self.last_seen_rounds.contains_key(&voter.public_key) { weight } else { 0 };
         }
         is_two_thirds(heard, total)
     }
 
     /// The members that the last seal lists as heard, updated with those heard since.
-    fn heard(&self, network: &Network) -> BTreeMap<Address, Heard> {
+    fn last_heard_by_member(&self, network: &Network) -> BTreeMap<Address, Heard> {
         let mut heard: BTreeMap<Address, Heard> =
-            self.before.state.heard.iter().map(|entry| (entry.address, *entry)).collect();
-        for (public_key, last_round) in &self.seen {
+            self.previous_seal.state.heard.iter().map(|entry| (entry.address, *entry)).collect();
+        for (public_key, last_round) in &self.last_seen_rounds {
             let (address, public_key) = (network.address_of(public_key), *public_key);
             heard.insert(address, Heard { address, public_key, last_round: *last_round });
         }
@@ -348,8 +373,12 @@ impl SealedStateBuilder {
     ///
     /// A voter that has left the registry of a PoW ledger keeps its vote. Nobody has decided
     /// against it, and its machine runs on.
-    fn without_dropped(&self, network: &Network, registry: &[Registered]) -> Option<Vec<Voter>> {
-        let before = &self.before.state.voters;
+    fn voters_without_dropped(
+        &self,
+        network: &Network,
+        registry: &[Registered],
+    ) -> Option<Vec<Voter>> {
+        let before = &self.previous_seal.state.voters;
         let stays = |voter: &&Voter| {
             let address = network.address_of(&voter.public_key);
             registry.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
@@ -363,7 +392,7 @@ impl SealedStateBuilder {
     /// stay members as long as they vote. Only members may send messages, draw tickets and so
     /// forge. Without the entries, a registry that lists only newcomers would stop the chain: no
     /// newcomer has been heard yet, so nobody at all would have tickets for the next blocks.
-    fn leaving(
+    fn leaving_voters(
         &self,
         network: &Network,
         registry: &[Registered],
@@ -373,25 +402,30 @@ impl SealedStateBuilder {
         let gone = addresses.filter(|address| {
             registry.binary_search_by(|entry| entry.address.cmp(address)).is_err()
         });
-        gone.filter_map(|address| self.before.state.member(&address).copied()).collect()
+        gone.filter_map(|address| self.previous_seal.state.member(&address).copied()).collect()
     }
 
     /// The penalties that are still in force in the next round, those for new offences included.
-    /// Who has a penalty draws no tickets, but keeps its vote. A new one ends `OFFENCE_SPAN` beats
-    /// after the round of the sealed block.
+    /// Who has a penalty draws no tickets, but keeps its vote. A new one ends `EVIDENCE_AGE_MAX`
+    /// beats after the round of the sealed block.
     fn penalties(&self, network: &Network) -> Vec<Penalty> {
-        let old = self.before.state.penalties.iter().filter(|it| it.last_round > self.round);
+        let old = self
+            .previous_seal
+            .state
+            .penalties
+            .iter()
+            .filter(|it| it.last_round > self.last_block_round);
         let mut last: BTreeMap<Address, Round> =
             old.map(|it| (it.address, it.last_round)).collect();
-        let span = OFFENCE_SPAN * Beats::of(&self.before.state, network).rounds();
-        let until = Round(self.round.0.saturating_add(span));
+        let span = EVIDENCE_AGE_MAX * Beats::of(&self.previous_seal.state, network).rounds();
+        let until = Round(self.last_block_round.0.saturating_add(span));
         last.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));
         last.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
     }
 }
 
 /// Returns a function that looks up a member's weight at this seal. Non-members weigh 0.
-fn weights(anchor: &Anchor) -> impl Fn(&Address) -> u64 {
+fn weight_lookup(anchor: &Anchor) -> impl Fn(&Address) -> u64 {
     |address| anchor.state.member(address).map_or(0, |member| u64::from(member.weight))
 }
 

@@ -35,7 +35,7 @@ use crate::types::tx::{Body, Statement, Tx, TxKey};
 /// How long an equivocation can be proven in a block (§7): for this many rounds after two blocks
 /// for one slot, and for this many seals after two votes for one step. The penalty lasts as many
 /// rounds.
-pub(crate) const OFFENCE_SPAN: u64 = 24;
+pub(crate) const EVIDENCE_AGE_MAX: u64 = 24;
 
 /// The state at the end of a chain, against which its next block is validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,14 +45,14 @@ pub struct ChainState {
     anchors: Anchors,
     /// Keys of the messages that the chain holds for the last two rounds: a block may not repeat
     /// them.
-    statements: BTreeSet<Statement>,
+    included_message_keys: BTreeSet<Statement>,
     /// Proven equivocations that a later block could otherwise prove again.
     offences: BTreeSet<Offence>,
     /// Commitments to secrets that are due in the present round or later.
     commitments: BTreeMap<(Round, PublicKey), Hash>,
     /// Who has forged in the present round: only the first block of a forger reveals its secret.
-    forgers: BTreeSet<PublicKey>,
-    written: Written,
+    forgers_this_round: BTreeSet<PublicKey>,
+    record_usage: Written,
 }
 
 /// The anchors of the last rounds of a chain, and of the rounds to come.
@@ -99,11 +99,11 @@ impl ChainState {
         ChainState {
             round,
             anchors: Anchors { named, present: named, before: named },
-            statements: BTreeSet::new(),
+            included_message_keys: BTreeSet::new(),
             offences: BTreeSet::new(),
             commitments: BTreeMap::new(),
-            forgers: BTreeSet::new(),
-            written: Written::default(),
+            forgers_this_round: BTreeSet::new(),
+            record_usage: Written::default(),
         }
     }
 
@@ -119,10 +119,10 @@ impl ChainState {
         let commitments = state.commitments.iter();
         ChainState {
             anchors: Anchors { named, present, before: present },
-            statements: state.statements.iter().copied().collect(),
+            included_message_keys: state.statements.iter().copied().collect(),
             offences: state.offences.iter().copied().collect(),
             commitments: commitments.map(|it| ((it.round, it.public_key), it.commitment)).collect(),
-            written: Written::after(state.writers.iter().map(|it| (it.public_key, it.last))),
+            record_usage: Written::after(state.writers.iter().map(|it| (it.public_key, it.last))),
             ..ChainState::new(state.round, named)
         }
     }
@@ -153,20 +153,20 @@ impl ChainState {
     /// Whether a block of the chain holds a message of this key.
     pub fn holds(&self, key: &TxKey) -> bool {
         match key {
-            TxKey::Statement(statement) => self.statements.contains(statement),
+            TxKey::Statement(statement) => self.included_message_keys.contains(statement),
             TxKey::Offence(offence) => self.offences.contains(offence),
-            TxKey::Record { sender, number } => *number <= self.written.last(sender),
+            TxKey::Record { sender, number } => *number <= self.record_usage.last(sender),
         }
     }
 
     /// The number of a member's last record; 0 if it has written none.
     pub fn last_record(&self, member: &PublicKey) -> u64 {
-        self.written.last(member)
+        self.record_usage.last(member)
     }
 
     /// The members' record numbers and used quotas, as they apply to the next block in `round`.
-    pub(crate) fn written_in(&self, round: Round) -> Written {
-        let mut written = self.written.clone();
+    pub(crate) fn record_usage_in(&self, round: Round) -> Written {
+        let mut written = self.record_usage.clone();
         if round > self.round {
             written.begin_round();
         }
@@ -176,7 +176,7 @@ impl ChainState {
     /// The commitment whose secret a block of this forger in this round must reveal. Nothing is due
     /// from a forger that has committed to nothing, nor in any but its first block of the round.
     pub fn due_reveal(&self, round: Round, forger: &PublicKey) -> Option<&Hash> {
-        let again = round == self.round && self.forgers.contains(forger);
+        let again = round == self.round && self.forgers_this_round.contains(forger);
         self.commitments.get(&(round, *forger)).filter(|_| !again)
     }
 
@@ -193,16 +193,16 @@ impl ChainState {
             self.begin_round(header.round, &mut undo);
         }
         self.anchors.named = header.seal;
-        undo.first = self.forgers.insert(header.forger);
+        undo.first = self.forgers_this_round.insert(header.forger);
         for message in messages {
             match message.key() {
                 TxKey::Statement(statement) => {
-                    self.statements.insert(statement);
+                    self.included_message_keys.insert(statement);
                 }
                 TxKey::Offence(offence) => {
                     self.offences.insert(offence);
                 }
-                TxKey::Record { .. } => self.written.add(message),
+                TxKey::Record { .. } => self.record_usage.add(message),
             }
         }
         // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round.
@@ -213,7 +213,8 @@ impl ChainState {
             let replaced = self.commitments.insert(key, commitment);
             undo.commitments.extend(replaced.map(|old| Commitment::from((key, old))));
         }
-        let over = |offence: &Offence| !may_be_proven(&offence.kind, header.round, &header.seal);
+        let over =
+            |offence: &Offence| !is_within_evidence_age(&offence.kind, header.round, &header.seal);
         undo.offences = self.offences.iter().copied().filter(over).collect();
         for offence in &undo.offences {
             self.offences.remove(offence);
@@ -238,28 +239,28 @@ impl ChainState {
         for message in messages {
             match message.key() {
                 TxKey::Statement(statement) => {
-                    self.statements.remove(&statement);
+                    self.included_message_keys.remove(&statement);
                 }
                 TxKey::Offence(offence) => {
                     self.offences.remove(&offence);
                 }
-                TxKey::Record { .. } => self.written.take_back(message),
+                TxKey::Record { .. } => self.record_usage.take_back(message),
             }
             if let Some((key, _)) = commitment_of(message, &beats) {
                 self.commitments.remove(&key);
             }
         }
-        self.statements.extend(undo.statements);
+        self.included_message_keys.extend(undo.statements);
         let commitments = undo.commitments.into_iter();
         self.commitments.extend(commitments.map(|it| ((it.round, it.public_key), it.commitment)));
         if undo.first {
-            self.forgers.remove(&header.forger);
+            self.forgers_this_round.remove(&header.forger);
         }
         if let Some(forgers) = undo.forgers {
-            self.forgers = forgers.into_iter().collect();
+            self.forgers_this_round = forgers.into_iter().collect();
         }
         if let Some(bytes) = undo.written {
-            self.written.end_round(bytes);
+            self.record_usage.end_round(bytes);
         }
         self.anchors = undo.anchors;
         self.round = undo.round;
@@ -284,14 +285,16 @@ impl ChainState {
         self.anchors = Anchors { named: self.anchors.named, present: self.anchors.named, before };
         // Messages are valid in blocks of their round and the next. So no block can repeat those of
         // rounds before `round` − 1.
-        let kept = self.statements.iter().find(|it| it.round.next() >= round).copied();
-        let keep = kept.map_or_else(BTreeSet::new, |first| self.statements.split_off(&first));
-        undo.statements = std::mem::replace(&mut self.statements, keep).into_iter().collect();
+        let kept = self.included_message_keys.iter().find(|it| it.round.next() >= round).copied();
+        let keep =
+            kept.map_or_else(BTreeSet::new, |first| self.included_message_keys.split_off(&first));
+        undo.statements =
+            std::mem::replace(&mut self.included_message_keys, keep).into_iter().collect();
         let keep = self.commitments.split_off(&(round, PublicKey([0; 32])));
         let over = std::mem::replace(&mut self.commitments, keep).into_iter();
         undo.commitments = over.map(Commitment::from).collect();
-        undo.forgers = Some(std::mem::take(&mut self.forgers).into_iter().collect());
-        undo.written = Some(self.written.begin_round());
+        undo.forgers = Some(std::mem::take(&mut self.forgers_this_round).into_iter().collect());
+        undo.written = Some(self.record_usage.begin_round());
         self.round = round;
     }
 }
@@ -318,9 +321,9 @@ pub(super) fn commitment_of(
 }
 
 /// Whether an offence is recent enough to be proven in a block of this round that names this seal.
-pub(crate) fn may_be_proven(offence: &OffenceKind, round: Round, seal: &SealRef) -> bool {
+pub(crate) fn is_within_evidence_age(offence: &OffenceKind, round: Round, seal: &SealRef) -> bool {
     match offence {
-        OffenceKind::Blocks { round: of } => round.0 <= of.0.saturating_add(OFFENCE_SPAN),
-        OffenceKind::Votes { index } => seal.index < index.saturating_add(OFFENCE_SPAN),
+        OffenceKind::Blocks { round: of } => round.0 <= of.0.saturating_add(EVIDENCE_AGE_MAX),
+        OffenceKind::Votes { index } => seal.index < index.saturating_add(EVIDENCE_AGE_MAX),
     }
 }

@@ -8,22 +8,24 @@
 
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Height;
-use crate::types::network::{SWITCH, SWITCH_HEIGHT, Setting};
+use crate::types::network::{SWITCH_HEIGHT_PARAMETER_ID, SWITCH_PARAMETER_ID, Setting};
 
 impl SealedState {
     /// The height of the block whose seal has decided the switch. `None` before that seal.
-    pub fn switch_height(&self) -> Option<Height> {
-        self.later_parameter(SWITCH)?;
-        Some(Height(self.later_parameter(SWITCH_HEIGHT).unwrap_or(self.history.size())))
+    pub fn rule_switch_height(&self) -> Option<Height> {
+        self.extension_parameter(SWITCH_PARAMETER_ID)?;
+        Some(Height(
+            self.extension_parameter(SWITCH_HEIGHT_PARAMETER_ID).unwrap_or(self.history.size()),
+        ))
     }
 
     /// The later parameters with which the next seal begins: those of this one, and the height of
     /// the switch.
     pub(super) fn inherited_parameters(&self) -> Vec<Setting> {
         let mut settings = self.later_parameters.clone();
-        let place = settings.binary_search_by_key(&SWITCH_HEIGHT, |it| it.parameter);
-        if let (Some(height), Err(at)) = (self.switch_height(), place) {
-            settings.insert(at, Setting { parameter: SWITCH_HEIGHT, value: height.0 });
+        let place = settings.binary_search_by_key(&SWITCH_HEIGHT_PARAMETER_ID, |it| it.parameter);
+        if let (Some(height), Err(at)) = (self.rule_switch_height(), place) {
+            settings.insert(at, Setting { parameter: SWITCH_HEIGHT_PARAMETER_ID, value: height.0 });
         }
         settings
     }
@@ -44,14 +46,15 @@ mod tests {
         let network = Network::test();
         let mut switched = Anchor::genesis(&network);
         (0..7).for_each(|leaf| switched.state.history.push(Hash([leaf; 32])));
-        assert_eq!(switched.state.switch_height(), None);
-        switched.state.later_parameters = vec![Setting { parameter: SWITCH, value: 1 }];
-        assert_eq!(switched.state.switch_height(), Some(Height(7)));
+        assert_eq!(switched.state.rule_switch_height(), None);
+        switched.state.later_parameters =
+            vec![Setting { parameter: SWITCH_PARAMETER_ID, value: 1 }];
+        assert_eq!(switched.state.rule_switch_height(), Some(Height(7)));
 
         let mut next = SealedStateBuilder::new(Rc::new(switched.clone())).build(&network, None);
         next.history.push(Hash([8; 32]));
-        assert_eq!(next.switch_height(), Some(Height(7)));
+        assert_eq!(next.rule_switch_height(), Some(Height(7)));
         next.bring((&switched.state.voters, Some(network.parameters)), &switched.state, &network);
-        assert_eq!(next.switch_height(), Some(Height(7)));
+        assert_eq!(next.rule_switch_height(), Some(Height(7)));
     }
 }

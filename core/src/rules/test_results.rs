@@ -24,14 +24,14 @@ pub(crate) enum TestResult {
 
 /// The reports on the tests of one round. All of them are in the blocks of the round after it.
 #[derive(Debug, Clone)]
-pub(crate) struct RoundReports {
+pub(crate) struct RoundTestReports {
     plan: Rc<Plan>,
     reports: BTreeMap<(TestId, TestRole), TestReport>,
 }
 
-impl RoundReports {
-    pub(crate) fn new(plan: Rc<Plan>) -> RoundReports {
-        RoundReports { plan, reports: BTreeMap::new() }
+impl RoundTestReports {
+    pub(crate) fn new(plan: Rc<Plan>) -> RoundTestReports {
+        RoundTestReports { plan, reports: BTreeMap::new() }
     }
 
     /// Adds the reports of one member.

@@ -25,7 +25,7 @@ use crate::rules::beacon::commitment_to;
 use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
-use crate::rules::state::{ChainState, may_be_proven};
+use crate::rules::state::{ChainState, is_within_evidence_age};
 use crate::rules::written::record_number;
 use crate::types::block::{BODY_BYTES_MAX, Block, BlockBody, messages_root};
 use crate::types::clock::{Round, Slot, Timestamp};
@@ -118,13 +118,18 @@ impl Rules<'_> {
         if self.plans.closes(&header.previous, header.round) {
             return Err(Refusal::RoundSealed);
         }
-        self.check_seal(header, parent)?;
+        self.check_referenced_seal(header, parent)?;
         let anchor = self.anchor(&parent.anchor_of(header.round))?;
         let is_further = parent.at == Some(at);
-        if (is_further || !clock.is_forging(header.slot)) && anchor.state.pace_ms().is_none() {
+        if (is_further || !clock.is_forging(header.slot))
+            && anchor.state.min_block_interval_ms().is_none()
+        {
             return Err(Refusal::Slot);
         }
-        if header.is_further() && !is_further && anchor.state.rule_set().has_further_blocks() {
+        if header.is_further()
+            && !is_further
+            && anchor.state.rule_set().allows_many_blocks_per_slot()
+        {
             return Err(Refusal::Reveal);
         }
         let plan = self.plans.of(&anchor, header.round);
@@ -153,7 +158,7 @@ impl Rules<'_> {
     /// To see that the sealed block is on the chain, it is enough to compare heights. Blocks that
     /// conflict with a seal are refused or removed (`blocks/chain/finality.rs`). So a parent at the
     /// height of the sealed block is that block, and a higher one descends from it.
-    fn check_seal(&self, header: &Header, parent: &Parent) -> Result<(), Refusal> {
+    fn check_referenced_seal(&self, header: &Header, parent: &Parent) -> Result<(), Refusal> {
         if header.seal == parent.seal {
             return Ok(());
         }
@@ -210,12 +215,12 @@ impl Rules<'_> {
         }
         let anchor = self.anchor(&state.anchor_of(header.round));
         if !(header.is_further()
-            && anchor.as_ref().is_ok_and(|it| it.state.rule_set().has_further_blocks()))
+            && anchor.as_ref().is_ok_and(|it| it.state.rule_set().allows_many_blocks_per_slot()))
         {
             self.check_reveal(header, state)?;
         }
         let anchor = anchor?;
-        self.check_counts(&body.messages, &anchor.state.parameters)?;
+        self.check_message_counts(&body.messages, &anchor.state.parameters)?;
         let block = BlockContext { round: header.round, seal: header.seal };
         let mut keys = BTreeSet::new();
         for message in &body.messages {
@@ -225,19 +230,23 @@ impl Rules<'_> {
             }
             self.check_message_content(message, &block, state)?;
         }
-        let mut written = state.written_in(header.round);
+        let mut written = state.record_usage_in(header.round);
         let mut records: Vec<&Tx> =
             body.messages.iter().filter(|it| record_number(it).is_some()).collect();
         records.sort_by_key(|record| record.key());
         for record in records {
-            written.check(record, self.record_share(record, state)?)?;
+            written.check(record, self.record_quota_bytes(record, state)?)?;
             written.add(record);
         }
         Ok(())
     }
 
     /// How many bytes of records the sender of a message may have written in the message's round.
-    pub(crate) fn record_share(&self, message: &Tx, state: &ChainState) -> Result<u64, Refusal> {
+    pub(crate) fn record_quota_bytes(
+        &self,
+        message: &Tx,
+        state: &ChainState,
+    ) -> Result<u64, Refusal> {
         let anchor = self.anchor(&state.anchor_of(message.round))?;
         Ok(anchor.state.record_share(&message.sender_address(self.network)))
     }
@@ -305,7 +314,7 @@ impl Rules<'_> {
                 self.check_evidence(evidence, block, &anchor)?;
                 // Use the rules of the block's round: the headers may be later than the message.
                 let rules = || Ok(self.anchor(&state.anchor_of(block.round))?.state.rule_set());
-                if evidence.has_distinct_positions() && rules()?.has_further_blocks() {
+                if evidence.has_distinct_positions() && rules()?.allows_many_blocks_per_slot() {
                     // `Evidence` would blame the peer, which may honestly still be under rules 1.
                     return Err(Refusal::Expired);
                 }
@@ -343,7 +352,7 @@ impl Rules<'_> {
         if to_come {
             return Err(Refusal::TooEarly);
         }
-        if !may_be_proven(&kind, block.round, &block.seal) {
+        if !is_within_evidence_age(&kind, block.round, &block.seal) {
             return Err(Refusal::Expired);
         }
         if anchor.state.member(&self.network.address_of(&offender)).is_none() {
@@ -357,7 +366,11 @@ impl Rules<'_> {
 
     /// Whether a block has enough messages from enough senders, and not too many. `parameters` are
     /// those of its round.
-    fn check_counts(&self, messages: &[Tx], parameters: &Parameters) -> Result<(), Refusal> {
+    fn check_message_counts(
+        &self,
+        messages: &[Tx],
+        parameters: &Parameters,
+    ) -> Result<(), Refusal> {
         let constants = &self.network.constants;
         if messages.len() > parameters.messages_max as usize {
             return Err(Refusal::TooMany);
@@ -389,17 +402,20 @@ impl Rules<'_> {
         let (round, slot) = self.network.clock.at(now).ok_or(Refusal::Slot)?;
         let parameters = self.anchor(&state.anchor_of(round))?.state.parameters;
         let messages_max = parameters.messages_max as usize;
-        let newest = self.plans.newest_below(parent.point.height).map(|anchor| anchor.seal);
+        let newest = self.plans.newest_anchor_up_to(parent.point.height).map(|anchor| anchor.seal);
         let seal = newest.filter(|seal| seal.index > parent.seal.index).unwrap_or(parent.seal);
         let block = BlockContext { round, seal };
         let is_further = parent.at == Some((round, slot));
-        let reveal =
-            if is_further { Header::FURTHER_BLOCK_MARK } else { self.reveal(round, state, key)? };
+        let reveal = if is_further {
+            Header::NOT_FIRST_IN_SLOT_MARK
+        } else {
+            self.secret_to_reveal(round, state, key)?
+        };
         // An encoded list begins with its length, which takes up to 5 bytes.
         let mut bytes_left = BODY_BYTES_MAX - 5;
         let mut left_out = Vec::new();
         let mut keys = BTreeSet::new();
-        let mut written = state.written_in(round);
+        let mut written = state.record_usage_in(round);
         let mut chosen: Vec<IdentifiedTx> = Vec::new();
         for candidate in candidates {
             if chosen.len() == messages_max {
@@ -415,7 +431,7 @@ impl Rules<'_> {
             match verdict {
                 Ok(()) if bytes <= bytes_left => {
                     // A record that is out of order or over its quota stays in the mempool.
-                    let share = self.record_share(&candidate.tx, state)?;
+                    let share = self.record_quota_bytes(&candidate.tx, state)?;
                     if written.check(&candidate.tx, share).is_err() {
                         continue;
                     }
@@ -431,7 +447,7 @@ impl Rules<'_> {
         chosen.sort_by_key(|candidate| candidate.id);
         let ids: Vec<TxId> = chosen.iter().map(|candidate| candidate.id).collect();
         let messages: Vec<Tx> = chosen.into_iter().map(|candidate| candidate.tx).collect();
-        self.check_counts(&messages, &parameters)?;
+        self.check_message_counts(&messages, &parameters)?;
         let header = Header {
             height: parent.point.height.next(),
             round,
@@ -449,14 +465,14 @@ impl Rules<'_> {
 
     /// The secret that a block of this key must reveal, if one is due. Refused when the commitment
     /// on the chain is not to the secret of this key: then this node cannot forge in the round.
-    fn reveal(
+    fn secret_to_reveal(
         &self,
         round: Round,
         state: &ChainState,
         key: &SecretKey,
     ) -> Result<Option<Hash>, Refusal> {
         let Some(commitment) = state.due_reveal(round, &key.public()) else { return Ok(None) };
-        let secret = self.verifier.secret_of(key, &self.network.id(), round);
+        let secret = self.verifier.round_secret(key, &self.network.id(), round);
         if commitment_to(&secret) == *commitment { Ok(Some(secret)) } else { Err(Refusal::Reveal) }
     }
 }

@@ -16,20 +16,20 @@ use crate::types::tx::{Body, Tx};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Written {
     /// The number of the last record of each member that has ever written one.
-    last: BTreeMap<PublicKey, u64>,
+    last_record_numbers: BTreeMap<PublicKey, u64>,
     /// The bytes of each member's records in the blocks of the present round.
-    bytes: BTreeMap<PublicKey, u64>,
+    bytes_this_round: BTreeMap<PublicKey, u64>,
 }
 
 impl Written {
     /// Starts a round with these last record numbers, and with no quota used.
     pub fn after(last: impl Iterator<Item = (PublicKey, u64)>) -> Written {
-        Written { last: last.collect(), bytes: BTreeMap::new() }
+        Written { last_record_numbers: last.collect(), bytes_this_round: BTreeMap::new() }
     }
 
     /// The number of a member's last record; 0 if it has written none.
     pub fn last(&self, member: &PublicKey) -> u64 {
-        self.last.get(member).copied().unwrap_or(0)
+        self.last_record_numbers.get(member).copied().unwrap_or(0)
     }
 
     /// Whether a record can come next. `share` is how many bytes its sender may have written in the
@@ -39,34 +39,34 @@ impl Written {
         if number != self.last(&record.sender) + 1 {
             return Err(Refusal::RecordGap);
         }
-        let used = self.bytes.get(&record.sender).copied().unwrap_or(0);
+        let used = self.bytes_this_round.get(&record.sender).copied().unwrap_or(0);
         if used + encoded_len(record) > share { Err(Refusal::RecordShare) } else { Ok(()) }
     }
 
     /// Adds a message of a block, if it is a record. Within a block the order does not matter.
     pub fn add(&mut self, message: &Tx) {
         if record_number(message).is_some() {
-            *self.last.entry(message.sender).or_default() += 1;
-            *self.bytes.entry(message.sender).or_default() += encoded_len(message);
+            *self.last_record_numbers.entry(message.sender).or_default() += 1;
+            *self.bytes_this_round.entry(message.sender).or_default() += encoded_len(message);
         }
     }
 
     /// Takes back what `add` has added.
     pub fn take_back(&mut self, message: &Tx) {
         if record_number(message).is_some() {
-            subtract(&mut self.last, &message.sender, 1);
-            subtract(&mut self.bytes, &message.sender, encoded_len(message));
+            subtract(&mut self.last_record_numbers, &message.sender, 1);
+            subtract(&mut self.bytes_this_round, &message.sender, encoded_len(message));
         }
     }
 
     /// Resets all quotas for a new round. Returns the bytes used so far, for `end_round`.
     pub fn begin_round(&mut self) -> Vec<(PublicKey, u64)> {
-        std::mem::take(&mut self.bytes).into_iter().collect()
+        std::mem::take(&mut self.bytes_this_round).into_iter().collect()
     }
 
     /// Undoes `begin_round` by restoring the used quotas that it returned.
     pub fn end_round(&mut self, bytes: Vec<(PublicKey, u64)>) {
-        self.bytes = bytes.into_iter().collect();
+        self.bytes_this_round = bytes.into_iter().collect();
     }
 }
 

@@ -11,7 +11,7 @@ use super::key::PublicKey;
 
 /// The longest address in characters: 25 bytes take at most 35 in base58. Longer texts are not
 /// decoded.
-const TEXT_MAX: usize = 35;
+const ADDRESS_CHARS_MAX: usize = 35;
 
 /// A member's address, shown in base58: `prefix ‖ BLAKE2b-160(key) ‖ BLAKE2b-32(prefix ‖ hash)`.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Address {
         if let Some((at, character)) = bad {
             return Err(AddressError::Character(character, text[..at].chars().count() + 1));
         }
-        if text.len() > TEXT_MAX {
+        if text.len() > ADDRESS_CHARS_MAX {
             return Err(AddressError::Length(text.len()));
         }
         let bytes = bs58::decode(text).into_vec().map_err(|_| AddressError::Length(text.len()))?;

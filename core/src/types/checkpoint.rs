@@ -20,7 +20,7 @@ use super::pow::PowAddress;
 /// The most masternodes in a registry, and so the most founders and the most voters (§2).
 pub const REGISTRY_MAX: usize = 4096;
 /// A quick seal is marked by this many leading zero bytes in `state`, which no real digest has.
-const QUICK_ZEROS: usize = 24;
+const QUICK_SEAL_ZERO_BYTES: usize = 24;
 
 /// The registry's entry of a masternode (§5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,7 +120,7 @@ impl Checkpoint {
 
     /// Whether this is a quick seal, which makes a block final but changes no state (§19).
     pub fn is_quick(&self) -> bool {
-        self.state.0[..QUICK_ZEROS] == [0; QUICK_ZEROS]
+        self.state.0[..QUICK_SEAL_ZERO_BYTES] == [0; QUICK_SEAL_ZERO_BYTES]
     }
 
     /// The time of a quick seal, if its voters vouch for one.
@@ -138,7 +138,8 @@ impl Checkpoint {
         time: Option<Timestamp>,
     ) -> Checkpoint {
         let mut state = Hash([0; 32]);
-        state.0[QUICK_ZEROS..].copy_from_slice(&time.map_or(0, |time| time.0).to_be_bytes());
+        state.0[QUICK_SEAL_ZERO_BYTES..]
+            .copy_from_slice(&time.map_or(0, |time| time.0).to_be_bytes());
         let (index, Point { height, hash: block }) = (self.index + 1, block);
         Checkpoint { index, round, height, block, history, state, signers: self.voters, ..*self }
     }

@@ -94,7 +94,7 @@ impl Flavor for ByteCollector {
 
 /// Says that the bytes differ. postcard offers no error for that, so it is any of its errors;
 /// `decode` does not look at it.
-const MISMATCH: postcard::Error = postcard::Error::SerializeBufferFull;
+const BYTES_DIFFER_ERROR: postcard::Error = postcard::Error::SerializeBufferFull;
 
 /// Compares encoded bytes with the expected ones as they come, without storing them. Holds the
 /// expected bytes that are still to come.
@@ -106,14 +106,15 @@ impl<'a> Flavor for ByteComparer<'a> {
     #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
         // Comparing a single byte is quicker than comparing slices of one byte.
-        let (_, rest) = self.0.split_first().filter(|(due, _)| **due == byte).ok_or(MISMATCH)?;
+        let (_, rest) =
+            self.0.split_first().filter(|(due, _)| **due == byte).ok_or(BYTES_DIFFER_ERROR)?;
         self.0 = rest;
         Ok(())
     }
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0 = self.0.strip_prefix(bytes).ok_or(MISMATCH)?;
+        self.0 = self.0.strip_prefix(bytes).ok_or(BYTES_DIFFER_ERROR)?;
         Ok(())
     }
 

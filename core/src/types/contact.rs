@@ -72,7 +72,7 @@ impl Contact {
             if user.is_empty() || user.starts_with('-') || !user.bytes().all(is_plain) {
                 return Err(ContactError::Mail);
             }
-            check_name(host)?;
+            check_host_name(host)?;
             return Ok(Contact(text.to_owned()));
         }
         let Some((scheme @ ("https" | "http"), rest)) = text.split_once("://") else {
@@ -127,11 +127,11 @@ fn split_port(authority: &str) -> Result<(&str, Option<u16>), ContactError> {
     };
     match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(ip) if ip.parse::<Ipv6Addr>().is_ok() => Ok((ip, port)),
-        Some(_) | None => check_name(host).map(|()| (host, port)),
+        Some(_) | None => check_host_name(host).map(|()| (host, port)),
     }
 }
 
-fn check_name(host: &str) -> Result<(), ContactError> {
+fn check_host_name(host: &str) -> Result<(), ContactError> {
     let is_label = |label: &str| {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
         !label.is_empty() && !label.starts_with('-') && label.bytes().all(is_plain)

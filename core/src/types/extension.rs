@@ -1,8 +1,8 @@
 //! The frames that are newer than release 0.2.0 (`docs/protocol.md` §11).
 //!
 //! Programs match on [`Message`](super::message::Message), so that enum cannot grow. Each later
-//! kind of frame is a variant of [`Extension`]. Older nodes skip these frames, so nothing may
-//! depend on an answer to one.
+//! kind of frame is a variant of [`ExtensionMessage`]. Older nodes skip these frames, so nothing
+//! may depend on an answer to one.
 
 pub mod join;
 pub mod outage;
@@ -17,15 +17,15 @@ use outage::OutageMessage;
 use relay::RelayMessage;
 use reserve::Refused;
 
-const RELAY: u8 = 104;
-const OUTAGE: u8 = 105;
-const JOIN: u8 = 106;
-const RESERVE: u8 = 107;
+const RELAY_FRAME_KIND: u8 = 104;
+const OUTAGE_FRAME_KIND: u8 = 105;
+const JOIN_FRAME_KIND: u8 = 106;
+const RESERVE_FRAME_KIND: u8 = 107;
 
 /// What one peer says to another in a frame that release 0.2.0 does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Extension {
+pub enum ExtensionMessage {
     /// Connects two members through a third.
     Relay(RelayMessage),
     /// Says when a member was away, and why.
@@ -36,40 +36,40 @@ pub enum Extension {
     Reserve(Refused),
 }
 
-impl Extension {
+impl ExtensionMessage {
     /// Whether frames of this kind are extensions that this version knows.
     pub fn is_known(kind: u8) -> bool {
-        matches!(kind, RELAY | OUTAGE | JOIN | RESERVE)
+        matches!(kind, RELAY_FRAME_KIND | OUTAGE_FRAME_KIND | JOIN_FRAME_KIND | RESERVE_FRAME_KIND)
     }
 
     /// The number that stands for this kind of message in a frame.
     pub fn kind(&self) -> u8 {
         match self {
-            Extension::Relay(_) => RELAY,
-            Extension::Outage(_) => OUTAGE,
-            Extension::Join(_) => JOIN,
-            Extension::Reserve(_) => RESERVE,
+            ExtensionMessage::Relay(_) => RELAY_FRAME_KIND,
+            ExtensionMessage::Outage(_) => OUTAGE_FRAME_KIND,
+            ExtensionMessage::Join(_) => JOIN_FRAME_KIND,
+            ExtensionMessage::Reserve(_) => RESERVE_FRAME_KIND,
         }
     }
 
     /// Encodes the message as a frame: its kind, its length and its body.
     pub fn to_frame(&self) -> Vec<u8> {
         match self {
-            Extension::Relay(message) => encode_frame(self.kind(), message),
-            Extension::Outage(message) => encode_frame(self.kind(), message),
-            Extension::Join(message) => encode_frame(self.kind(), message),
-            Extension::Reserve(message) => encode_frame(self.kind(), message),
+            ExtensionMessage::Relay(message) => encode_frame(self.kind(), message),
+            ExtensionMessage::Outage(message) => encode_frame(self.kind(), message),
+            ExtensionMessage::Join(message) => encode_frame(self.kind(), message),
+            ExtensionMessage::Reserve(message) => encode_frame(self.kind(), message),
         }
     }
 
     /// Decodes the body of a frame. Returns `None` if its kind is not a known extension.
-    pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Extension>, FrameError> {
+    pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<ExtensionMessage>, FrameError> {
         let max = body_max(kind)?;
         let decoded = match kind {
-            RELAY => codec::decode(body, max).map(Extension::Relay),
-            OUTAGE => codec::decode(body, max).map(Extension::Outage),
-            JOIN => codec::decode(body, max).map(Extension::Join),
-            RESERVE => codec::decode(body, max).map(Extension::Reserve),
+            RELAY_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Relay),
+            OUTAGE_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Outage),
+            JOIN_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Join),
+            RESERVE_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Reserve),
             _ => return Ok(None),
         };
         match decoded {
@@ -81,9 +81,9 @@ impl Extension {
 
     fn is_within_limits(&self) -> bool {
         match self {
-            Extension::Relay(_) | Extension::Reserve(_) => true,
-            Extension::Outage(message) => message.is_within_limits(),
-            Extension::Join(message) => message.is_within_limits(),
+            ExtensionMessage::Relay(_) | ExtensionMessage::Reserve(_) => true,
+            ExtensionMessage::Outage(message) => message.is_within_limits(),
+            ExtensionMessage::Join(message) => message.is_within_limits(),
         }
     }
 }

@@ -35,12 +35,12 @@ pub struct SignedHeader {
 
 impl Header {
     /// The value of `reveal` that marks a *further block*: one that is not the first of its slot.
-    pub(crate) const FURTHER_BLOCK_MARK: Option<Hash> = Some(Hash([0; 32]));
+    pub(crate) const NOT_FIRST_IN_SLOT_MARK: Option<Hash> = Some(Hash([0; 32]));
 
     /// Whether it is marked as a *further block*: one on a sealed block of its own slot (§19).
     /// Under rules 1 this means nothing.
     pub fn is_further(&self) -> bool {
-        self.reveal == Header::FURTHER_BLOCK_MARK
+        self.reveal == Header::NOT_FIRST_IN_SLOT_MARK
     }
 
     /// Under rules 2 a juror may sign one header for each such position: the round, the slot and,

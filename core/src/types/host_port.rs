@@ -14,7 +14,7 @@ pub const PORT: u16 = 6969;
 pub const PEERS_MAX: usize = 16;
 /// The longest host name, in bytes. DNS allows twice as much, but three names must fit into an
 /// invitation.
-const NAME_MAX: usize = 128;
+const HOST_NAME_BYTES_MAX: usize = 128;
 
 /// A name for DNS or mDNS in small letters, such as `anna.example.org` or `hypernode-ab12.local`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct HostPortError;
 /// The binary form. It has one tag where [`HostPort`] and [`IpAddr`] would have two, which keeps
 /// invitations short.
 #[derive(Serialize, Deserialize)]
-enum Encoded {
+enum EncodedHostPort {
     V4(Ipv4Addr, u16),
     V6(Ipv6Addr, u16),
     Name(String, u16),
@@ -109,8 +109,10 @@ impl HostPort {
         // The C library would read 192.168.1 or 0x7f000001 as an IP address.
         let last = name.rsplit('.').next().unwrap_or_default();
         let is_number = last.starts_with("0x") || last.bytes().all(|byte| byte.is_ascii_digit());
-        let is_valid =
-            port > 0 && name.len() <= NAME_MAX && name.split('.').all(is_label) && !is_number;
+        let is_valid = port > 0
+            && name.len() <= HOST_NAME_BYTES_MAX
+            && name.split('.').all(is_label)
+            && !is_number;
         is_valid.then_some(HostPort::Name(HostName(name), port)).ok_or(HostPortError)
     }
 }
@@ -151,9 +153,9 @@ impl Serialize for HostPort {
             return serializer.collect_str(self);
         }
         let encoded = match self.clone() {
-            HostPort::Ip(Endpoint { ip: IpAddr::V4(ip), port }) => Encoded::V4(ip, port),
-            HostPort::Ip(Endpoint { ip: IpAddr::V6(ip), port }) => Encoded::V6(ip, port),
-            HostPort::Name(name, port) => Encoded::Name(name.0, port),
+            HostPort::Ip(Endpoint { ip: IpAddr::V4(ip), port }) => EncodedHostPort::V4(ip, port),
+            HostPort::Ip(Endpoint { ip: IpAddr::V6(ip), port }) => EncodedHostPort::V6(ip, port),
+            HostPort::Name(name, port) => EncodedHostPort::Name(name.0, port),
         };
         encoded.serialize(serializer)
     }
@@ -164,10 +166,10 @@ impl<'de> Deserialize<'de> for HostPort {
         if deserializer.is_human_readable() {
             return String::deserialize(deserializer)?.parse().map_err(de::Error::custom);
         }
-        let checked = match Encoded::deserialize(deserializer)? {
-            Encoded::V4(ip, port) => HostPort::from_ip(ip.into(), port),
-            Encoded::V6(ip, port) => HostPort::from_ip(ip.into(), port),
-            Encoded::Name(name, port) => HostPort::from_name(name, port),
+        let checked = match EncodedHostPort::deserialize(deserializer)? {
+            EncodedHostPort::V4(ip, port) => HostPort::from_ip(ip.into(), port),
+            EncodedHostPort::V6(ip, port) => HostPort::from_ip(ip.into(), port),
+            EncodedHostPort::Name(name, port) => HostPort::from_name(name, port),
         };
         checked.map_err(de::Error::custom)
     }
@@ -199,7 +201,7 @@ mod tests {
         for bad in names.into_iter().chain(addresses) {
             assert_eq!(bad.parse::<HostPort>(), Err(HostPortError), "{bad:?}");
         }
-        let escape = codec::encode(&Encoded::Name("a\n\x1b[2J".to_owned(), 1));
+        let escape = codec::encode(&EncodedHostPort::Name("a\n\x1b[2J".to_owned(), 1));
         assert!(codec::decode::<HostPort>(&escape, 200).is_err());
     }
 }

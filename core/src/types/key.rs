@@ -20,9 +20,9 @@ use super::hash::{Hash, Hasher, hash};
 use super::hex;
 
 /// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
-const VERIFIED_MAX: usize = 16_384;
+const VERIFIED_CACHE_CAPACITY: usize = 16_384;
 /// The most cached signatures of our own `Hello`s: enough for 32 connected simulated nodes.
-const GREETINGS_MAX: usize = 2048;
+const HELLO_SIGNATURES_MAX: usize = 2048;
 
 /// What a signature is for; its text is the tag of §1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    fn tag(self) -> &'static str {
+    fn domain_tag(self) -> &'static str {
         match self {
             Purpose::Message => "message",
             Purpose::Block => "block",
@@ -103,8 +103,8 @@ impl fmt::Display for PemError {
 impl std::error::Error for PemError {}
 
 /// The bytes that Ed25519 signs: "hypernode" and a hash of purpose, network and content.
-fn signed_text(purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> [u8; 41] {
-    let mut hasher = Hasher::new(purpose.tag());
+fn bytes_to_sign(purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> [u8; 41] {
+    let mut hasher = Hasher::new(purpose.domain_tag());
     hasher.update(&network_id.0);
     for part in parts {
         hasher.update(part);
@@ -164,7 +164,7 @@ impl SecretKey {
 
     /// Signs the concatenation of `parts` for one purpose and network, deterministically.
     pub fn sign(&self, purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> Signature {
-        Signature(*self.0.sk.sign(signed_text(purpose, network_id, parts), None))
+        Signature(*self.0.sk.sign(bytes_to_sign(purpose, network_id, parts), None))
     }
 
     /// Stands in for a key in a replay. Its own signatures are invalid.
@@ -190,7 +190,7 @@ impl PublicKey {
         parts: &[&[u8]],
         signature: &Signature,
     ) -> bool {
-        self.verify_text(&signed_text(purpose, network_id, parts), signature)
+        self.verify_text(&bytes_to_sign(purpose, network_id, parts), signature)
     }
 
     fn verify_text(&self, text: &[u8; 41], signature: &Signature) -> bool {
@@ -210,33 +210,34 @@ pub struct Verifier(Rc<RefCell<VerifierState>>);
 
 struct VerifierState {
     /// The most valid signatures that are cached.
-    capacity: usize,
+    cache_capacity: usize,
     checks: u64,
-    known: BTreeSet<Hash>,
-    /// Exactly the entries of `known`, oldest first, for eviction.
-    order: VecDeque<Hash>,
+    verified_cache: BTreeSet<Hash>,
+    /// Exactly the entries of `verified_cache`, oldest first, for eviction.
+    eviction_order: VecDeque<Hash>,
     /// The `Hello` signatures that were made through this verifier, by key and signed bytes.
-    greetings: BTreeMap<(PublicKey, [u8; 41]), Signature>,
-    recorder: KeyRecorder,
+    hello_signatures: BTreeMap<(PublicKey, [u8; 41]), Signature>,
+    recorder: KeyOperationRecorder,
 }
 
 impl Default for Verifier {
     fn default() -> Verifier {
-        Verifier::remembering(VERIFIED_MAX)
+        Verifier::remembering(VERIFIED_CACHE_CAPACITY)
     }
 }
 
 impl Verifier {
-    /// A verifier that remembers up to `capacity` signatures.
-    pub fn remembering(capacity: usize) -> Verifier {
-        let (known, order, greetings) = (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
+    /// A verifier that remembers up to `cache_capacity` signatures.
+    pub fn remembering(cache_capacity: usize) -> Verifier {
+        let (verified_cache, eviction_order, hello_signatures) =
+            (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
         Verifier(Rc::new(RefCell::new(VerifierState {
-            capacity,
+            cache_capacity,
             checks: 0,
-            known,
-            order,
-            greetings,
-            recorder: KeyRecorder::Off,
+            verified_cache,
+            eviction_order,
+            hello_signatures,
+            recorder: KeyOperationRecorder::Off,
         })))
     }
 
@@ -249,15 +250,15 @@ impl Verifier {
         parts: &[&[u8]],
         signature: &Signature,
     ) -> bool {
-        let text = signed_text(purpose, network_id, parts);
+        let text = bytes_to_sign(purpose, network_id, parts);
         let cache_key = Self::cache_key(key, &text, signature);
-        if self.0.borrow().known.contains(&cache_key) {
+        if self.0.borrow().verified_cache.contains(&cache_key) {
             return true;
         }
         self.0.borrow_mut().checks += 1;
         let good = key.verify_text(&text, signature);
         if good {
-            self.remember(cache_key);
+            self.cache_as_verified(cache_key);
         }
         good
     }
@@ -276,14 +277,14 @@ impl Verifier {
         parts: &[&[u8]],
         signature: &Signature,
     ) -> bool {
-        let text = signed_text(purpose, network_id, parts);
-        self.0.borrow().known.contains(&Self::cache_key(key, &text, signature))
+        let text = bytes_to_sign(purpose, network_id, parts);
+        self.0.borrow().verified_cache.contains(&Self::cache_key(key, &text, signature))
     }
 
     /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random
     /// bytes. Everybody verifies the signature as usual. Only the signer can tell which mark it
     /// has, by signing again.
-    pub(crate) fn sign_marked(
+    pub(crate) fn sign_with_nonce_mark(
         &self,
         key: &SecretKey,
         mark: &Hash,
@@ -291,11 +292,11 @@ impl Verifier {
         network_id: &Hash,
         parts: &[&[u8]],
     ) -> Signature {
-        let text = signed_text(purpose, network_id, parts);
+        let text = bytes_to_sign(purpose, network_id, parts);
         let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
         let sign = || Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
-        let signature = self.0.borrow_mut().recorder.run(&[&text, &mark.0], sign);
-        self.remember(Self::cache_key(&key.public(), &text, &signature));
+        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &mark.0], sign);
+        self.cache_as_verified(Self::cache_key(&key.public(), &text, &signature));
         signature
     }
 
@@ -308,14 +309,14 @@ impl Verifier {
         network_id: &Hash,
         parts: &[&[u8]],
     ) -> Signature {
-        let (public, text) = (key.public(), signed_text(purpose, network_id, parts));
-        let made = self.0.borrow().greetings.get(&(public, text)).copied();
+        let (public, text) = (key.public(), bytes_to_sign(purpose, network_id, parts));
+        let made = self.0.borrow().hello_signatures.get(&(public, text)).copied();
         let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
-        let signature = self.0.borrow_mut().recorder.run(&[&text, &public.0], sign);
-        self.remember(Self::cache_key(&public, &text, &signature));
+        let signature = self.0.borrow_mut().recorder.compute_or_replay(&[&text, &public.0], sign);
+        self.cache_as_verified(Self::cache_key(&public, &text, &signature));
         if made.is_none() && matches!(purpose, Purpose::Identity) {
-            let greetings = &mut self.0.borrow_mut().greetings;
-            if greetings.len() >= GREETINGS_MAX {
+            let greetings = &mut self.0.borrow_mut().hello_signatures;
+            if greetings.len() >= HELLO_SIGNATURES_MAX {
                 greetings.clear();
             }
             greetings.insert((public, text), signature);
@@ -327,42 +328,46 @@ impl Verifier {
         hash("verified", &[&key.0, text, &signature.0])
     }
 
-    fn remember(&self, cache_key: Hash) {
+    fn cache_as_verified(&self, cache_key: Hash) {
         let mut verified = self.0.borrow_mut();
-        if verified.known.insert(cache_key) {
-            verified.order.push_back(cache_key);
-            if verified.order.len() > verified.capacity {
-                let oldest = verified.order.pop_front().expect("it is not empty");
-                verified.known.remove(&oldest);
+        if verified.verified_cache.insert(cache_key) {
+            verified.eviction_order.push_back(cache_key);
+            if verified.eviction_order.len() > verified.cache_capacity {
+                let oldest = verified.eviction_order.pop_front().expect("it is not empty");
+                verified.verified_cache.remove(&oldest);
             }
         }
-        debug_assert_eq!(verified.known.len(), verified.order.len());
+        debug_assert_eq!(verified.verified_cache.len(), verified.eviction_order.len());
     }
 
     /// Takes the signatures and secrets recorded so far, and turns recording on or off.
     pub fn take_key_results(&self, keep_recording: bool) -> Vec<KeyResult> {
-        let next =
-            if keep_recording { KeyRecorder::Recording(Vec::new()) } else { KeyRecorder::Off };
+        let next = if keep_recording {
+            KeyOperationRecorder::Recording(Vec::new())
+        } else {
+            KeyOperationRecorder::Off
+        };
         match std::mem::replace(&mut self.0.borrow_mut().recorder, next) {
-            KeyRecorder::Recording(results) => results,
-            KeyRecorder::Off | KeyRecorder::Playing(_) => Vec::new(),
+            KeyOperationRecorder::Recording(results) => results,
+            KeyOperationRecorder::Off | KeyOperationRecorder::Playing(_) => Vec::new(),
         }
     }
 
     /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
     pub fn play_key_results(&self, results: &[KeyResult]) {
         self.0.borrow_mut().recorder =
-            KeyRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect());
+            KeyOperationRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect());
     }
 
     /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.
-    pub(crate) fn secret_of(&self, key: &SecretKey, network_id: &Hash, round: Round) -> Hash {
+    pub(crate) fn round_secret(&self, key: &SecretKey, network_id: &Hash, round: Round) -> Hash {
         let compute = || {
             let mut result = [0; 64];
             result[..32].copy_from_slice(&key.secret_of(network_id, round).0);
             Signature(result)
         };
-        let result = self.0.borrow_mut().recorder.run(&[&round.0.to_be_bytes()], compute);
+        let result =
+            self.0.borrow_mut().recorder.compute_or_replay(&[&round.0.to_be_bytes()], compute);
         Hash(*result.0.first_chunk().expect("it has twice as many bytes"))
     }
 }
@@ -437,23 +442,27 @@ impl<'de> Deserialize<'de> for Signature {
 pub struct KeyResult(Hash, Signature);
 
 /// Records what secret keys compute, or plays that back, so that a replay needs no key.
-enum KeyRecorder {
+enum KeyOperationRecorder {
     Off,
     Recording(Vec<KeyResult>),
     Playing(BTreeMap<Hash, Signature>),
 }
 
-impl KeyRecorder {
+impl KeyOperationRecorder {
     /// Runs, records or replays an operation of a key. A result that was not recorded is all zeros.
-    fn run(&mut self, of: &[&[u8]], compute: impl FnOnce() -> Signature) -> Signature {
+    fn compute_or_replay(
+        &mut self,
+        of: &[&[u8]],
+        compute: impl FnOnce() -> Signature,
+    ) -> Signature {
         match self {
-            KeyRecorder::Off => compute(),
-            KeyRecorder::Recording(results) => {
+            KeyOperationRecorder::Off => compute(),
+            KeyOperationRecorder::Recording(results) => {
                 let result = compute();
                 results.push(KeyResult(hash("key result", of), result));
                 result
             }
-            KeyRecorder::Playing(results) => {
+            KeyOperationRecorder::Playing(results) => {
                 results.get(&hash("key result", of)).copied().unwrap_or(Signature([0; 64]))
             }
         }

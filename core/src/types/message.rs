@@ -36,7 +36,7 @@ pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, 
 /// The most ids in a [`Message::Have`] or [`Message::Want`].
 pub const IDS_MAX: usize = 64;
 /// The most ids in a [`Message::NewBlock`]. On no network may a block hold more messages.
-pub(crate) const BLOCK_IDS_MAX: usize = 1_000;
+pub(crate) const TX_IDS_PER_BLOCK_MAX: usize = 1_000;
 /// The most points in a [`Message::Find`]. Each is twice as far below the tip as the one before, so
 /// 64 reach down to any height.
 pub const LOCATOR_MAX: usize = 64;
@@ -47,7 +47,7 @@ pub const ANCESTORS_MAX: usize = 32;
 /// The most block bodies that one request may ask for.
 pub const BODIES_MAX: usize = 128;
 /// The most revocations in one message. Each takes 105 bytes.
-pub(crate) const REVOCATIONS_MAX: usize = 128;
+pub(crate) const REVOCATIONS_PER_MESSAGE_MAX: usize = 128;
 /// The most votes in one answer: 256 of 150 bytes stay below the limit of control messages.
 pub const VOTES_MAX: usize = 256;
 /// The most seals in one answer. Fewer are sent if they do not fit into a frame.
@@ -236,7 +236,7 @@ impl Hello {
         verifier: &Verifier,
     ) -> Hello {
         let public = key.public();
-        let parts: [&[u8]; 3] = [&channel.0, &role(dialled), &public.0];
+        let parts: [&[u8]; 3] = [&channel.0, &dial_direction_byte(dialled), &public.0];
         let signature = verifier.sign(key, Purpose::Identity, network_id, &parts);
         Hello { key: public, signature, version: version::OWN }
     }
@@ -249,12 +249,12 @@ impl Hello {
         (channel, dialled): (&Hash, bool),
         verifier: &Verifier,
     ) -> bool {
-        let parts: [&[u8]; 3] = [&channel.0, &role(dialled), &self.key.0];
+        let parts: [&[u8]; 3] = [&channel.0, &dial_direction_byte(dialled), &self.key.0];
         verifier.verify(&self.key, Purpose::Identity, network_id, &parts, &self.signature)
     }
 }
 
-fn role(dialled: bool) -> [u8; 1] {
+fn dial_direction_byte(dialled: bool) -> [u8; 1] {
     [u8::from(!dialled)]
 }
 

@@ -25,15 +25,15 @@ mod rule_set;
 pub use file::{NetworkError, is_name};
 pub use listed::Listed;
 pub use parameter::{
-    BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, SWITCH, Setting,
+    BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, SWITCH_PARAMETER_ID, Setting,
 };
-pub(crate) use parameter::{RECORD_BYTES_MAX, SWITCH_HEIGHT};
+pub(crate) use parameter::{RECORD_QUOTA_CEILING, SWITCH_HEIGHT_PARAMETER_ID};
 pub use profile::Profile;
 pub(crate) use rule_set::RuleSet;
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice
 /// as many blocks.
-pub(crate) const LEDGER_SPAN_MAX: usize = 4096;
+pub(crate) const LEDGER_DEPTH_PLUS_STEP_MAX: usize = 4096;
 /// The most forging slots in a round. A plan and two rounds of blocks must fit into memory.
 pub const SLOTS_MAX: u32 = 256;
 

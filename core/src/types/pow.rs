@@ -29,11 +29,11 @@ pub const DATA_MAX: usize = 16 * 1024;
 const DECIMALS: i64 = 8;
 /// The longest number that is read, in characters. 1e308, the largest power of ten in floating
 /// point, written out has 309 digits.
-const NUMBER_TEXT_MAX: usize = 400;
+const NUMBER_CHARS_MAX: usize = 400;
 /// For each character its value as a lower-case hex digit. The first read of a ledger looks at a
 /// hundred million digits, and a table is the quickest way.
-const DIGITS: [u8; 256] = {
-    let (mut values, mut value) = ([NO_DIGIT; 256], 0);
+const HEX_DIGIT_VALUES: [u8; 256] = {
+    let (mut values, mut value) = ([NOT_A_HEX_DIGIT; 256], 0);
     while value < 16 {
         values[b"0123456789abcdef"[value as usize] as usize] = value;
         value += 1;
@@ -41,7 +41,7 @@ const DIGITS: [u8; 256] = {
     values
 };
 /// The value of characters that are no hex digits. It is higher than that of any digit.
-const NO_DIGIT: u8 = 0xf0;
+const NOT_A_HEX_DIGIT: u8 = 0xf0;
 
 /// An address on the PoW ledger that can register masternodes: the bytes of 56 lower-case hex
 /// digits, or the digest of an address that begins with `Bis1` (`pow/bis1.rs`).
@@ -121,7 +121,8 @@ impl PowAddress {
         let digits: &[u8; 56] = text.as_bytes().try_into().ok()?;
         let (mut bytes, mut all) = ([0; 28], 0);
         for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            let (high, low) = (DIGITS[usize::from(pair[0])], DIGITS[usize::from(pair[1])]);
+            let (high, low) =
+                (HEX_DIGIT_VALUES[usize::from(pair[0])], HEX_DIGIT_VALUES[usize::from(pair[1])]);
             all |= high | low;
             *byte = high << 4 | low;
         }
@@ -129,7 +130,7 @@ impl PowAddress {
     }
 
     /// The first eight bytes as a number. It is different for nearly all addresses.
-    fn head(&self) -> u64 {
+    fn prefix_u64(&self) -> u64 {
         let [a, b, c, d, e, f, g, h, ..] = self.0;
         u64::from_be_bytes([a, b, c, d, e, f, g, h])
     }
@@ -139,7 +140,7 @@ impl PowAddress {
 /// which is quicker, because each lookup of a balance compares many addresses.
 impl Ord for PowAddress {
     fn cmp(&self, other: &PowAddress) -> Ordering {
-        self.head().cmp(&other.head()).then_with(|| self.0.cmp(&other.0))
+        self.prefix_u64().cmp(&other.prefix_u64()).then_with(|| self.0.cmp(&other.0))
     }
 }
 
@@ -175,7 +176,7 @@ pub fn units_of_whole(coins: i64) -> Option<i128> {
 /// Converts a decimal number of coins such as `-12.5` or `1.5e-7` into units, rounded half to even.
 /// None if the text is not a number, or if the number is too large.
 pub fn units_of_decimal(text: &str) -> Option<i128> {
-    if text.len() > NUMBER_TEXT_MAX {
+    if text.len() > NUMBER_CHARS_MAX {
         return None;
     }
     let (negative, rest) = match text.strip_prefix('-') {
@@ -235,7 +236,7 @@ pub fn coins(units: i128) -> String {
 
 impl fmt::Display for PowAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.digest_text().unwrap_or_else(|| hex::encode(&self.0)))
+        f.write_str(&self.bis1_digest_text().unwrap_or_else(|| hex::encode(&self.0)))
     }
 }
 

@@ -165,7 +165,7 @@ impl SignState {
             return Err(Box::new(SignError::Unproven { protection: self.protection, asked }));
         }
         if let Comparison::AlreadySigned | Comparison::Conflicting = self.compare(&asked) {
-            return Err(Box::new(match self.held(&asked) {
+            return Err(Box::new(match self.record_of_same_kind(&asked) {
                 Some(held) => SignError::Conflict { held, asked },
                 None => SignError::Unknown { asked },
             }));
@@ -200,7 +200,7 @@ impl SignState {
     /// Whether this can be the present slot, by what we have signed. If not, the clock is wrong. It
     /// can be in three cases: we have signed nothing for the slot; it is the last one that we
     /// signed; or it is the last one that we signed before our clock ran ahead.
-    pub(crate) fn may_be_now(&self, round: Round, slot: Slot) -> bool {
+    pub(crate) fn may_be_current_slot(&self, round: Round, slot: Slot) -> bool {
         let now = Some((round, slot));
         self.last_signed_slot() == now
             || self.is_free(round, slot)
@@ -296,7 +296,8 @@ impl SignState {
     pub fn try_merged(&self, other: &SignState) -> Result<SignState, Box<SignError>> {
         let records = [other.block.map(SignRecord::Block), other.vote.map(SignRecord::Vote)];
         for asked in records.into_iter().flatten() {
-            if let (Comparison::Conflicting, Some(held)) = (self.compare(&asked), self.held(&asked))
+            if let (Comparison::Conflicting, Some(held)) =
+                (self.compare(&asked), self.record_of_same_kind(&asked))
             {
                 return Err(Box::new(SignError::Conflict { held, asked }));
             }
@@ -309,7 +310,7 @@ impl SignState {
     }
 
     /// The record of the same kind that the state holds.
-    fn held(&self, like: &SignRecord) -> Option<SignRecord> {
+    fn record_of_same_kind(&self, like: &SignRecord) -> Option<SignRecord> {
         match like {
             SignRecord::Block(_) => self.block.map(SignRecord::Block),
             SignRecord::Vote(_) => self.vote.map(SignRecord::Vote),

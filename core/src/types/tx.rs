@@ -107,7 +107,7 @@ impl Tx {
     }
 
     /// Signs a message with a mark that only the signer can recognise.
-    pub(crate) fn sign_marked(
+    pub(crate) fn sign_with_nonce_mark(
         round: Round,
         body: Body,
         mark: &Hash,
@@ -115,7 +115,8 @@ impl Tx {
     ) -> Tx {
         let sender = key.public();
         let bytes = codec::encode(&(round, sender, &body));
-        let signature = verifier.sign_marked(key, mark, Purpose::Message, &network.id(), &[&bytes]);
+        let signature =
+            verifier.sign_with_nonce_mark(key, mark, Purpose::Message, &network.id(), &[&bytes]);
         Tx { round, sender, body, signature }
     }
 
@@ -126,7 +127,7 @@ impl Tx {
     }
 
     /// Whether the signature was found valid before, so that `is_signed` costs nothing.
-    pub(crate) fn is_known_signed(&self, network: &Network, verifier: &Verifier) -> bool {
+    pub(crate) fn is_signature_cached(&self, network: &Network, verifier: &Verifier) -> bool {
         let bytes = self.signed_bytes();
         verifier.knows(&self.sender, Purpose::Message, &network.id(), &[&bytes], &self.signature)
     }

@@ -1,18 +1,18 @@
 //! The version of this software as a number: major, minor and patch in 8, 8 and 16 bits.
 
 /// The version of this program.
-pub const OWN: u32 = pack(env!("CARGO_PKG_VERSION"));
+pub const OWN: u32 = pack_version(env!("CARGO_PKG_VERSION"));
 /// The first version that can start at the newest seal. Earlier ones need every block.
-pub(crate) const FIRST_THAT_JUMPS: u32 = pack("0.2.0");
+pub(crate) const FIRST_WITH_CHECKPOINT_SYNC: u32 = pack_version("0.2.0");
 /// The first version that knows rules 2.
-pub(crate) const FIRST_WITH_RULES_2: u32 = pack("0.2.0");
+pub(crate) const FIRST_WITH_RULES_2: u32 = pack_version("0.2.0");
 /// The first version that knows the frames of `extension.rs`.
-pub(crate) const FIRST_WITH_EXTENSIONS: u32 = pack("0.3.0");
+pub(crate) const FIRST_WITH_EXTENSIONS: u32 = pack_version("0.3.0");
 /// The first version that knows the switch (§22).
-pub(crate) const FIRST_WITH_SWITCH: u32 = pack("0.3.0");
+pub(crate) const FIRST_WITH_SWITCH: u32 = pack_version("0.3.0");
 
 /// Packs `major.minor.patch` into a number. A suffix such as `-beta` is ignored.
-const fn pack(text: &str) -> u32 {
+const fn pack_version(text: &str) -> u32 {
     let bytes = text.as_bytes();
     let mut parts = [0_u32; 3];
     let mut part = 0;
@@ -37,8 +37,8 @@ pub fn text(version: u32) -> String {
 mod tests {
     #[test]
     fn version_packs_into_a_number_and_back() {
-        assert_eq!(super::pack("1.2.3"), 0x0102_0003);
-        assert_eq!(super::pack("0.10.300-beta.4"), 0x000a_012c);
+        assert_eq!(super::pack_version("1.2.3"), 0x0102_0003);
+        assert_eq!(super::pack_version("0.10.300-beta.4"), 0x000a_012c);
         assert_eq!(super::text(0x000a_012c), "0.10.300");
     }
 }

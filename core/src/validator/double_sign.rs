@@ -37,7 +37,7 @@ mod tests;
 use std::rc::Rc;
 
 use crate::contract::event::StopReason;
-use crate::contract::event_context::{Consumer, EventContext, SIGNATURES_PER_EVENT_MAX};
+use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::note::{ClockDistrust, ForeignSignature, Note};
 use crate::contract::status::{SignProtection, SignStatus};
 use crate::contract::tables::{self, DutyRecord, Reader, Table};
@@ -57,22 +57,23 @@ use crate::types::sign::{
 use crate::types::tx::{Body, Tx};
 
 /// At the start we search this many rounds below the tip for our own blocks.
-const ROUNDS_READ: u64 = 4;
+const STARTUP_SCAN_ROUNDS: u64 = 4;
 /// The most signatures under our key that are verified in one message, which is our share of an
 /// event's budget. Skipping the rest is safe: the first one that the sign state lacks already stops
 /// us from signing, and votes are sent again anyway.
-const SIGNATURES_MAX: usize = SIGNATURES_PER_EVENT_MAX - Consumer::DoubleSign as usize;
+const CHECKS_PER_MESSAGE_MAX: usize =
+    SIGNATURES_PER_EVENT_MAX - SignatureConsumer::DoubleSign as usize;
 /// Full rounds of listening before a new or waiting sign state is trusted. By then the slots that
 /// were open at the start are over, and every voter has sent its votes again.
-const LISTEN_ROUNDS: u64 = 2;
+const LISTEN_ROUNDS_BEFORE_SIGNING: u64 = 2;
 
 /// Compares the signatures of our key that others hold with the sign state.
 pub(crate) struct DoubleSignProtection {
-    own: PublicKey,
+    own_key: PublicKey,
     network: Rc<Network>,
     verifier: Verifier,
     /// Whether the database has yet to be searched for our votes after the start.
-    is_first_event: bool,
+    needs_stored_vote_scan: bool,
     /// The moment at which we began to watch, by a trusted clock, and its round. What our key
     /// signed for a later slot without us is from another node.
     watching_since: Option<(Round, Timestamp)>,
@@ -81,13 +82,13 @@ pub(crate) struct DoubleSignProtection {
     listening_since: Option<Round>,
     beats: Beats,
     /// Whether seal slots have jurors.
-    is_paced: bool,
+    seal_slots_have_jurors: bool,
     /// Whether we have changed the sign state and not written it to disk yet.
-    is_dirty: bool,
+    is_sign_state_dirty: bool,
     /// The protection state that we last reported in a note.
-    reported: ProtectionState,
+    last_reported_state: ProtectionState,
     /// The signature that has changed the protection state, to be named in the next note.
-    cause: Option<SignRecord>,
+    state_change_cause: Option<SignRecord>,
     /// The first signature that another node has made with our key. The process ends because of it.
     foreign_signature: Option<ForeignSignature>,
 }
@@ -113,7 +114,7 @@ pub(crate) struct ListeningInputs {
     pub built: Timestamp,
     pub distrust: Option<ClockDistrust>,
     /// Whether a masternode of our dial list is connected, or the list is empty.
-    pub is_listening: bool,
+    pub can_hear_peers: bool,
     /// Whether we are still catching up (`Chain::is_behind`): blocks and votes of ours may be among
     /// what is to come.
     ///
@@ -126,7 +127,7 @@ impl DoubleSignProtection {
     /// Compares the sign state, `signed`, with our own blocks in the database, on all forks, and
     /// with `seen`: what the sign state held when the database was last written.
     pub(crate) fn open(
-        own: PublicKey,
+        own_key: PublicKey,
         network: Rc<Network>,
         verifier: Verifier,
         tip: &Point,
@@ -135,29 +136,29 @@ impl DoubleSignProtection {
         db: &dyn Reader,
     ) -> DoubleSignProtection {
         let mut protection = DoubleSignProtection {
-            own,
+            own_key,
             network,
             verifier,
-            is_first_event: true,
+            needs_stored_vote_scan: true,
             watching_since: None,
             listening_since: None,
             beats: Beats::ALWAYS,
-            is_paced: false,
-            is_dirty: false,
-            reported: ProtectionState::Proven,
-            cause: None,
+            seal_slots_have_jurors: false,
+            is_sign_state_dirty: false,
+            last_reported_state: ProtectionState::Proven,
+            state_change_cause: None,
             foreign_signature: None,
         };
         let from = signed.block.map_or((Round(0), Slot(0)), |block| (block.round, block.slot));
-        let heights = ROUNDS_READ * u64::from(protection.network.clock.slots);
-        let duty = newest_duty(from, db);
-        let stored = newest_block(own, heights, tip, db);
+        let heights = STARTUP_SCAN_ROUNDS * u64::from(protection.network.clock.slots);
+        let duty = newest_block_from_duties(from, db);
+        let stored = newest_own_stored_block(own_key, heights, tip, db);
         let blocks = [duty, stored, seen.block].into_iter().flatten().map(SignRecord::Block);
         for record in blocks.chain(seen.vote.map(SignRecord::Vote)) {
             match signed.compare(&record) {
-                Comparison::New => protection.add_lost(&record, signed),
+                Comparison::New => protection.add_lost_signature(&record, signed),
                 Comparison::Conflicting => {
-                    protection.cause = Some(record);
+                    protection.state_change_cause = Some(record);
                     protection.set_protection(
                         ProtectionState::Unproven(UnprovenReason::Elsewhere),
                         signed,
@@ -173,7 +174,7 @@ impl DoubleSignProtection {
             // signs in the gap before it (`types/sign/gaps.rs`). The old state lacks these later
             // signatures, and takes their slots for free. `seen` knows better.
             *signed = known;
-            protection.is_dirty = true;
+            protection.is_sign_state_dirty = true;
             protection.mark_incomplete(None, signed);
         }
         protection
@@ -186,7 +187,7 @@ impl DoubleSignProtection {
     ///
     /// Certificates and prepare quorums are not searched here: they name voters by position, so one
     /// has to know the voters. See [`DoubleSignProtection::check_quorum`].
-    pub(crate) fn scan(
+    pub(crate) fn scan_for_own_signatures(
         &mut self,
         ctx: &mut EventContext,
         message: &Message,
@@ -196,15 +197,15 @@ impl DoubleSignProtection {
             Message::NewBlock { header, .. } => {
                 self.check_block(ctx, header, signed) == SignatureCheck::Forged
             }
-            Message::Headers { headers, .. } => {
-                any_forged(headers.iter().map(|header| self.check_block(ctx, header, signed)))
-            }
+            Message::Headers { headers, .. } => any_invalid_signature(
+                headers.iter().map(|header| self.check_block(ctx, header, signed)),
+            ),
             Message::Messages(list) => {
-                any_forged(list.iter().map(|tx| self.check_heartbeat(ctx, tx, signed)))
+                any_invalid_signature(list.iter().map(|tx| self.check_heartbeat(ctx, tx, signed)))
             }
             Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) => {
                 let votes = message.votes().iter();
-                any_forged(votes.map(|vote| self.check_vote(ctx, vote, signed)))
+                any_invalid_signature(votes.map(|vote| self.check_vote(ctx, vote, signed)))
             }
             _ => false,
         }
@@ -220,7 +221,7 @@ impl DoubleSignProtection {
     ) -> SignatureCheck {
         let fields = &header.header;
         // The sign state records only the first block of a slot.
-        if fields.forger != self.own || fields.is_further() {
+        if fields.forger != self.own_key || fields.is_further() {
             return SignatureCheck::Skipped;
         }
         let (round, slot) = (fields.round, fields.slot);
@@ -228,7 +229,7 @@ impl DoubleSignProtection {
         let clock = self.network.clock;
         // A block of a slot still to come may be the mistake of a clock that was ahead. It proves
         // nothing, and in the sign state it would close all slots before it.
-        let slots = clock.slots + u32::from(self.is_paced) * clock.seal_slots;
+        let slots = clock.slots + u32::from(self.seal_slots_have_jurors) * clock.seal_slots;
         let is_real = slot.0 < slots && clock.start_of(round, slot) <= ctx.now.wall;
         let is_new =
             is_real && matches!(signed.compare(&record), Comparison::Conflicting | Comparison::New);
@@ -252,7 +253,7 @@ impl DoubleSignProtection {
         vote: &Vote,
         signed: &mut SignState,
     ) -> SignatureCheck {
-        if vote.voter != self.own {
+        if vote.voter != self.own_key {
             return SignatureCheck::Skipped;
         }
         let &Vote { index, view, step, value, .. } = vote;
@@ -274,7 +275,7 @@ impl DoubleSignProtection {
         // began to watch. But after two rounds of listening we have heard all that we voted before
         // the start. A vote that is new to us then is from another node.
         let now = self.network.clock.at(ctx.now.wall);
-        let was_watching = now.is_some_and(|(round, _)| self.has_listened(round));
+        let was_watching = now.is_some_and(|(round, _)| self.has_listened_long_enough(round));
         self.on_unknown_signature(ctx, SignRecord::Vote(record), was_watching, signed);
         SignatureCheck::Ours
     }
@@ -289,8 +290,8 @@ impl DoubleSignProtection {
         electorate: &Electorate,
         signed: &mut SignState,
     ) -> SignatureCheck {
-        let Some(own) = electorate.position(&self.own) else { return SignatureCheck::Skipped };
-        let key_at = |at| (at == own).then_some(self.own);
+        let Some(own) = electorate.position(&self.own_key) else { return SignatureCheck::Skipped };
+        let key_at = |at| (at == own).then_some(self.own_key);
         let vote = quorum.votes(step, key_at).next();
         vote.map_or(SignatureCheck::Skipped, |vote| self.check_vote(ctx, &vote, signed))
     }
@@ -303,7 +304,7 @@ impl DoubleSignProtection {
         tx: &Tx,
         signed: &mut SignState,
     ) -> SignatureCheck {
-        if tx.sender != self.own || !matches!(tx.body, Body::Heartbeat { .. }) {
+        if tx.sender != self.own_key || !matches!(tx.body, Body::Heartbeat { .. }) {
             return SignatureCheck::Skipped;
         }
         // Only a round that began while we were watching counts, and not the first such round:
@@ -325,8 +326,8 @@ impl DoubleSignProtection {
     }
 
     /// True at the first call only: the caller then searches the database for our votes.
-    pub(crate) fn take_first_event(&mut self) -> bool {
-        std::mem::take(&mut self.is_first_event)
+    pub(crate) fn take_needs_vote_scan(&mut self) -> bool {
+        std::mem::take(&mut self.needs_stored_vote_scan)
     }
 
     /// Counts the rounds of listening, and has a changed sign state written. Call it once per
@@ -350,13 +351,13 @@ impl DoubleSignProtection {
         {
             self.set_protection(ProtectionState::Proven, signed);
         }
-        if signed.protection != self.reported {
-            self.reported = signed.protection;
-            let record = self.cause.take();
+        if signed.protection != self.last_reported_state {
+            self.last_reported_state = signed.protection;
+            let record = self.state_change_cause.take();
             ctx.out.note(Note::SignState { protection: signed.protection, record });
         }
-        if self.is_dirty && !ctx.out.writes_sign_state() {
-            self.is_dirty = false;
+        if self.is_sign_state_dirty && !ctx.out.writes_sign_state() {
+            self.is_sign_state_dirty = false;
             ctx.out.guard(SignRecord::Correction(*signed));
         }
         if self.foreign_signature.is_some() {
@@ -368,8 +369,8 @@ impl DoubleSignProtection {
     pub(crate) fn status(&self, signed: &SignState) -> SignStatus {
         let (protection, reason, ready_in) = match signed.protection {
             ProtectionState::Proven => (SignProtection::Proven, None, None),
-            ProtectionState::New => (SignProtection::New, None, self.ready_in()),
-            ProtectionState::Waiting => (SignProtection::Waiting, None, self.ready_in()),
+            ProtectionState::New => (SignProtection::New, None, self.listening_end_round()),
+            ProtectionState::Waiting => (SignProtection::Waiting, None, self.listening_end_round()),
             ProtectionState::Unproven(reason) => (SignProtection::Unproven, Some(reason), None),
         };
         let proven = signed.protection == ProtectionState::Proven;
@@ -390,21 +391,21 @@ impl DoubleSignProtection {
         let conflicts = signed.compare(&record) == Comparison::Conflicting;
         if conflicts && !was_watching && signed.protection == ProtectionState::Waiting {
             // The operator knows of the other node, and has ended it.
-            (*signed, self.is_dirty) = (signed.past_conflict(), true);
+            (*signed, self.is_sign_state_dirty) = (signed.past_conflict(), true);
             return;
         }
         if was_watching || conflicts {
-            self.add(&record, signed);
+            self.add_signature(&record, signed);
             self.on_foreign_signature(ctx, ForeignSignature::Record(record), signed);
             return;
         }
-        self.add_lost(&record, signed);
+        self.add_lost_signature(&record, signed);
     }
 
     /// A signature that we made before the start is not in the sign state: adds it, and marks the
     /// state as incomplete.
-    fn add_lost(&mut self, record: &SignRecord, signed: &mut SignState) {
-        self.add(record, signed);
+    fn add_lost_signature(&mut self, record: &SignRecord, signed: &mut SignState) {
+        self.add_signature(record, signed);
         self.mark_incomplete(Some(*record), signed);
     }
 
@@ -413,11 +414,11 @@ impl DoubleSignProtection {
     fn mark_incomplete(&mut self, record: Option<SignRecord>, signed: &mut SignState) {
         match signed.protection {
             ProtectionState::Proven => {
-                self.cause = record;
+                self.state_change_cause = record;
                 self.set_protection(ProtectionState::Unproven(UnprovenReason::Older), signed);
             }
             ProtectionState::New => {
-                self.cause = record;
+                self.state_change_cause = record;
                 self.set_protection(ProtectionState::Unproven(UnprovenReason::Missing), signed);
             }
             // The operator knows already that signatures may be missing. While we wait, the
@@ -441,12 +442,12 @@ impl DoubleSignProtection {
 
     fn set_protection(&mut self, protection: ProtectionState, signed: &mut SignState) {
         signed.protection = protection;
-        self.is_dirty = true;
+        self.is_sign_state_dirty = true;
     }
 
     /// Adds a signature to the sign state, so that its position is never signed again. A commit
     /// brings its lock with it.
-    fn add(&mut self, record: &SignRecord, signed: &mut SignState) {
+    fn add_signature(&mut self, record: &SignRecord, signed: &mut SignState) {
         let mut shown = SignState::default();
         match *record {
             SignRecord::Block(block) => shown.block = Some(block),
@@ -454,7 +455,7 @@ impl DoubleSignProtection {
             SignRecord::Heartbeat(_) | SignRecord::Correction(_) => {}
         }
         let merged = signed.merged(&shown);
-        self.is_dirty |= merged != *signed;
+        self.is_sign_state_dirty |= merged != *signed;
         *signed = merged;
     }
 
@@ -472,31 +473,32 @@ impl DoubleSignProtection {
     /// The first round in which we have listened long enough; `None` while we do not listen. A node
     /// that begins in round 100 hears rounds 101 and 102 in full, and is ready in 103. The first of
     /// the two must be a beat, since a second node signs nothing between beats.
-    fn ready_in(&self) -> Option<Round> {
-        self.listening_since.map(|round| Round(self.beats.from(round.next()).0 + LISTEN_ROUNDS))
+    fn listening_end_round(&self) -> Option<Round> {
+        self.listening_since
+            .map(|round| Round(self.beats.from(round.next()).0 + LISTEN_ROUNDS_BEFORE_SIGNING))
     }
 
     /// Sets which rounds are beats, and whether seal slots have jurors.
     pub(crate) fn set_rules(&mut self, beats: Beats, is_paced: bool) {
-        (self.beats, self.is_paced) = (beats, is_paced);
+        (self.beats, self.seal_slots_have_jurors) = (beats, is_paced);
     }
 
     /// Whether we have listened for two full rounds without a break.
-    fn has_listened(&self, now: Round) -> bool {
-        self.ready_in().is_some_and(|ready| now >= ready)
+    fn has_listened_long_enough(&self, now: Round) -> bool {
+        self.listening_end_round().is_some_and(|ready| now >= ready)
     }
 
     /// Takes note of whether we can listen now, and trusts a new or waiting sign state when we have
     /// listened long enough.
     fn update_listening(&mut self, round: Round, inputs: &ListeningInputs, signed: &mut SignState) {
-        if inputs.distrust.is_some() || !inputs.is_listening {
+        if inputs.distrust.is_some() || !inputs.can_hear_peers {
             self.listening_since = None;
             return;
         }
         // `watching_since` may be earlier than this round, because a break does not reset it.
         let since = *self.listening_since.get_or_insert(round);
         let waits = matches!(signed.protection, ProtectionState::New | ProtectionState::Waiting);
-        if waits && !inputs.is_behind && self.has_listened(round) {
+        if waits && !inputs.is_behind && self.has_listened_long_enough(round) {
             // We cannot know whether this key signed slots before we began to listen. So these
             // slots stay closed, whatever the clock says later.
             let clock = &self.network.clock;
@@ -519,14 +521,19 @@ impl DoubleSignProtection {
 }
 
 /// Whether one of these is forged. The iterator verifies as it goes, so this stops at the first
-/// forged one, and after [`SIGNATURES_MAX`] signatures.
-fn any_forged(checks: impl Iterator<Item = SignatureCheck>) -> bool {
+/// forged one, and after [`CHECKS_PER_MESSAGE_MAX`] signatures.
+fn any_invalid_signature(checks: impl Iterator<Item = SignatureCheck>) -> bool {
     let looked_at = checks.filter(|check| *check != SignatureCheck::Skipped);
-    looked_at.take(SIGNATURES_MAX).any(|check| check == SignatureCheck::Forged)
+    looked_at.take(CHECKS_PER_MESSAGE_MAX).any(|check| check == SignatureCheck::Forged)
 }
 
 /// Our newest block among the stored headers, on all forks, from `heights` below the tip upwards.
-fn newest_block(own: PublicKey, heights: u64, tip: &Point, db: &dyn Reader) -> Option<BlockRecord> {
+fn newest_own_stored_block(
+    own: PublicKey,
+    heights: u64,
+    tip: &Point,
+    db: &dyn Reader,
+) -> Option<BlockRecord> {
     let from = Height(tip.height.0.saturating_sub(heights));
     let mut newest: Option<BlockRecord> = None;
     for (_, stored) in tables::headers(db, from) {
@@ -542,7 +549,7 @@ fn newest_block(own: PublicKey, heights: u64, tip: &Point, db: &dyn Reader) -> O
 
 /// The newest block that we forged in the slot `from` or later, by the record of our duties. It
 /// tells of blocks that the database no longer holds.
-fn newest_duty(from: (Round, Slot), db: &dyn Reader) -> Option<BlockRecord> {
+fn newest_block_from_duties(from: (Round, Slot), db: &dyn Reader) -> Option<BlockRecord> {
     let duties = tables::entries(db, Table::Duties, tables::duty_key(from.0, from.1));
     let forged = duties.filter_map(|(key, value)| {
         let (round, slot) = tables::parse_duty_key(&key)?;

@@ -51,27 +51,27 @@ use crate::types::tx::{Body, Tx};
 
 use super::evidence::EvidenceKeeper;
 use expected::UpcomingSlots;
-use needed::NeededBlocks;
+use needed::BlockDemandHistory;
 
-/// We forge between `FROM_PERCENT` and `UNTIL_PERCENT` of our slot (§8).
-const FROM_PERCENT: u64 = 10;
-pub(crate) const UNTIL_PERCENT: u64 = 80;
+/// We forge between `FORGE_FROM_SLOT_PERCENT` and `FORGE_UNTIL_SLOT_PERCENT` of our slot (§8).
+const FORGE_FROM_SLOT_PERCENT: u64 = 10;
+pub(crate) const FORGE_UNTIL_SLOT_PERCENT: u64 = 80;
 /// The part of our slot in which we forge if the network has a pace and a record is waiting. The
 /// rest is left for the block to reach the next juror.
-const PACED_PERCENT: (u64, u64) = (0, 97);
+const PACED_FORGE_WINDOW_PERCENT: (u64, u64) = (0, 97);
 /// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for
 /// peers to share our tip. A hostile juror can see to it that neither ever happens
 /// (`docs/protocol/08-blocks.md`).
-const WAIT_PERCENT: u64 = 50;
+const SYNC_WAIT_SLOT_PERCENT: u64 = 50;
 /// A failed attempt to forge is repeated after this percentage of a slot.
-const RETRY_PERCENT: u64 = 5;
+const FORGE_RETRY_SLOT_PERCENT: u64 = 5;
 /// Heartbeats are sent within this first part of a round, in percent of a slot: early enough for
 /// the first block, and not all at the same moment.
-const HEARTBEAT_PERCENT: u64 = 8;
+const HEARTBEAT_SLOT_PERCENT: u64 = 8;
 /// How many of our latest duties `status` shows.
-const RECENT_MAX: usize = 64;
+const RECENT_DUTIES_MAX: usize = 64;
 /// Rounds whose duties are read back at start.
-const ROUNDS_READ: u64 = 48;
+const ROUNDS_LOADED_AT_START: u64 = 48;
 
 /// The parts of the node that forging reads.
 pub(crate) struct ForgeInputs<'a> {
@@ -84,7 +84,7 @@ pub(crate) struct ForgeInputs<'a> {
     pub key: &'a SecretKey,
     pub distrust: Option<ClockDistrust>,
     /// Whether our operator wants a block even without peers.
-    pub forges_alone: bool,
+    pub may_forge_without_peers: bool,
     /// Why nothing of ours may be signed, whatever the slot.
     pub signing_blocked: Option<MissReason>,
     /// Whether the node has run for a slot: by then the first attempts to connect have ended.
@@ -92,53 +92,58 @@ pub(crate) struct ForgeInputs<'a> {
 }
 
 /// A block that we forged, and the messages that could not go into it, with the reason.
-pub(crate) struct Forged {
+pub(crate) struct ForgedBlock {
     pub block: Block,
     pub point: Point,
     /// The sign state with this block in it.
     pub signed: SignState,
-    pub left_out: Vec<(TxId, Refusal)>,
+    pub rejected_txs: Vec<(TxId, Refusal)>,
 }
 
 /// Keeps track of our duties: what is due, done and missed.
 pub(crate) struct DutyKeeper {
-    own: Address,
+    own_address: Address,
     /// The present slot, while it is ours and has no record yet.
-    open_slot: Option<(Round, Slot)>,
+    pending_own_slot: Option<(Round, Slot)>,
     /// Why the last attempt to forge in the open slot failed. `None` if no slot is open.
     last_failure: Option<MissReason>,
     upcoming: UpcomingSlots,
-    needed: NeededBlocks,
+    block_demand: BlockDemandHistory,
     /// Our last block since the start, and when we may try to forge a further one on it.
-    last_block: Option<(Point, Timestamp)>,
-    heartbeat_sent: Option<Round>,
-    recent: VecDeque<Duty>,
-    forged: u64,
-    missed: u64,
-    refused_signature: u64,
+    last_forged_block: Option<(Point, Timestamp)>,
+    last_heartbeat_round: Option<Round>,
+    recent_duties: VecDeque<Duty>,
+    blocks_forged: u64,
+    slots_missed: u64,
+    refused_signature_count: u64,
     /// The wall time at which `tick` next has work.
     due: Timestamp,
 }
 
 impl DutyKeeper {
     /// Reads the latest duties back from the database.
-    pub(crate) fn open(own: Address, network: &Network, now: Now, db: &dyn Reader) -> DutyKeeper {
+    pub(crate) fn open(
+        own_address: Address,
+        network: &Network,
+        now: Now,
+        db: &dyn Reader,
+    ) -> DutyKeeper {
         let mut keeper = DutyKeeper {
-            own,
-            open_slot: None,
+            own_address,
+            pending_own_slot: None,
             last_failure: None,
             upcoming: UpcomingSlots::default(),
-            needed: NeededBlocks::default(),
-            last_block: None,
-            heartbeat_sent: None,
-            recent: VecDeque::new(),
-            forged: 0,
-            missed: 0,
-            refused_signature: 0,
+            block_demand: BlockDemandHistory::default(),
+            last_forged_block: None,
+            last_heartbeat_round: None,
+            recent_duties: VecDeque::new(),
+            blocks_forged: 0,
+            slots_missed: 0,
+            refused_signature_count: 0,
             due: Timestamp(0),
         };
         let round = network.clock.at(now.wall).map_or(0, |(round, _)| round.0);
-        let from = tables::duty_key(Round(round.saturating_sub(ROUNDS_READ)), Slot(0));
+        let from = tables::duty_key(Round(round.saturating_sub(ROUNDS_LOADED_AT_START)), Slot(0));
         for (key, value) in tables::entries(db, Table::Duties, from) {
             if let (Some((round, slot)), Some(record)) =
                 (tables::parse_duty_key(&key), tables::parse(&value))
@@ -150,13 +155,13 @@ impl DutyKeeper {
     }
 
     /// How many signatures were refused because they conflict with an earlier one.
-    pub(crate) fn refused_signature(&self) -> u64 {
-        self.refused_signature
+    pub(crate) fn refused_signature_count(&self) -> u64 {
+        self.refused_signature_count
     }
 
     /// Whether the slot that began at this time needed a block, as far as this node saw.
     pub(crate) fn was_block_needed(&self, start: Timestamp) -> Option<bool> {
-        self.needed.was_needed(start)
+        self.block_demand.was_needed(start)
     }
 
     /// Milliseconds of wall time from `now` to the next thing to do.
@@ -166,7 +171,7 @@ impl DutyKeeper {
 
     /// Whether we have sent the heartbeat of this round since the start.
     pub(crate) fn has_sent_heartbeat(&self, round: Round) -> bool {
-        self.heartbeat_sent == Some(round)
+        self.last_heartbeat_round == Some(round)
     }
 
     /// Whether the heartbeat of this round is due. If so, it counts as sent, and the caller must
@@ -180,8 +185,8 @@ impl DutyKeeper {
         is_guarded: bool,
     ) -> bool {
         // Each member sends at its own pseudo-random moment.
-        let draw = hash("heartbeat", &[&self.own.0, &round.0.to_be_bytes()]).leading_u64();
-        let within = (network.clock.slot_ms * HEARTBEAT_PERCENT / 100).max(1);
+        let draw = hash("heartbeat", &[&self.own_address.0, &round.0.to_be_bytes()]).leading_u64();
+        let within = (network.clock.slot_ms * HEARTBEAT_SLOT_PERCENT / 100).max(1);
         let at = network.clock.start_of(round, Slot(0)).plus(draw % within);
         if now.wall < at {
             self.due = self.due.min(at);
@@ -191,7 +196,7 @@ impl DutyKeeper {
             self.due = self.due.min(now.wall);
             return false;
         }
-        self.heartbeat_sent = Some(round);
+        self.last_heartbeat_round = Some(round);
         true
     }
 
@@ -202,12 +207,12 @@ impl DutyKeeper {
         ctx: &mut EventContext,
         inputs: &ForgeInputs,
         signed: &SignState,
-    ) -> Option<Forged> {
+    ) -> Option<ForgedBlock> {
         let clock = &inputs.network.clock;
         let at = clock.at(ctx.now.wall);
-        self.needed.update(ctx.now.wall, inputs);
-        debug_assert!(self.open_slot.is_some() || self.last_failure.is_none());
-        if let Some((round, slot)) = self.open_slot.filter(|open| Some(*open) != at) {
+        self.block_demand.update(ctx.now.wall, inputs);
+        debug_assert!(self.pending_own_slot.is_some() || self.last_failure.is_none());
+        if let Some((round, slot)) = self.pending_own_slot.filter(|open| Some(*open) != at) {
             self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
         }
         self.due = at.map_or(clock.origin, |(round, slot)| clock.end_of(round, slot));
@@ -216,26 +221,29 @@ impl DutyKeeper {
             self.record_skipped_slots(ctx, inputs, (round, slot));
         }
         let plan = inputs.chain.plan(round);
-        if plan.juror(slot) != Some(&self.own) || round < inputs.network.first_round {
+        if plan.juror(slot) != Some(&self.own_address) || round < inputs.network.first_round {
             // The slot may have been ours a moment ago. A late block of the round before can name
             // another seal, and then this round has other jurors. Such a slot does not count as
             // missed.
-            (self.open_slot, self.last_failure) = (None, None);
+            (self.pending_own_slot, self.last_failure) = (None, None);
             return None;
         }
         let start = clock.start_of(round, slot);
-        let pace_ms = inputs.chain.anchor_of(round).state.pace_ms();
+        let pace_ms = inputs.chain.anchor_of(round).state.min_block_interval_ms();
         let pace_ms = pace_ms.filter(|_| inputs.mempool.has_waiting_record());
-        let (from, until) = pace_ms.map_or((FROM_PERCENT, UNTIL_PERCENT), |_| PACED_PERCENT);
+        let (from, until) = pace_ms
+            .map_or((FORGE_FROM_SLOT_PERCENT, FORGE_UNTIL_SLOT_PERCENT), |_| {
+                PACED_FORGE_WINDOW_PERCENT
+            });
         let [from, until] = [from, until].map(|it| start.plus(clock.slot_ms * it / 100));
         if let Some(pace_ms) =
-            pace_ms.filter(|_| self.may_forge_further(inputs.chain, (round, slot)))
+            pace_ms.filter(|_| self.may_forge_again_in_slot(inputs.chain, (round, slot)))
         {
-            return self.forge_further(ctx, inputs, signed, pace_ms, until);
+            return self.forge_again_in_slot(ctx, inputs, signed, pace_ms, until);
         }
         // Between beats a slot is a duty only if a block is needed while there is time to forge it.
         // A seal slot is for records.
-        let is_in_time = ctx.now.wall < until || self.open_slot.is_some();
+        let is_in_time = ctx.now.wall < until || self.pending_own_slot.is_some();
         let is_duty = match clock.is_forging(slot) {
             true => {
                 inputs.chain.beats(round).has(round)
@@ -244,15 +252,16 @@ impl DutyKeeper {
             false => is_in_time && pace_ms.is_some(),
         };
         if !is_duty {
-            (self.open_slot, self.last_failure) = (None, None);
+            (self.pending_own_slot, self.last_failure) = (None, None);
             return None;
         }
         // We ask about this very slot. If our clock was ahead for a while, later ones may be over
         // already, which says nothing about this one.
-        if self.open_slot != Some((round, slot)) && is_outcome_final(ctx, round, slot, until) {
+        if self.pending_own_slot != Some((round, slot)) && is_outcome_final(ctx, round, slot, until)
+        {
             return None;
         }
-        self.open_slot = Some((round, slot));
+        self.pending_own_slot = Some((round, slot));
         if ctx.now.wall < from {
             self.due = from;
             return None;
@@ -267,7 +276,7 @@ impl DutyKeeper {
                 self.last_failure = Some(why);
                 // Try again soon even if nothing else happens. Some reasons pass with time alone,
                 // such as a header whose body never comes.
-                let again = (clock.slot_ms * RETRY_PERCENT / 100).max(1);
+                let again = (clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100).max(1);
                 self.due = ctx.now.wall.plus(again).min(until);
                 if why == MissReason::AlreadySigned {
                     self.record_outcome(ctx, round, slot, DutyRecord::Missed(why));
@@ -282,13 +291,13 @@ impl DutyKeeper {
     pub(crate) fn record_forged(
         &mut self,
         ctx: &mut EventContext,
-        forged: &Forged,
+        forged: &ForgedBlock,
         accepted: bool,
     ) {
-        let Forged { block, point, .. } = forged;
+        let ForgedBlock { block, point, .. } = forged;
         let header = &block.header.header;
         let (round, slot) = (header.round, header.slot);
-        self.last_block = Some((*point, header.timestamp));
+        self.last_forged_block = Some((*point, header.timestamp));
         let mut record = DutyRecord::Missed(MissReason::Refused);
         if accepted {
             let messages = u32::try_from(block.messages.len()).expect("bounded");
@@ -309,13 +318,14 @@ impl DutyKeeper {
         let next = [round, round.next()].into_iter().find_map(|candidate| {
             let plan = chain.plan(candidate);
             let first = if candidate == round && at.is_some() { slot.0 + 1 } else { 0 };
-            let slot =
-                (first..clock.slots).map(Slot).find(|slot| plan.juror(*slot) == Some(&self.own))?;
+            let slot = (first..clock.slots)
+                .map(Slot)
+                .find(|slot| plan.juror(*slot) == Some(&self.own_address))?;
             let starts_at = clock.start_of(candidate, slot);
             Some(NextDuty { round: candidate, slot, starts_at })
         });
-        let recent = self.recent.iter().copied().collect();
-        Duties { next, forged: self.forged, missed: self.missed, recent }
+        let recent = self.recent_duties.iter().copied().collect();
+        Duties { next, forged: self.blocks_forged, missed: self.slots_missed, recent }
     }
 
     /// Records as missed those slots of ours that the clock has passed since we last looked, and
@@ -327,7 +337,9 @@ impl DutyKeeper {
         inputs: &ForgeInputs,
         now: (Round, Slot),
     ) {
-        for (round, slot) in self.upcoming.update(now, &self.own, inputs.network, inputs.chain) {
+        for (round, slot) in
+            self.upcoming.update(now, &self.own_address, inputs.network, inputs.chain)
+        {
             if ctx.db.get(Table::Duties, &tables::duty_key(round, slot)).is_none() {
                 self.record_outcome(ctx, round, slot, DutyRecord::Missed(MissReason::NotRunning));
             }
@@ -346,18 +358,18 @@ impl DutyKeeper {
         signed: &SignState,
         round: Round,
         slot: Slot,
-    ) -> Result<Forged, MissReason> {
+    ) -> Result<ForgedBlock, MissReason> {
         may_forge(ctx.now, inputs, (round, slot))?;
-        let (block, left_out) = build_block(ctx.now, inputs, round)?;
+        let (block, rejected_txs) = build_block(ctx.now, inputs, round)?;
         let point = block.header.point();
         let record = SignRecord::Block(BlockRecord { round, slot, hash: point.hash });
         let Ok(signed) = signed.admit(record) else {
-            self.refused_signature += 1;
+            self.refused_signature_count += 1;
             ctx.out.note(Note::SignatureRefused { asked: record });
             return Err(MissReason::AlreadySigned);
         };
         ctx.out.guard(record);
-        Ok(Forged { block, point, signed, left_out })
+        Ok(ForgedBlock { block, point, signed, rejected_txs })
     }
 
     /// Records how a slot of ours has ended.
@@ -368,7 +380,7 @@ impl DutyKeeper {
         slot: Slot,
         record: DutyRecord,
     ) {
-        self.open_slot = None;
+        self.pending_own_slot = None;
         self.last_failure = None;
         if let DutyRecord::Missed(why) = record {
             ctx.out.note(Note::SlotMissed { round, slot, why });
@@ -376,8 +388,8 @@ impl DutyKeeper {
         ctx.db.put(Table::Duties, tables::duty_key(round, slot), &record);
         self.push_recent(round, slot, &record);
         match record {
-            DutyRecord::Forged(_) => self.forged += 1,
-            DutyRecord::Missed(_) => self.missed += 1,
+            DutyRecord::Forged(_) => self.blocks_forged += 1,
+            DutyRecord::Missed(_) => self.slots_missed += 1,
         }
     }
 
@@ -387,17 +399,20 @@ impl DutyKeeper {
             DutyRecord::Forged(hash) => (Some(*hash), None),
             DutyRecord::Missed(why) => (None, Some(*why)),
         };
-        self.recent.push_back(Duty { round, slot, forged, missed });
-        if self.recent.len() > RECENT_MAX {
-            self.recent.pop_front();
+        self.recent_duties.push_back(Duty { round, slot, forged, missed });
+        if self.recent_duties.len() > RECENT_DUTIES_MAX {
+            self.recent_duties.pop_front();
         }
     }
 
     /// Whether our chain ends with our last block, which is of this slot and final.
-    fn may_forge_further(&self, chain: &Chain, at: (Round, Slot)) -> bool {
+    fn may_forge_again_in_slot(&self, chain: &Chain, at: (Round, Slot)) -> bool {
         let tip = chain.tip();
-        let is_last = self.last_block.is_some_and(|(point, _)| point == tip.point);
-        is_last && tip.at == Some(at) && tip.point == chain.adopted().point() && !chain.is_behind()
+        let is_last = self.last_forged_block.is_some_and(|(point, _)| point == tip.point);
+        is_last
+            && tip.at == Some(at)
+            && tip.point == chain.newest_adopted_seal().point()
+            && !chain.is_behind()
     }
 
     /// Forges another block in our slot, on our own sealed block, if the pace allows it and the
@@ -405,15 +420,15 @@ impl DutyKeeper {
     ///
     /// Further blocks are not written to the sign state. We remember our last block only in memory,
     /// so after a restart we forge no more in its slot, and never twice on one parent.
-    fn forge_further(
+    fn forge_again_in_slot(
         &mut self,
         ctx: &EventContext,
         inputs: &ForgeInputs,
         signed: &SignState,
         pace_ms: u64,
         until: Timestamp,
-    ) -> Option<Forged> {
-        let (now, (_, since)) = (ctx.now.wall, self.last_block.as_mut()?);
+    ) -> Option<ForgedBlock> {
+        let (now, (_, since)) = (ctx.now.wall, self.last_forged_block.as_mut()?);
         if now >= until || inputs.distrust.is_some() {
             return None;
         }
@@ -423,16 +438,16 @@ impl DutyKeeper {
             return None;
         }
         let built = build_block(ctx.now, inputs, inputs.chain.tip().at?.0).ok();
-        let Some((block, left_out)) =
+        let Some((block, rejected_txs)) =
             built.filter(|(block, _)| block.messages.iter().any(|it| record_number(it).is_some()))
         else {
             // No waiting record fits: its writer's share is used up, or the record before it is
             // missing.
-            *since = now.plus(inputs.network.clock.slot_ms * RETRY_PERCENT / 100);
+            *since = now.plus(inputs.network.clock.slot_ms * FORGE_RETRY_SLOT_PERCENT / 100);
             self.due = self.due.min(since.plus(pace_ms));
             return None;
         };
-        Some(Forged { point: block.header.point(), block, signed: *signed, left_out })
+        Some(ForgedBlock { point: block.header.point(), block, signed: *signed, rejected_txs })
     }
 }
 
@@ -503,7 +518,8 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     let clock = &inputs.network.clock;
     // We wait for the bodies of a better chain in the first half of the slot only. A seal that is
     // not adopted yet holds us up in both halves.
-    let patient = now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * WAIT_PERCENT / 100);
+    let patient =
+        now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100);
     let waits_for_seal = inputs.chain.exceeds_unsealed_limit(best.point.height.next());
     if inputs.chain.is_behind()
         || waits_for_seal
@@ -524,7 +540,9 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     // With more than two thirds of the votes our seal decides which chain counts, so we need not
     // ask peers for theirs. If we waited for peers, the network would stop when the only other
     // member goes offline.
-    if inputs.forges_alone || seals_alone(&inputs.chain.sealed().state, &inputs.key.public()) {
+    if inputs.may_forge_without_peers
+        || has_quorum_alone(&inputs.chain.sealed().state, &inputs.key.public())
+    {
         return Ok(());
     }
     if connected < least {
@@ -540,7 +558,7 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
 }
 
 /// Whether this key has more than two thirds of the votes on seals.
-pub(crate) fn seals_alone(state: &SealedState, key: &PublicKey) -> bool {
+pub(crate) fn has_quorum_alone(state: &SealedState, key: &PublicKey) -> bool {
     let weight = |voter: &Voter| u64::from(voter.weight);
     let own = state.voters.iter().filter(|voter| voter.public_key == *key).map(weight);
     is_two_thirds(own.sum(), state.voters.iter().map(weight).sum())

@@ -15,7 +15,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::status::EvidenceStatus;
 use crate::contract::tables::{self, Reader, Table};
 use crate::rules::names::Names;
-use crate::rules::state::{ChainState, may_be_proven};
+use crate::rules::state::{ChainState, is_within_evidence_age};
 use crate::types::clock::Round;
 use crate::types::evidence::{Evidence, Offence, OffenceKind};
 use crate::types::point::SealRef;
@@ -23,14 +23,14 @@ use crate::types::tx::TxKey;
 
 /// How many pieces of evidence are kept of each kind: one for every fourth member of the largest
 /// registry, 600 KiB at most. The oldest is evicted first.
-const KEPT_MAX: usize = 1_024;
+const EVIDENCE_PER_KIND_MAX: usize = 1_024;
 /// The most pieces of evidence that we put into one block. The rest wait for later blocks.
-const PER_BLOCK_MAX: usize = 32;
+const EVIDENCE_PER_BLOCK_MAX: usize = 32;
 
 /// Keeps evidence of double signing, in memory and on disk.
 #[derive(Debug, Default)]
 pub(crate) struct EvidenceKeeper {
-    kept: BTreeMap<Offence, Evidence>,
+    by_offence: BTreeMap<Offence, Evidence>,
 }
 
 impl EvidenceKeeper {
@@ -40,21 +40,21 @@ impl EvidenceKeeper {
         let end = tables::conflict_key(0);
         let all = tables::entries(db, Table::Evidence, Vec::new()).take_while(|it| it.0 < end);
         let evidence = all.filter_map(|(_, value)| tables::parse::<Evidence>(&value));
-        EvidenceKeeper { kept: evidence.map(|it| (it.offence(), it)).collect() }
+        EvidenceKeeper { by_offence: evidence.map(|it| (it.offence(), it)).collect() }
     }
 
     /// Keeps a piece of evidence whose signatures have been verified. Returns whether the offence
     /// is new to us.
     pub(crate) fn keep(&mut self, ctx: &mut EventContext, evidence: Evidence) -> bool {
         let offence = evidence.offence();
-        if self.kept.contains_key(&offence) {
+        if self.by_offence.contains_key(&offence) {
             return false;
         }
         ctx.db.put(Table::Evidence, tables::evidence_key(&offence), &evidence);
-        self.kept.insert(offence, evidence);
+        self.by_offence.insert(offence, evidence);
         while let Some(oldest) = self.next_to_evict(&offence.kind) {
             ctx.db.delete(Table::Evidence, tables::evidence_key(&oldest));
-            self.kept.remove(&oldest);
+            self.by_offence.remove(&oldest);
         }
         true
     }
@@ -67,15 +67,16 @@ impl EvidenceKeeper {
         round: Round,
         seal: SealRef,
     ) -> impl Iterator<Item = &'a Evidence> {
-        let due = self.kept.iter().filter(move |(offence, _)| {
-            may_be_proven(&offence.kind, round, &seal) && !state.holds(&TxKey::Offence(**offence))
+        let due = self.by_offence.iter().filter(move |(offence, _)| {
+            is_within_evidence_age(&offence.kind, round, &seal)
+                && !state.holds(&TxKey::Offence(**offence))
         });
-        due.take(PER_BLOCK_MAX).map(|(_, evidence)| evidence)
+        due.take(EVIDENCE_PER_BLOCK_MAX).map(|(_, evidence)| evidence)
     }
 
     /// How many pieces of evidence are kept.
     pub(crate) fn count(&self) -> usize {
-        self.kept.len()
+        self.by_offence.len()
     }
 
     /// What `status` shows, at most `limit` pieces. Votes are dated by the index of their seal and
@@ -91,7 +92,7 @@ impl EvidenceKeeper {
             let is_meant = move |offence: &&Offence| {
                 matches!(offence.kind, OffenceKind::Votes { .. }) == votes
             };
-            self.kept.keys().rev().filter(is_meant).enumerate()
+            self.by_offence.keys().rev().filter(is_meant).enumerate()
         };
         let mut in_turn: Vec<(usize, &Offence)> =
             newest(true).take(limit).chain(newest(false).take(limit)).collect();
@@ -109,9 +110,9 @@ impl EvidenceKeeper {
         let alike = |offence: &&Offence| {
             std::mem::discriminant(&offence.kind) == std::mem::discriminant(kind)
         };
-        let mut all = self.kept.keys().filter(alike);
+        let mut all = self.by_offence.keys().filter(alike);
         let oldest = all.next().copied();
-        if all.count() >= KEPT_MAX { oldest } else { None }
+        if all.count() >= EVIDENCE_PER_KIND_MAX { oldest } else { None }
     }
 }
 
@@ -209,17 +210,17 @@ mod tests {
         let (mut disk, mut keeper) = (Disk::default(), EvidenceKeeper::default());
         let (first, offender) = (votes(&builder, &fixture::key(1), 1), fixture::key(1));
         assert!(keep(&mut keeper, &builder, &mut disk, first.clone()));
-        for round in 1..=KEPT_MAX as u64 + 2 {
+        for round in 1..=EVIDENCE_PER_KIND_MAX as u64 + 2 {
             assert!(keep(&mut keeper, &builder, &mut disk, blocks(&builder, &offender, round)));
         }
         for keeper in [&keeper, &EvidenceKeeper::open(&disk)] {
-            assert_eq!(keeper.kept.len(), KEPT_MAX + 1);
-            assert!(keeper.kept.contains_key(&first.offence()), "of another kind");
-            let oldest = keeper.kept.keys().next().expect("many");
+            assert_eq!(keeper.by_offence.len(), EVIDENCE_PER_KIND_MAX + 1);
+            assert!(keeper.by_offence.contains_key(&first.offence()), "of another kind");
+            let oldest = keeper.by_offence.keys().next().expect("many");
             assert_eq!(oldest.kind, OffenceKind::Blocks { round: Round(3) });
         }
-        let newest = Round(KEPT_MAX as u64 - 20);
+        let newest = Round(EVIDENCE_PER_KIND_MAX as u64 - 20);
         let state = builder.state();
-        assert_eq!(keeper.due(&state, newest, state.named()).count(), PER_BLOCK_MAX);
+        assert_eq!(keeper.due(&state, newest, state.named()).count(), EVIDENCE_PER_BLOCK_MAX);
     }
 }

@@ -17,7 +17,7 @@ use crate::types::network::{ClockSource, Network};
 use crate::types::sign::SignState;
 
 /// When the wall clock moves by more than this against the monotonic clock, somebody has set it.
-const STEP_MS: u64 = 500;
+const CLOCK_STEP_THRESHOLD_MS: u64 = 500;
 /// A clock that nobody has set may still gain or lose this many milliseconds per second: it drifts,
 /// and NTP corrects it at half this rate.
 const SLEW_PER_MILLE: u64 = 1;
@@ -27,16 +27,16 @@ const SLEW_PER_MILLE: u64 = 1;
 pub struct Timekeeper {
     /// By how much the wall clock should be ahead of the monotonic one, and when we last adapted
     /// this to slow drift.
-    expected_offset: Option<(i128, Monotonic)>,
+    expected_wall_offset: Option<(i128, Monotonic)>,
     /// When the wall clock is trusted again after somebody has set it.
     untrusted_until: Option<Monotonic>,
-    distrust: Option<ClockDistrust>,
+    distrust_reason: Option<ClockDistrust>,
 }
 
 impl Timekeeper {
     /// Why the clock is not trusted, so that nothing may be signed; `None` when it is.
     pub fn distrust(&self) -> Option<ClockDistrust> {
-        self.distrust
+        self.distrust_reason
     }
 
     /// Compares the clocks, and returns what has changed. `built` is the date of this software.
@@ -50,7 +50,7 @@ impl Timekeeper {
         ahead: bool,
     ) -> Vec<Note> {
         let mut notes = Vec::new();
-        if let Some(ms) = self.detect_step(now) {
+        if let Some(ms) = self.detect_clock_step(now) {
             self.untrusted_until = Some(now.mono.plus(network.clock.slot_ms));
             notes.push(Note::ClockStepped { ms });
         }
@@ -58,9 +58,9 @@ impl Timekeeper {
             self.untrusted_until = None;
         }
         let ahead = ahead.then_some(ClockDistrust::AheadOfPeers);
-        let distrust = self.local_distrust(now, network, built, signed).or(ahead);
-        if distrust != self.distrust {
-            self.distrust = distrust;
+        let distrust = self.local_distrust_reason(now, network, built, signed).or(ahead);
+        if distrust != self.distrust_reason {
+            self.distrust_reason = distrust;
             notes.push(Note::ClockTrust { distrust });
         }
         notes
@@ -68,27 +68,28 @@ impl Timekeeper {
 
     /// By how many milliseconds somebody has set the wall clock since the last event, if it was
     /// set.
-    fn detect_step(&mut self, now: Now) -> Option<i64> {
+    fn detect_clock_step(&mut self, now: Now) -> Option<i64> {
         let offset = now.wall_offset_ms();
-        let Some((expected, since)) = self.expected_offset else {
-            self.expected_offset = Some((offset, now.mono));
+        let Some((expected, since)) = self.expected_wall_offset else {
+            self.expected_wall_offset = Some((offset, now.mono));
             return None;
         };
         let moved = offset - expected;
-        if moved.unsigned_abs() > u128::from(STEP_MS) {
-            self.expected_offset = Some((offset, now.mono));
+        if moved.unsigned_abs() > u128::from(CLOCK_STEP_THRESHOLD_MS) {
+            self.expected_wall_offset = Some((offset, now.mono));
             return Some(i64::try_from(moved).unwrap_or(i64::MAX));
         }
         // Follow a slow drift. Events may be so close that the allowance between them is less than
         // a millisecond: then wait until it is a whole one, or rounding would swallow it.
         let allowance = i128::from(now.mono.since(since) * SLEW_PER_MILLE / 1000);
         if allowance > 0 {
-            self.expected_offset = Some((expected + moved.clamp(-allowance, allowance), now.mono));
+            self.expected_wall_offset =
+                Some((expected + moved.clamp(-allowance, allowance), now.mono));
         }
         None
     }
 
-    fn local_distrust(
+    fn local_distrust_reason(
         &self,
         now: Now,
         network: &Network,
@@ -101,7 +102,7 @@ impl Timekeeper {
         if now.wall < built {
             return Some(ClockDistrust::BeforeBuild);
         }
-        if !signed.may_be_now(round, slot) {
+        if !signed.may_be_current_slot(round, slot) {
             return Some(ClockDistrust::BeforeLastSignature);
         }
         if network.constants.clock == ClockSource::Synchronised && !now.synchronised {

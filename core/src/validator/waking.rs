@@ -11,14 +11,14 @@ use crate::types::sign::VoteRecord;
 pub(crate) struct WakeHeartbeats {
     /// Whether we should send an extra heartbeat. True after a start and after the members have
     /// changed.
-    pub is_wanted: bool,
+    pub is_heartbeat_wanted: bool,
     /// Our last vote before the start, as long as we have been a voter ever since.
-    vote_before: Option<Option<VoteRecord>>,
+    last_vote_before_start: Option<Option<VoteRecord>>,
     /// The digest of the registry and the active members at the last seal.
-    members: (Hash, Vec<PublicKey>),
+    members_at_last_seal: (Hash, Vec<PublicKey>),
     /// The first round in which the members that were last added to the registry can send
     /// heartbeats.
-    newcomers_round: Option<Round>,
+    newcomers_first_round: Option<Round>,
 }
 
 impl WakeHeartbeats {
@@ -28,38 +28,39 @@ impl WakeHeartbeats {
         own: &PublicKey,
         vote: Option<VoteRecord>,
     ) -> WakeHeartbeats {
-        let vote_before = is_voter(sealed, own).then_some(vote);
+        let last_vote_before_start = is_voter(sealed, own).then_some(vote);
         WakeHeartbeats {
-            is_wanted: true,
-            vote_before,
-            members: members(sealed),
-            newcomers_round: None,
+            is_heartbeat_wanted: true,
+            last_vote_before_start,
+            members_at_last_seal: registry_hash_and_members(sealed),
+            newcomers_first_round: None,
         }
     }
 
     /// Asks for a heartbeat if a new round seal has changed the members. All members send one,
     /// because the voters change only when enough are heard in one round.
     pub(crate) fn on_seal_adopted(&mut self, sealed: &Anchor, own: &PublicKey) {
-        self.vote_before.take_if(|_| !is_voter(sealed, own));
-        let before = std::mem::replace(&mut self.members, members(sealed));
-        self.is_wanted |= before != self.members;
-        if before.0 != self.members.0 {
+        self.last_vote_before_start.take_if(|_| !is_voter(sealed, own));
+        let before =
+            std::mem::replace(&mut self.members_at_last_seal, registry_hash_and_members(sealed));
+        self.is_heartbeat_wanted |= before != self.members_at_last_seal;
+        if before.0 != self.members_at_last_seal.0 {
             // A block of the next round names this seal, and so makes it the anchor of the round
             // after that.
-            self.newcomers_round = Some(sealed.checkpoint.round.next().next());
+            self.newcomers_first_round = Some(sealed.checkpoint.round.next().next());
         }
     }
 
     /// Whether newcomers send their first heartbeats in this round. If the others do so too, its
     /// seal gives them their votes.
     pub(crate) fn expects_newcomers(&self, round: Round) -> bool {
-        self.newcomers_round == Some(round)
+        self.newcomers_first_round == Some(round)
     }
 
     /// Whether we are a voter and have signed no vote since the start, so that nothing shows yet
     /// that this version can vote.
-    pub(crate) fn awaits_vote(&self, last: Option<VoteRecord>) -> bool {
-        self.vote_before == Some(last)
+    pub(crate) fn has_not_voted_since_start(&self, last: Option<VoteRecord>) -> bool {
+        self.last_vote_before_start == Some(last)
     }
 }
 
@@ -67,6 +68,6 @@ fn is_voter(sealed: &Anchor, own: &PublicKey) -> bool {
     sealed.state.voters.iter().any(|voter| voter.public_key == *own)
 }
 
-fn members(sealed: &Anchor) -> (Hash, Vec<PublicKey>) {
+fn registry_hash_and_members(sealed: &Anchor) -> (Hash, Vec<PublicKey>) {
     (sealed.checkpoint.registry, sealed.state.active().map(|it| it.public_key).collect())
 }

@@ -45,12 +45,12 @@ pub trait Backend {
 
     /// Stores a command durably and returns its call number, without waiting for it to run.
     fn accept<'a>(&'a self, _: &'a Command, _: Option<&'a str>) -> BoxFuture<'a, u64> {
-        Box::pin(async { Err(only_supported_by("a gateway", "answers before a write is final")) })
+        Box::pin(async { Err(unsupported_error("a gateway", "answers before a write is final")) })
     }
 
     /// Runs the calls of a gateway.
     fn call_numbered(&self, _: CallGroup) -> BoxFuture<'_, GroupResult> {
-        Box::pin(async { Err(only_supported_by("a member", "takes the calls of gateways")) })
+        Box::pin(async { Err(unsupported_error("a member", "takes the calls of gateways")) })
     }
 
     /// Runs a group of calls that its gateway has signed.
@@ -77,7 +77,7 @@ impl Backend for Space {
             match key {
                 None => Ok(Space::call(self, command.encode_to_vec()).await?),
                 Some(_) => {
-                    Err(only_supported_by("a gateway", "takes an Idempotency-Key for the store"))
+                    Err(unsupported_error("a gateway", "takes an Idempotency-Key for the store"))
                 }
             }
         })
@@ -112,6 +112,6 @@ impl Backend for Space {
     }
 }
 
-fn only_supported_by(who: &str, does: &str) -> Refusal {
+fn unsupported_error(who: &str, does: &str) -> Refusal {
     Refusal::new(Code::Unimplemented, format!("only {who} {does}"))
 }

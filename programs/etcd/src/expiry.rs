@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypernode_kv::{LeaseAction, Reader, Timers};
+use hypernode_kv::{LeaseAction, LeaseTimers, Reader};
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Space};
 use smol::future::FutureExt;
@@ -17,13 +17,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// If the voters take longer than this to answer, we assume that there is no quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 /// An expiry call that is still queued after this time is dropped, since it would be out of date.
-const EXPIRY_TIMEOUT: Duration = Duration::from_secs(10);
+const EXPIRY_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This machine's monotonic clock, in milliseconds.
 #[derive(Clone, Copy)]
 pub(crate) struct Clock(Instant);
 
-struct Expirer<'a> {
+struct LeaseExpirer<'a> {
     space: &'a Space,
     reader: Arc<Reader>,
     clock: Clock,
@@ -41,15 +41,15 @@ impl Clock {
 }
 
 pub(crate) fn new_reader() -> Arc<Reader> {
-    Arc::new(Reader::new(Timers::new(getrandom::u64().unwrap_or_default())))
+    Arc::new(Reader::new(LeaseTimers::new(getrandom::u64().unwrap_or_default())))
 }
 
 /// Expires leases for ever. The caller may choose `T`, since this never returns.
 pub(crate) async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> T {
-    let (expirer, writes) = (Expirer { space, reader, clock }, LocalExecutor::new());
+    let (expirer, writes) = (LeaseExpirer { space, reader, clock }, LocalExecutor::new());
     let expire = async {
         loop {
-            if let Err(error) = expirer.step(&writes).await {
+            if let Err(error) = expirer.scan_and_expire(&writes).await {
                 log::debug!("leases do not expire at present: {error}");
                 Timer::after(POLL_INTERVAL).await;
             }
@@ -58,8 +58,8 @@ pub(crate) async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> 
     writes.run(expire.or(expirer.monitor_quorum())).await
 }
 
-impl Expirer<'_> {
-    async fn step<'a>(&'a self, writes: &LocalExecutor<'a>) -> Result<(), Error> {
+impl LeaseExpirer<'_> {
+    async fn scan_and_expire<'a>(&'a self, writes: &LocalExecutor<'a>) -> Result<(), Error> {
         let (reader, clock) = (Arc::clone(&self.reader), self.clock);
         if self.reader.with_timers(|timers| timers.is_empty()) {
             self.space.wait_for(|state| Ok(hypernode_kv::next_expiries(state, 1)?.pop())).await?;
@@ -71,7 +71,7 @@ impl Expirer<'_> {
             Some(LeaseAction::Barrier(since)) => writes.spawn(self.write_barrier(since)).detach(),
             Some(LeaseAction::Expire(calls)) => {
                 for call in calls {
-                    writes.spawn(within(EXPIRY_TIMEOUT, self.space.call(call))).detach();
+                    writes.spawn(within(EXPIRY_CALL_TIMEOUT, self.space.call(call))).detach();
                 }
             }
             Some(_) | None => {}
@@ -87,7 +87,7 @@ impl Expirer<'_> {
             }
             None
         };
-        let written = async { Some(self.space.barrier().await) }.or(cancelled).await;
+        let written = async { Some(self.space.write_barrier().await) }.or(cancelled).await;
         self.reader.with_timers(|timers| match written {
             Some(Ok(())) => timers.on_barrier_done(since, self.clock.now()),
             Some(Err(_)) => timers.on_quorum_check(false, self.clock.now()),
@@ -99,7 +99,8 @@ impl Expirer<'_> {
         loop {
             Timer::after(POLL_INTERVAL).await;
             if self.reader.with_timers(|timers| timers.poll_quorum_check(self.clock.now())) {
-                let has_answered = within(QUORUM_TIMEOUT, self.space.ask_quorum()).await.is_ok();
+                let has_answered =
+                    within(QUORUM_TIMEOUT, self.space.check_quorum_reachable()).await.is_ok();
                 self.reader
                     .with_timers(|timers| timers.on_quorum_check(has_answered, self.clock.now()));
             }

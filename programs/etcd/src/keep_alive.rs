@@ -19,7 +19,7 @@ use smol::{LocalExecutor, channel};
 use crate::wire::{RequestReader, ResponseWriter};
 
 /// How many leases of one stream can be in renewal at once.
-const LEASES_MAX: usize = 4_096;
+const RENEWALS_PER_STREAM_MAX: usize = 4_096;
 
 enum Wakeup {
     Request(Option<LeaseRequest>),
@@ -32,7 +32,7 @@ pub(crate) async fn run(
     out: &ResponseWriter,
     renew: impl AsyncFn(i64) -> Result<LeaseResponse, Refusal>,
 ) -> Result<(), Refusal> {
-    let ((done, results), renew) = (channel::bounded(LEASES_MAX), &renew);
+    let ((done, results), renew) = (channel::bounded(RENEWALS_PER_STREAM_MAX), &renew);
     // Maps each lease that is being renewed to the number of requests that wait for it.
     let (mut in_flight, mut has_ended) = (BTreeMap::<i64, u64>::new(), false);
     let tasks = LocalExecutor::new();
@@ -43,7 +43,7 @@ pub(crate) async fn run(
             Ok(Wakeup::Renewed(id, result?))
         };
         let request = async {
-            match has_ended || in_flight.len() >= LEASES_MAX {
+            match has_ended || in_flight.len() >= RENEWALS_PER_STREAM_MAX {
                 true => pending().await,
                 false => requests.next().await.map(Wakeup::Request),
             }

@@ -23,33 +23,34 @@ const SMALL_ANSWER_BYTES: usize = 32 * 1024;
 const MEDIUM_ANSWER_BYTES: usize = 1024 * 1024;
 /// How many writes that may return many keys can be in flight. After the switch, fuel allows only a
 /// few large answers at once anyway.
-const LARGE_WRITES_MAX: usize = 8;
+const LARGE_WRITES_IN_FLIGHT_MAX: usize = 8;
 
 /// A key space of [`hypernode_kv::Store`] on this member.
 pub struct LocalStore {
     space: Space,
     reader: Arc<Reader>,
     clock: Clock,
-    medium: Arc<Semaphore>,
-    large: Arc<Semaphore>,
+    medium_answer_permits: Arc<Semaphore>,
+    large_answer_permits: Arc<Semaphore>,
     /// Permits for writes that may return many keys. They are held until the seal, so they are
     /// separate from those that reads wait for.
-    writes: Arc<Semaphore>,
+    large_write_permits: Arc<Semaphore>,
 }
 
 impl LocalStore {
     /// `answer_bytes` is split evenly between medium and large answers. One of each always fits.
     pub fn new(space: Space, answer_bytes: usize) -> LocalStore {
         let permits = |bytes: usize| Arc::new(Semaphore::new((answer_bytes / 2 / bytes).max(1)));
-        let (medium, large) = (permits(MEDIUM_ANSWER_BYTES), permits(ANSWER_BYTES_MAX));
-        let writes = Arc::new(Semaphore::new(LARGE_WRITES_MAX));
+        let (medium_answer_permits, large_answer_permits) =
+            (permits(MEDIUM_ANSWER_BYTES), permits(ANSWER_BYTES_MAX));
+        let large_write_permits = Arc::new(Semaphore::new(LARGE_WRITES_IN_FLIGHT_MAX));
         LocalStore {
             space,
             reader: expiry::new_reader(),
             clock: Clock::start(),
-            medium,
-            large,
-            writes,
+            medium_answer_permits,
+            large_answer_permits,
+            large_write_permits,
         }
     }
 
@@ -79,9 +80,10 @@ impl Backend for LocalStore {
             let query = Arc::new(query);
             let mut found = self.read(&query, SMALL_ANSWER_BYTES).await;
             let mut share = MemoryPermit::default();
-            for (permits, bytes_max) in
-                [(&self.medium, MEDIUM_ANSWER_BYTES), (&self.large, ANSWER_BYTES_MAX)]
-            {
+            for (permits, bytes_max) in [
+                (&self.medium_answer_permits, MEDIUM_ANSWER_BYTES),
+                (&self.large_answer_permits, ANSWER_BYTES_MAX),
+            ] {
                 if found.as_ref().is_err_and(Refusal::is_answer_too_large) {
                     drop(share);
                     share = MemoryPermit::new(permits.acquire_arc().await);
@@ -93,7 +95,7 @@ impl Backend for LocalStore {
     }
 
     fn large_write_permit(&self) -> BoxFuture<'_, MemoryPermit> {
-        Box::pin(async { Ok(MemoryPermit::new(self.writes.acquire_arc().await)) })
+        Box::pin(async { Ok(MemoryPermit::new(self.large_write_permits.acquire_arc().await)) })
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {

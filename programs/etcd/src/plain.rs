@@ -19,16 +19,16 @@ use prost::Message;
 use serde_json::json;
 
 use crate::backend::MemoryPermit;
-use crate::service::{Access, Client, RequestContext, Service, require_write, with_timeout};
-use crate::wire::{Codec, REQUEST_BYTES_MAX, ResponseBody, ResponseWriter, invalid};
-use options::Options;
+use crate::service::{Access, Client, RequestContext, Service, require_write_access, with_timeout};
+use crate::wire::{Codec, REQUEST_BYTES_MAX, ResponseBody, ResponseWriter, invalid_argument_error};
+use options::RequestOptions;
 
 /// A request for changes is answered after this time, even if there are none.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(8);
 /// The first of three refusal codes that only the plain routes use. gRPC's own codes end at 16.
-const BAD_QUERY: u8 = 17;
-const BAD_TOKEN: u8 = 18;
-pub(crate) const FOREIGN_ORIGIN: u8 = 19;
+const BAD_QUERY_CODE: u8 = 17;
+const BAD_TOKEN_CODE: u8 = 18;
+pub(crate) const FOREIGN_ORIGIN_CODE: u8 = 19;
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 
@@ -62,19 +62,19 @@ async fn answer_body(
     if right.access == Access::None {
         return Err(match client.token {
             None => Refusal::new(Code::Unauthenticated, "this needs a token"),
-            Some(_) => Refusal { code: BAD_TOKEN, message: "this token is wrong".to_owned() },
+            Some(_) => Refusal { code: BAD_TOKEN_CODE, message: "this token is wrong".to_owned() },
         });
     }
     if is_write(&head.method, path) {
-        require_write(right)?;
+        require_write_access(right)?;
     }
     let body = read_body(body, REQUEST_BYTES_MAX).await.map_err(|_| Error::TooLong)?;
-    let mut query = Options::from_query(head.uri.query().unwrap_or_default())?;
-    query.check_space(&service.space_name)?;
-    let fields = || Options::from_body(&body);
+    let mut query = RequestOptions::from_query(head.uri.query().unwrap_or_default())?;
+    query.check_key_space_name(&service.space_name)?;
+    let fields = || RequestOptions::from_body(&body);
     let (schema, document) = match (head.method.as_str(), path) {
         ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
-        ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, right, query).await?),
+        ("GET", "/v1/kv/changes") => ("changes", keys::poll_changes(service, right, query).await?),
         ("GET", "/v1/kv/records") => ("appended", records::list(service, right, query).await?),
         ("GET", "/v1/kv/epoch") => {
             query.reject_unknown()?;
@@ -96,11 +96,11 @@ async fn answer_body(
                 "/v1/kv/put" => keys::put(service, right, fields()?).await?,
                 "/v1/kv/delete" => keys::delete(service, right, fields()?).await?,
                 "/v1/kv/records" => records::append(service, right, fields()?).await?,
-                _ => return Err(no_route("POST", path)),
+                _ => return Err(no_route_error("POST", path)),
             };
             ("revision", revision)
         }
-        _ => return Err(no_route(head.method.as_str(), path)),
+        _ => return Err(no_route_error(head.method.as_str(), path)),
     };
     Ok((JSON, with_schema(schema, document.to_string().into_bytes())))
 }
@@ -113,7 +113,7 @@ fn with_schema(schema: &str, mut object: Vec<u8>) -> Vec<u8> {
 }
 
 fn parse_txn(body: &[u8]) -> Result<TxnRequest, Refusal> {
-    let mut options = Options::from_body(body)?;
+    let mut options = RequestOptions::from_body(body)?;
     let (compare, success, failure) =
         (options.take("compare")?, options.take("success")?, options.take("failure")?);
     options.reject_unknown()?;
@@ -135,11 +135,13 @@ async fn answer_gateway(
         let ran = match (ranges::decode(body), ranges::decode(body)) {
             (Ok((group, signature)), _) => service.space.call_signed(group, signature),
             (Err(_), Ok(group)) => service.space.call_numbered(group),
-            (Err(_), Err(_)) => return Err(invalid("expected the calls of a gateway")),
+            (Err(_), Err(_)) => {
+                return Err(invalid_argument_error("expected the calls of a gateway"));
+            }
         };
         return Ok(ranges::encode(&with_timeout(ran).await?));
     }
-    match run_query(service, right, Query::decode(body).map_err(invalid)?).await {
+    match run_query(service, right, Query::decode(body).map_err(invalid_argument_error)?).await {
         // Another member may be able to answer.
         Err(refusal) if refusal.status() == Code::Unavailable => Err(refusal),
         Err(refusal) => {
@@ -149,7 +151,7 @@ async fn answer_gateway(
     }
 }
 
-fn no_route(method: &str, path: &str) -> Refusal {
+fn no_route_error(method: &str, path: &str) -> Refusal {
     Refusal::new(Code::NotFound, format!("the store has no {method} {path}"))
 }
 
@@ -191,11 +193,11 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
         }
         Code::DataLoss => (500, "result_lost", "read the keys"),
         Code::Unauthenticated => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
-        _ if refusal.code == BAD_TOKEN => {
+        _ if refusal.code == BAD_TOKEN_CODE => {
             (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`")
         }
-        _ if refusal.code == BAD_QUERY => (400, "bad_query", "correct the request"),
-        _ if refusal.code == FOREIGN_ORIGIN => {
+        _ if refusal.code == BAD_QUERY_CODE => (400, "bad_query", "correct the request"),
+        _ if refusal.code == FOREIGN_ORIGIN_CODE => {
             (403, "foreign_origin", "ask from a program, or use the page of a node")
         }
         _ if *refusal == Error::TooLong.into() => {

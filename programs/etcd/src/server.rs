@@ -34,24 +34,24 @@ use crate::wire::{Codec, RequestReader, ResponseBody, ResponseWriter};
 /// The most connections on one listener. Further clients wait until one is closed.
 const CONNECTIONS_MAX: usize = 512;
 /// The most calls in progress on one connection, including watches.
-const STREAMS_MAX: u32 = 1_024;
-const CALLS_MAX: usize = 2_048;
+const STREAMS_PER_CONNECTION_MAX: u32 = 1_024;
+const CALLS_IN_FLIGHT_MAX: usize = 2_048;
 /// How long a client may take to begin its first request, and to answer a ping.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What all connections of one server share. It also spawns the tasks of hyper's HTTP/2.
 #[derive(Clone)]
-struct Tasks {
+struct ServerContext {
     executor: Weak<LocalExecutor<'static>>,
-    calls: Arc<Semaphore>,
+    call_permits: Arc<Semaphore>,
     service: Rc<Service>,
 }
 
 /// The client's IP address and our own address. `None` on the Unix socket.
-type Addresses = Option<(IpAddr, SocketAddr)>;
+type ClientAndLocalAddress = Option<(IpAddr, SocketAddr)>;
 type ConnectionResult = Result<(), Box<dyn std::error::Error>>;
 
-impl<F: Future + 'static> Executor<F> for Tasks {
+impl<F: Future + 'static> Executor<F> for ServerContext {
     fn execute(&self, task: F) {
         if let Some(executor) = self.executor.upgrade() {
             executor.spawn(task).detach();
@@ -70,8 +70,8 @@ pub struct Listeners {
 /// Answers clients until the key space stops, and returns why it stopped.
 pub async fn serve(listeners: Listeners, service: Service) -> Error {
     let executor = Rc::new(LocalExecutor::new());
-    let (service, calls) = (Rc::new(service), Arc::new(Semaphore::new(CALLS_MAX)));
-    let tasks = Tasks { executor: Rc::downgrade(&executor), calls, service };
+    let (service, call_permits) = (Rc::new(service), Arc::new(Semaphore::new(CALLS_IN_FLIGHT_MAX)));
+    let tasks = ServerContext { executor: Rc::downgrade(&executor), call_permits, service };
     let port = listeners.port.map(|port| {
         let next = async move || Ok(port.accept().await?.0);
         executor.spawn(accept(next, serve_tcp, tasks.clone()))
@@ -87,8 +87,8 @@ pub async fn serve(listeners: Listeners, service: Service) -> Error {
 
 async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
     next: impl AsyncFn() -> io::Result<S>,
-    serve: fn(S, Tasks) -> F,
-    tasks: Tasks,
+    serve: fn(S, ServerContext) -> F,
+    tasks: ServerContext,
 ) {
     let serve = |stream| {
         let tasks = tasks.clone();
@@ -102,7 +102,7 @@ async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
     accept_without_eviction(tasks.executor.clone(), CONNECTIONS_MAX, next, serve, warn).await
 }
 
-async fn serve_tcp(stream: TcpStream, tasks: Tasks) -> ConnectionResult {
+async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult {
     stream.set_nodelay(true)?;
     let ends = Some((stream.peer_addr()?.ip().to_canonical(), stream.local_addr()?));
     // HTTP/2 begins with `PRI`, and no HTTP/1 method that we serve begins with `PR`.
@@ -112,7 +112,7 @@ async fn serve_tcp(stream: TcpStream, tasks: Tasks) -> ConnectionResult {
         return answer_http1(stream, ends, tasks).await;
     }
     let mut http = http2::Builder::new(tasks.clone());
-    http.timer(SmolTimer::new()).max_concurrent_streams(STREAMS_MAX);
+    http.timer(SmolTimer::new()).max_concurrent_streams(STREAMS_PER_CONNECTION_MAX);
     http.keep_alive_interval(3 * CLIENT_TIMEOUT).keep_alive_timeout(CLIENT_TIMEOUT);
     let answer = service_fn(move |request| {
         let tasks = tasks.clone();
@@ -123,8 +123,8 @@ async fn serve_tcp(stream: TcpStream, tasks: Tasks) -> ConnectionResult {
 
 async fn answer_http1(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    ends: Addresses,
-    tasks: Tasks,
+    ends: ClientAndLocalAddress,
+    tasks: ServerContext,
 ) -> ConnectionResult {
     let respond = async |request| respond(request, ends, tasks.clone()).await;
     Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |it| it, respond).await?)
@@ -132,16 +132,16 @@ async fn answer_http1(
 
 async fn respond(
     request: Request<Incoming>,
-    ends: Addresses,
-    tasks: Tasks,
+    ends: ClientAndLocalAddress,
+    tasks: ServerContext,
 ) -> Response<ResponseBody> {
-    let ((head, body), permit) = (request.into_parts(), tasks.calls.try_acquire_arc());
+    let ((head, body), permit) = (request.into_parts(), tasks.call_permits.try_acquire_arc());
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
-        None => Err(Refusal::etcd(Code::ResourceExhausted, "too many requests")),
+        None => Err(Refusal::with_etcd_prefix(Code::ResourceExhausted, "too many requests")),
         // Loopback needs no token, and any web site could have a browser ask there.
         Some(_) if Source::new(&head).is_foreign_site(&[]) => Err(Refusal {
-            code: if is_plain { plain::FOREIGN_ORIGIN } else { Code::PermissionDenied as u8 },
+            code: if is_plain { plain::FOREIGN_ORIGIN_CODE } else { Code::PermissionDenied as u8 },
             message: "web sites may not use this port".to_owned(),
         }),
         Some(permit) => Ok(permit),
@@ -178,13 +178,13 @@ async fn respond(
                 .answer(head.uri.path(), identify_client(&head, ends), requests, &responses)
                 .await
         };
-        let outcome = work.or(async { Err(responses.disconnected().await) }).await;
+        let outcome = work.or(async { Err(responses.wait_for_disconnect().await) }).await;
         responses.end(outcome).await;
     });
     parts.into_response().await
 }
 
-fn identify_client(head: &Head, ends: Addresses) -> Client<'_> {
+fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
     let text = |name: &str| head.headers.get(name)?.to_str().ok();
     let token =
         text("token").or_else(|| text("authorization")).map(|it| it.trim_start_matches("Bearer "));
@@ -193,5 +193,5 @@ fn identify_client(head: &Head, ends: Addresses) -> Client<'_> {
     let is_proxied = |ip: IpAddr| ip.is_loopback() && !Source::new(head).is_local(ip);
     let ends =
         ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
-    Client { addresses: ends, token, idempotency_key: text("idempotency-key") }
+    Client { remote_and_local_address: ends, token, idempotency_key: text("idempotency-key") }
 }

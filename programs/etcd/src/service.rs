@@ -22,7 +22,7 @@ use crate::{keep_alive, watch};
 /// The etcd version that we imitate. Clients choose their URL paths by it.
 const ETCD_VERSION: &str = "3.4.16";
 /// The timeout of a request. It is long because a call may wait out the slots of a dead member.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a client may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ pub struct Service {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Client<'a> {
     /// The client's address, and ours as it dialled it. `None` for our node, which checks its own.
-    pub addresses: Option<(IpAddr, SocketAddr)>,
+    pub remote_and_local_address: Option<(IpAddr, SocketAddr)>,
     pub token: Option<&'a str>,
     /// The request's `Idempotency-Key` header.
     pub idempotency_key: Option<&'a str>,
@@ -130,27 +130,28 @@ impl Service {
                 out.send_unary(&self.authenticate(client, requests.read_unary().await?)?).await
             }
             (_, Access::None, None) => {
-                Err(Refusal::etcd(Code::InvalidArgument, "user name is empty"))
+                Err(Refusal::with_etcd_prefix(Code::InvalidArgument, "user name is empty"))
             }
             (_, Access::None, Some(_)) => {
-                Err(Refusal::etcd(Code::Unauthenticated, "invalid auth token"))
+                Err(Refusal::with_etcd_prefix(Code::Unauthenticated, "invalid auth token"))
             }
             (Method::Range | Method::Put | Method::Delete | Method::Txn, ..) => {
                 self.handle_kv(method, context, requests, out).await
             }
             (Method::Watch, ..) => {
-                let header = |revision| self.header(ResponseHeader::at(revision));
+                let header = |revision| self.response_header(ResponseHeader::at(revision));
                 watch::run(&*self.space, &header, requests, out).await
             }
             (Method::Members | Method::Status, ..) => {
                 requests.read_unary::<Empty>().await?;
-                self.describe_server(method, client.addresses.map(|it| it.1), out).await
+                self.describe_server(method, client.remote_and_local_address.map(|it| it.1), out)
+                    .await
             }
             (Method::Compact, ..) => {
                 let command =
                     Command { compact: Some(requests.read_unary().await?), ..Command::default() };
                 let done: HeaderResponse = self.call(context, command).await?;
-                out.send_unary(&HeaderResponse { header: self.header(done.header) }).await
+                out.send_unary(&HeaderResponse { header: self.response_header(done.header) }).await
             }
             (
                 Method::Grant
@@ -169,14 +170,16 @@ impl Service {
         share: &'a RefCell<MemoryPermit>,
     ) -> RequestContext<'a> {
         RequestContext {
-            access: self.access(client),
+            access: self.access_level(client),
             idempotency_key: client.idempotency_key,
             permit: share,
         }
     }
 
-    fn access(&self, client: Client<'_>) -> Access {
-        client.addresses.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
+    fn access_level(&self, client: Client<'_>) -> Access {
+        client
+            .remote_and_local_address
+            .map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
     }
 
     async fn handle_kv(
@@ -210,7 +213,8 @@ impl Service {
                 kv::check_put(&put)?;
                 let command = Command { put: Some(put), ..Command::default() };
                 let done: PutResponse = self.call(context, command).await?;
-                out.send_unary(&PutResponse { header: self.header(done.header), ..done }).await
+                out.send_unary(&PutResponse { header: self.response_header(done.header), ..done })
+                    .await
             }
             _ => out.send_unary(&self.txn(context, requests.read_unary().await?).await?).await,
         }
@@ -233,7 +237,7 @@ impl Service {
                 .txn
                 .unwrap_or_default(),
             false => {
-                require_write(context)?;
+                require_write_access(context)?;
                 // Unlike a read, a write cannot be tried with a small memory budget first.
                 if kv::may_return_many_keys(&txn) {
                     context.permit.replace(with_timeout(self.space.large_write_permit()).await?);
@@ -241,7 +245,7 @@ impl Service {
                 self.call(context, Command { txn: Some(txn), ..Command::default() }).await?
             }
         };
-        Ok(TxnResponse { header: self.header(done.header), ..done })
+        Ok(TxnResponse { header: self.response_header(done.header), ..done })
     }
 
     async fn handle_lease(
@@ -252,8 +256,10 @@ impl Service {
         out: &ResponseWriter,
     ) -> Result<(), Refusal> {
         let mut command = Command::default();
-        let with_header =
-            |done: LeaseResponse| LeaseResponse { header: self.header(done.header), ..done };
+        let with_header = |done: LeaseResponse| LeaseResponse {
+            header: self.response_header(done.header),
+            ..done
+        };
         match method {
             Method::Grant => {
                 let asked: LeaseGrantRequest = requests.read_unary().await?;
@@ -264,7 +270,7 @@ impl Service {
             Method::Revoke => {
                 command.revoke = Some(requests.read_unary().await?);
                 let done: HeaderResponse = self.call(context, command).await?;
-                out.send_unary(&HeaderResponse { header: self.header(done.header) }).await
+                out.send_unary(&HeaderResponse { header: self.response_header(done.header) }).await
             }
             Method::KeepAlive => {
                 let renew = async |id| {
@@ -280,14 +286,14 @@ impl Service {
                 let query = Query { fresh: true, time_to_live, ..Query::default() };
                 let mut found =
                     self.read(context.permit, query).await?.time_to_live.unwrap_or_default();
-                found.header = self.header(found.header);
+                found.header = self.response_header(found.header);
                 out.send_unary(&found).await
             }
             _ => {
                 requests.read_unary::<Empty>().await?;
                 let query = Query { fresh: true, leases: true, ..Query::default() };
                 let mut found = self.read(context.permit, query).await?.leases.unwrap_or_default();
-                found.header = self.header(found.header);
+                found.header = self.response_header(found.header);
                 out.send_unary(&found).await
             }
         }
@@ -302,7 +308,7 @@ impl Service {
         out: &ResponseWriter,
     ) -> Result<(), Refusal> {
         let Found { revision, bytes, .. } = self.read(&out.permit, Query::default()).await?;
-        let header = self.header(ResponseHeader::at(revision));
+        let header = self.response_header(ResponseHeader::at(revision));
         if method == Method::Members {
             let url = |at: SocketAddr| {
                 format!("http://{}", SocketAddr::new(at.ip().to_canonical(), at.port()))
@@ -329,14 +335,15 @@ impl Service {
         client: Client<'_>,
         login: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Refusal> {
-        match self.access(Client { token: Some(&login.password), ..client }) {
-            Access::None => Err(Refusal::etcd(
+        match self.access_level(Client { token: Some(&login.password), ..client }) {
+            Access::None => Err(Refusal::with_etcd_prefix(
                 Code::InvalidArgument,
                 "authentication failed, invalid user ID or password",
             )),
-            Access::Read | Access::Write => {
-                Ok(AuthenticateResponse { header: self.header(None), token: login.password })
-            }
+            Access::Read | Access::Write => Ok(AuthenticateResponse {
+                header: self.response_header(None),
+                token: login.password,
+            }),
         }
     }
 
@@ -345,7 +352,7 @@ impl Service {
         right: RequestContext<'_>,
         command: Command,
     ) -> Result<M, Refusal> {
-        require_write(right)?;
+        require_write_access(right)?;
         decode(&with_timeout(self.space.call(&command, right.idempotency_key)).await?)
     }
 
@@ -359,7 +366,7 @@ impl Service {
         Ok(found)
     }
 
-    fn header(&self, of_store: Option<ResponseHeader>) -> Option<ResponseHeader> {
+    fn response_header(&self, of_store: Option<ResponseHeader>) -> Option<ResponseHeader> {
         Some(ResponseHeader {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
@@ -369,18 +376,18 @@ impl Service {
     }
 }
 
-pub(crate) fn require_write(right: RequestContext<'_>) -> Result<(), Refusal> {
+pub(crate) fn require_write_access(right: RequestContext<'_>) -> Result<(), Refusal> {
     (right.access == Access::Write)
         .then_some(())
-        .ok_or_else(|| Refusal::etcd(Code::PermissionDenied, "permission denied"))
+        .ok_or_else(|| Refusal::with_etcd_prefix(Code::PermissionDenied, "permission denied"))
 }
 
 pub(crate) async fn with_timeout<T>(
     work: impl Future<Output = Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
     let late = async {
-        Timer::after(TIMEOUT).await;
-        Err(Refusal::etcd(Code::Unavailable, "request timed out"))
+        Timer::after(REQUEST_TIMEOUT).await;
+        Err(Refusal::with_etcd_prefix(Code::Unavailable, "request timed out"))
     };
     work.or(late).await
 }

@@ -15,7 +15,7 @@ use smol::stream::StreamExt;
 use crate::backend::Backend;
 use crate::wire::{RequestReader, ResponseWriter};
 
-const WATCHES_MAX: usize = 1_024;
+const WATCHES_PER_STREAM_MAX: usize = 1_024;
 /// How often an idle watch gets a progress notification, if it asked for them. etcd uses the same.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 /// The watch id of a response that concerns the whole stream, or a watch that was refused.
@@ -69,7 +69,7 @@ pub(crate) async fn run(
                 let at = revision().await?;
                 (at, Vec::from_iter(handle_request(request, at, &mut watches, &mut next_id)))
             }
-            Wakeup::Changes(news) => (news.revision, advance(*news, &mut watches)),
+            Wakeup::Changes(news) => (news.revision, advance_watches(*news, &mut watches)),
             Wakeup::Progress => {
                 let at = revision().await?;
                 let notified =
@@ -115,7 +115,7 @@ fn handle_request(
         () if watch.watch_id != 0 && watches.contains_key(&watch.watch_id) => {
             "mvcc: duplicate watch ID provided on the WatchStream"
         }
-        () if watches.len() >= WATCHES_MAX => "a stream has at most 1024 watches",
+        () if watches.len() >= WATCHES_PER_STREAM_MAX => "a stream has at most 1024 watches",
         () => "",
     };
     if !reason.is_empty() {
@@ -139,7 +139,7 @@ fn handle_request(
 }
 
 /// Moves each watch past the revisions that were read, and returns the responses to send.
-fn advance(mut found: Found, watches: &mut Watches) -> Vec<WatchResponse> {
+fn advance_watches(mut found: Found, watches: &mut Watches) -> Vec<WatchResponse> {
     for (response, next) in found.news.iter().zip(found.next) {
         if response.canceled {
             watches.remove(&response.watch_id);

@@ -26,7 +26,7 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 128 * 1024;
 const GRPC_PREFIX_BYTES: usize = 5;
 /// A large answer is sent in pieces of this size. A client that reads none for `STALL_TIMEOUT`
 /// loses the answer, since other requests wait for its memory.
-const PIECE_BYTES: usize = 64 * 1024;
+const ANSWER_CHUNK_BYTES: usize = 64 * 1024;
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client may take to read all of a large answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
@@ -52,7 +52,7 @@ pub(crate) struct RequestReader {
 /// Encodes messages, and sends them into the body of a response.
 pub(crate) struct ResponseWriter {
     codec: Codec,
-    parts: Sender<BodyItem>,
+    body_sender: Sender<BodyItem>,
     /// The memory permit of the answer that is being sent.
     pub permit: RefCell<MemoryPermit>,
 }
@@ -83,11 +83,11 @@ impl RequestReader {
                 return Err(hypernode_runner::Error::TooLong.into());
             }
             match self.body.frame().await {
-                Some(frame) => {
-                    self.unread.extend(frame.map_err(invalid)?.data_ref().into_iter().flatten())
-                }
+                Some(frame) => self.unread.extend(
+                    frame.map_err(invalid_argument_error)?.data_ref().into_iter().flatten(),
+                ),
                 None if self.unread.trim_ascii().is_empty() => return Ok(None),
-                None => return Err(invalid("the request is cut off")),
+                None => return Err(invalid_argument_error("the request is cut off")),
             }
         }
     }
@@ -103,10 +103,11 @@ impl RequestReader {
             let mut values =
                 serde_json::Deserializer::from_slice(&self.unread).into_iter::<Value>();
             return match values.next() {
-                Some(Ok(value)) => {
-                    Ok(Some((M::from_json(&value).map_err(invalid)?, values.byte_offset())))
-                }
-                Some(Err(error)) if !error.is_eof() => Err(invalid(error)),
+                Some(Ok(value)) => Ok(Some((
+                    M::from_json(&value).map_err(invalid_argument_error)?,
+                    values.byte_offset(),
+                ))),
+                Some(Err(error)) if !error.is_eof() => Err(invalid_argument_error(error)),
                 Some(Err(_)) | None => Ok(None),
             };
         }
@@ -119,16 +120,19 @@ impl RequestReader {
             return Err(Refusal::new(Code::Unimplemented, "compression is not supported"));
         }
         let Some(bytes) = rest.get(..u32::from_be_bytes(length) as usize) else { return Ok(None) };
-        Ok(Some((M::decode(bytes).map_err(invalid)?, GRPC_PREFIX_BYTES + bytes.len())))
+        Ok(Some((
+            M::decode(bytes).map_err(invalid_argument_error)?,
+            GRPC_PREFIX_BYTES + bytes.len(),
+        )))
     }
 }
 
 impl ResponseWriter {
     /// Creates a sender and its body. They buffer one frame, so a slow client delays only itself.
     pub(crate) fn new(codec: Codec) -> (ResponseWriter, ResponseBody) {
-        let (parts, rest) = channel::bounded(1);
+        let (body_sender, rest) = channel::bounded(1);
         let body = ResponseBody { codec, first: None, rest: Box::pin(rest) };
-        (ResponseWriter { codec, parts, permit: RefCell::default() }, body)
+        (ResponseWriter { codec, body_sender, permit: RefCell::default() }, body)
     }
 
     /// Sends the message of a unary response.
@@ -155,12 +159,12 @@ impl ResponseWriter {
         };
         drop(self.permit);
         // The client may have gone.
-        let _ = self.parts.send(part).await;
+        let _ = self.body_sender.send(part).await;
     }
 
     /// Returns when the client has gone.
-    pub(crate) async fn disconnected(&self) -> Refusal {
-        self.parts.closed().await;
+    pub(crate) async fn wait_for_disconnect(&self) -> Refusal {
+        self.body_sender.closed().await;
         client_disconnected()
     }
 
@@ -177,22 +181,22 @@ impl ResponseWriter {
             text.extend(after.bytes());
             return self.send_bytes(text).await;
         }
-        let length = u32::try_from(message.encoded_len()).map_err(invalid)?;
+        let length = u32::try_from(message.encoded_len()).map_err(invalid_argument_error)?;
         let mut bytes = [&[0][..], &length.to_be_bytes()].concat();
-        message.encode(&mut bytes).map_err(invalid)?;
+        message.encode(&mut bytes).map_err(invalid_argument_error)?;
         self.send_bytes(bytes).await
     }
 
     /// Sends raw bytes. While a memory permit is held, a client that reads too slowly times out.
     pub(crate) async fn send_bytes(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
         let send = async |bytes: Bytes| {
-            self.parts.send(Ok(Frame::data(bytes))).await.map_err(|_| client_disconnected())
+            self.body_sender.send(Ok(Frame::data(bytes))).await.map_err(|_| client_disconnected())
         };
         if !self.permit.borrow().is_reserved() {
             return send(bytes.into()).await;
         }
         let mut deadline = Timer::after(ANSWER_TIMEOUT);
-        for piece in bytes.chunks(PIECE_BYTES) {
+        for piece in bytes.chunks(ANSWER_CHUNK_BYTES) {
             let stalled = async {
                 Timer::after(STALL_TIMEOUT).or(&mut deadline).await;
                 Err(Refusal::new(Code::Unavailable, "the client does not read its answer"))
@@ -305,7 +309,7 @@ fn http_status(code: Code) -> StatusCode {
     }
 }
 
-pub(crate) fn invalid(why: impl ToString) -> Refusal {
+pub(crate) fn invalid_argument_error(why: impl ToString) -> Refusal {
     Refusal::new(Code::InvalidArgument, why.to_string())
 }
 

@@ -8,7 +8,7 @@ use alloy_primitives::{Address, U256};
 use argh::FromArgs;
 use hypernode_runner::Program;
 
-use crate::chain::{Chain, Fund};
+use crate::chain::{EvmProgram, InitialBalance};
 
 /// The highest chain id that MetaMask takes.
 const CHAIN_ID_MAX: u64 = 4_503_599_627_370_476;
@@ -50,14 +50,14 @@ pub(crate) struct Arguments {
 #[derive(FromArgs)]
 #[argh(subcommand)]
 pub(crate) enum Command {
-    New(New),
-    Fixtures(Fixtures),
+    New(NewChainArguments),
+    Fixtures(FixturesArguments),
 }
 
 /// Begin a chain, for all members. Its id and its funds can never be changed.
 #[derive(FromArgs)]
 #[argh(subcommand, name = "new")]
-pub(crate) struct New {
+pub(crate) struct NewChainArguments {
     /// socket of the node
     #[argh(option)]
     pub api: Option<PathBuf>,
@@ -70,7 +70,7 @@ pub(crate) struct New {
     /// what an address has at the start, as ADDRESS=AMOUNT in wei or such as 100ether; can be
     /// repeated
     #[argh(option, from_str_fn(parse_fund))]
-    pub fund: Vec<Fund>,
+    pub fund: Vec<InitialBalance>,
 
     /// name of the chain
     #[argh(positional, from_str_fn(parse_name))]
@@ -80,7 +80,7 @@ pub(crate) struct New {
 /// Run Ethereum's public state and transaction tests.
 #[derive(FromArgs)]
 #[argh(subcommand, name = "fixtures")]
-pub(crate) struct Fixtures {
+pub(crate) struct FixturesArguments {
     /// a checkout of ethereum/tests, or a directory or file of it
     #[argh(positional)]
     pub directory: PathBuf,
@@ -104,7 +104,7 @@ pub(crate) fn parse() -> Result<Arguments, (String, u8)> {
 }
 
 fn parse_name(text: &str) -> Result<String, String> {
-    hypernode_runner::topic(Chain::NAME, text).map(|_| text.to_owned())
+    hypernode_runner::topic(EvmProgram::NAME, text).map(|_| text.to_owned())
 }
 
 fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
@@ -133,7 +133,7 @@ fn parse_chain_id(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("expected a number from 1 to {CHAIN_ID_MAX}"))
 }
 
-fn parse_fund(text: &str) -> Result<Fund, String> {
+fn parse_fund(text: &str) -> Result<InitialBalance, String> {
     let (address, amount) = text.split_once('=').ok_or("write ADDRESS=AMOUNT")?;
     let written = address.trim().trim_start_matches("0x");
     let amount = amount.trim().to_ascii_lowercase();
@@ -149,7 +149,7 @@ fn parse_fund(text: &str) -> Result<Fund, String> {
         Some(ether) => parse_ether(ether).ok(),
         None => amount.parse().ok(),
     };
-    Ok(Fund {
+    Ok(InitialBalance {
         address,
         amount: wei.ok_or("an amount is a whole number of wei, or such as 1.5ether")?,
     })

@@ -9,17 +9,17 @@ use hypernode_runner::{Fault, State};
 use revm::context::BlockEnv;
 use revm::context_interface::block::BlobExcessGasAndPrice;
 
-use crate::rows::{self, BLOCK_NUMBERS, BLOCKS, HEAD, key, refused};
+use crate::rows::{self, BLOCK_PREFIX, HEAD_KEY, NUMBER_BY_HASH_PREFIX, key, refused};
 
 /// The gas of a block, and so of a transaction. It is enough to deploy the longest code, and bounds
 /// time and memory.
-pub(crate) const GAS_MAX: u64 = 8_000_000;
+pub(crate) const BLOCK_GAS_LIMIT: u64 = 8_000_000;
 /// The oldest blocks are pruned when all blocks together exceed this size.
 pub(crate) const HISTORY_BYTES_MAX: u64 = 128 * 1024 * 1024;
 
 /// The chain's id, and the numbers and total size of its stored blocks.
 #[derive(Debug, Clone, Copy, Default, RlpEncodable, RlpDecodable)]
-pub(crate) struct Head {
+pub(crate) struct ChainHead {
     pub chain_id: u64,
     pub oldest: u64,
     pub newest: u64,
@@ -66,7 +66,7 @@ impl Block {
             receipts_root: calculate_receipt_root(receipt.as_slice()),
             logs_bloom: logs_bloom(&self.logs),
             number: self.number,
-            gas_limit: GAS_MAX,
+            gas_limit: BLOCK_GAS_LIMIT,
             gas_used: self.gas_used,
             timestamp: self.time,
             mix_hash: self.parent,
@@ -95,7 +95,7 @@ impl Block {
         BlockEnv {
             number: U256::from(self.number),
             timestamp: U256::from(self.time),
-            gas_limit: GAS_MAX,
+            gas_limit: BLOCK_GAS_LIMIT,
             prevrandao: Some(self.parent),
             blob_excess_gas_and_price: Some(BlobExcessGasAndPrice {
                 excess_blob_gas: 0,
@@ -107,31 +107,31 @@ impl Block {
         }
     }
 
-    fn hashes(&self) -> impl Iterator<Item = B256> {
+    fn block_and_tx_hashes(&self) -> impl Iterator<Item = B256> {
         [self.hash].into_iter().chain((!self.bytes.is_empty()).then(|| keccak256(&self.bytes)))
     }
 }
 
 /// Reads the chain's head. The read is refused if the chain has no genesis yet.
-pub(crate) fn head(state: &State<'_>) -> Result<Head, Fault> {
-    rows::get(state, &[HEAD])?.ok_or_else(|| {
+pub(crate) fn head(state: &State<'_>) -> Result<ChainHead, Fault> {
+    rows::get(state, &[HEAD_KEY])?.ok_or_else(|| {
         refused("this chain has not begun: check --chain, or run `hypernode-evm new`")
     })
 }
 
 /// Reads the block with this number, unless it is pruned or does not exist yet.
 pub(crate) fn block(state: &State<'_>, number: u64) -> Result<Option<Block>, Fault> {
-    rows::get(state, &key(BLOCKS, &number.to_be_bytes()))
+    rows::get(state, &key(BLOCK_PREFIX, &number.to_be_bytes()))
 }
 
 /// Reads only a block's hash. Decoding up to a megabyte of logs would be too much work for 20 gas.
-pub(crate) fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
+pub(crate) fn read_block_hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
     let second_field = |mut row: &[u8]| {
         alloy_rlp::Header::decode(&mut row)?;
         <u64 as alloy_rlp::Decodable>::decode(&mut row)?;
         alloy_rlp::Decodable::decode(&mut row)
     };
-    let row = state.get(&key(BLOCKS, &number.to_be_bytes()))?;
+    let row = state.get(&key(BLOCK_PREFIX, &number.to_be_bytes()))?;
     row.map(second_field)
         .transpose()
         .map_err(|error| Fault::Broken(format!("a block is damaged: {error}")))
@@ -145,25 +145,30 @@ pub(crate) fn newest(state: &State<'_>) -> Result<Block, Fault> {
 
 /// Finds a block by its own hash, or by the hash of its transaction.
 pub(crate) fn find(state: &State<'_>, hash: &B256) -> Result<Option<Block>, Fault> {
-    rows::get(state, &key(BLOCK_NUMBERS, &hash.0))?.map_or(Ok(None), |number| block(state, number))
+    rows::get(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0))?
+        .map_or(Ok(None), |number| block(state, number))
 }
 
 /// Hashes a block, appends it to the chain, and prunes old blocks if needed.
-pub(crate) fn append(state: &mut State<'_>, mut head: Head, mut new: Block) -> Result<(), Fault> {
+pub(crate) fn append(
+    state: &mut State<'_>,
+    mut head: ChainHead,
+    mut new: Block,
+) -> Result<(), Fault> {
     new.hash = new.header().hash_slow();
     let others = state.bytes() - head.history_bytes;
-    rows::put(state, &key(BLOCKS, &new.number.to_be_bytes()), &new)?;
-    new.hashes()
-        .try_for_each(|hash| rows::put(state, &key(BLOCK_NUMBERS, &hash.0), &new.number))?;
+    rows::put(state, &key(BLOCK_PREFIX, &new.number.to_be_bytes()), &new)?;
+    new.block_and_tx_hashes()
+        .try_for_each(|hash| rows::put(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0), &new.number))?;
     while state.bytes() - others > HISTORY_BYTES_MAX {
         block(state, head.oldest)?
             .iter()
-            .flat_map(Block::hashes)
-            .try_for_each(|hash| state.delete(&key(BLOCK_NUMBERS, &hash.0)))?;
-        state.delete(&key(BLOCKS, &head.oldest.to_be_bytes()))?;
+            .flat_map(Block::block_and_tx_hashes)
+            .try_for_each(|hash| state.delete(&key(NUMBER_BY_HASH_PREFIX, &hash.0)))?;
+        state.delete(&key(BLOCK_PREFIX, &head.oldest.to_be_bytes()))?;
         head.oldest += 1;
     }
     head.newest = new.number;
     head.history_bytes = state.bytes() - others;
-    rows::put(state, &[HEAD], &head)
+    rows::put(state, &[HEAD_KEY], &head)
 }

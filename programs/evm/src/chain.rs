@@ -9,22 +9,22 @@ use alloy_rlp::{RlpDecodable, RlpEncodable};
 use hypernode_runner::{Call, Fault, Program, State};
 use revm::context::TxEnv;
 
-use crate::blocks::{self, Block, GAS_MAX, HISTORY_BYTES_MAX, Head};
+use crate::blocks::{self, BLOCK_GAS_LIMIT, Block, ChainHead, HISTORY_BYTES_MAX};
 use crate::machine::{self, Environment};
-use crate::rows::{HEAD, refused};
+use crate::rows::{HEAD_KEY, refused};
 use crate::transaction;
-use crate::world::{self, AccountChange, World};
+use crate::world::{self, AccountChange, WorldState};
 
 /// From this size on, without the blocks, no transaction may make the state larger.
 const STATE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Extra space in a full state, for members that have stored little.
-const RESERVE_BYTES: u64 = 16 * 1024 * 1024;
+const LIGHT_USER_RESERVE_BYTES: u64 = 16 * 1024 * 1024;
 /// The fuel for recovering a sender. This and the following prices include the rows, so that no
 /// transaction within the gas limit costs too much. A changed slot costs more than its gas, since
 /// the branches of its trie are written at once.
 const SIGNATURE_FUEL: u64 = 400;
 const GAS_PER_FUEL: u64 = 64;
-const SLOT_FUEL: u64 = 50;
+const STORAGE_SLOT_FUEL: u64 = 50;
 /// Gas takes far longer in a precompiled contract, so it is charged again at this rate.
 const PRECOMPILE_GAS_PER_FUEL: u64 = 4;
 /// The first byte of a call that holds a genesis. No transaction begins with it.
@@ -35,20 +35,20 @@ const CACHED_SENDERS_MAX: usize = 4_096;
 #[derive(Debug, Clone, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub(crate) struct Genesis {
     pub chain_id: u64,
-    pub funds: Vec<Fund>,
+    pub funds: Vec<InitialBalance>,
 }
 
 /// What an address has at the start, in wei.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, RlpEncodable, RlpDecodable)]
-pub(crate) struct Fund {
+pub(crate) struct InitialBalance {
     pub address: Address,
     pub amount: U256,
 }
 
 /// The EVM as a program. Clones share a cache of transactions' senders, which affects no result.
 #[derive(Clone, Default)]
-pub(crate) struct Chain {
-    senders: Arc<Mutex<BTreeMap<B256, Address>>>,
+pub(crate) struct EvmProgram {
+    sender_by_tx_hash: Arc<Mutex<BTreeMap<B256, Address>>>,
 }
 
 impl Genesis {
@@ -66,24 +66,26 @@ impl Genesis {
     }
 
     fn create_chain(&self, state: &mut State<'_>, time: u64) -> Result<(), Fault> {
-        if state.get(&[HEAD])?.is_some() {
+        if state.get(&[HEAD_KEY])?.is_some() {
             return Err(refused("this chain has begun already"));
         }
         let mut changes = world::Changes::new();
-        for Fund { address, amount } in self.funds.iter().filter(|it| !it.amount.is_zero()) {
+        for InitialBalance { address, amount } in
+            self.funds.iter().filter(|it| !it.amount.is_zero())
+        {
             let change = changes.entry(*address).or_default();
             change.get_or_insert_with(AccountChange::default).balance += amount;
         }
         let state_root = world::apply(state, &changes)?.unwrap_or(EMPTY_ROOT_HASH);
-        let head = Head { chain_id: self.chain_id, ..Head::default() };
+        let head = ChainHead { chain_id: self.chain_id, ..ChainHead::default() };
         blocks::append(state, head, Block { time, state_root, ..Block::default() })
     }
 }
 
-impl Chain {
+impl EvmProgram {
     /// Caches the sender of a transaction that we submit, so that it is not recovered twice.
     pub(crate) fn cache_sender(&self, hash: B256, sender: Address) {
-        let mut senders = self.senders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut senders = self.sender_by_tx_hash.lock().unwrap_or_else(PoisonError::into_inner);
         if senders.len() >= CACHED_SENDERS_MAX {
             senders.pop_first();
         }
@@ -94,9 +96,12 @@ impl Chain {
         let (head, block) = (blocks::head(state)?, blocks::newest(state)?.child(time));
         let tx = transaction::decode(bytes, head.chain_id)?;
         state.spend_fuel(SIGNATURE_FUEL)?;
-        state.require_fuel(tx.gas_limit().min(GAS_MAX) / GAS_PER_FUEL)?;
-        let known =
-            self.senders.lock().unwrap_or_else(PoisonError::into_inner).remove(tx.tx_hash());
+        state.require_fuel(tx.gas_limit().min(BLOCK_GAS_LIMIT) / GAS_PER_FUEL)?;
+        let known = self
+            .sender_by_tx_hash
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(tx.tx_hash());
         let sender = known.map_or_else(|| transaction::recover_sender(&tx), Ok)?;
         // Gas costs nothing, whatever a wallet offers.
         let offered = transaction::to_tx_env(&tx, sender);
@@ -108,18 +113,20 @@ impl Chain {
         let env =
             Environment { chain_id: head.chain_id, block: block.environment(), is_dry_run: false };
         machine::take_precompile_gas();
-        let (result, changes) =
-            state.prepaid(|state| machine::run(World { state, block: None }, &env, free))?;
+        let (result, changes) = state
+            .run_prepaid(|state| machine::run(WorldState { state, block: None }, &env, free))?;
         let slots: usize = changes.values().flatten().map(|change| change.slots.len()).sum();
-        let precompiles = machine::take_precompile_gas().min(GAS_MAX) / PRECOMPILE_GAS_PER_FUEL;
+        let precompiles =
+            machine::take_precompile_gas().min(BLOCK_GAS_LIMIT) / PRECOMPILE_GAS_PER_FUEL;
         state.spend_fuel(
-            result.gas_used() / GAS_PER_FUEL + precompiles + SLOT_FUEL * slots as u64,
+            result.gas_used() / GAS_PER_FUEL + precompiles + STORAGE_SLOT_FUEL * slots as u64,
         )?;
-        state.prepaid(|state| world::save_old_values(state, &changes, block.number))?;
+        state.run_prepaid(|state| world::save_old_values(state, &changes, block.number))?;
         let before = state.bytes();
         let state_root =
-            state.prepaid(|state| world::apply(state, &changes))?.unwrap_or(block.state_root);
-        let has_room = state.has_room(STATE_BYTES_MAX + head.history_bytes + 1, RESERVE_BYTES);
+            state.run_prepaid(|state| world::apply(state, &changes))?.unwrap_or(block.state_root);
+        let has_room =
+            state.has_room(STATE_BYTES_MAX + head.history_bytes + 1, LIGHT_USER_RESERVE_BYTES);
         // Allow 32 bytes of growth even in a full state, since a nonce or balance can get longer.
         if state.bytes() > before + 32 && !has_room {
             return Err(refused(
@@ -130,11 +137,11 @@ impl Chain {
             (result.is_success(), result.gas_used(), Bytes::copy_from_slice(bytes));
         let logs = result.into_logs();
         let block = Block { state_root, bytes, sender, has_succeeded, gas_used, logs, ..block };
-        state.prepaid(|state| blocks::append(state, head, block))
+        state.run_prepaid(|state| blocks::append(state, head, block))
     }
 }
 
-impl Program for Chain {
+impl Program for EvmProgram {
     const NAME: &'static str = "evm1";
     const BYTES_MAX: u64 = STATE_BYTES_MAX + HISTORY_BYTES_MAX + 32 * 1024 * 1024;
     const HAS_PRICES: bool = true;
@@ -147,7 +154,7 @@ impl Program for Chain {
         // The chain's time never decreases, so a member must not be able to push it ahead.
         let time = call.block_time_ms / 1000;
         match Genesis::from_call(call.bytes) {
-            Some(genesis) => state.prepaid(|state| genesis.create_chain(state, time))?,
+            Some(genesis) => state.run_prepaid(|state| genesis.create_chain(state, time))?,
             None => self.run_transaction(state, call.bytes, time)?,
         }
         Ok(Vec::new())

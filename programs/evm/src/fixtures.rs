@@ -15,10 +15,10 @@ use revm::context_interface::block::BlobExcessGasAndPrice;
 use revm::primitives::eip4844::BLOB_BASE_FEE_UPDATE_FRACTION_CANCUN;
 use serde_json::Value;
 
-use crate::chain::Chain;
+use crate::chain::EvmProgram;
 use crate::machine::{self, Environment};
 use crate::transaction;
-use crate::world::{self, AccountChange, Changes, World};
+use crate::world::{self, AccountChange, Changes, WorldState};
 
 /// The tests are for Ethereum's main chain.
 const CHAIN_ID: u64 = 1;
@@ -42,9 +42,10 @@ pub(crate) fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
             .map_err(|error| io::Error::other(format!("{file:?}: {error}")))?;
         for (name, test) in tests.as_object().into_iter().flatten() {
             let states = test["post"]["Cancun"].as_array().into_iter().flatten().map(|case| {
-                let result = hypernode_runner::with_state::<Chain, _>(scratch.path(), |state| {
-                    run_state_case(state, test, case)
-                });
+                let result =
+                    hypernode_runner::with_state::<EvmProgram, _>(scratch.path(), |state| {
+                        run_state_case(state, test, case)
+                    });
                 ("state", result.ok().flatten())
             });
             let signed = test["result"]
@@ -108,13 +109,15 @@ fn run_transaction_case(test: &Value, expected: &Value) -> Option<CaseResult> {
     let sender_and_hash =
         parse::<Address>(&expected["sender"]).zip(parse::<B256>(&expected["hash"]));
     Some(match found.ok() == sender_and_hash {
-        false if has_huge_price(&bytes) => CaseResult::Unsupported("a price of more than 128 bits"),
+        false if has_oversized_gas_price(&bytes) => {
+            CaseResult::Unsupported("a price of more than 128 bits")
+        }
         has_passed => CaseResult::from_passed(has_passed),
     })
 }
 
 /// Whether a transaction has a gas price above 128 bits, which alloy and revm cannot represent.
-fn has_huge_price(bytes: &[u8]) -> bool {
+fn has_oversized_gas_price(bytes: &[u8]) -> bool {
     let (mut list, prices) = match bytes {
         [1, list @ ..] => (list, 2..3),
         [2, list @ ..] => (list, 2..4),
@@ -142,7 +145,7 @@ fn run_state_case(
     let mut logs = Vec::<Log>::new();
     let ran = transaction::decode(&bytes, CHAIN_ID).and_then(|tx| {
         let tx = transaction::to_tx_env(&tx, transaction::recover_sender(&tx)?);
-        machine::run(World { state, block: None }, &env, tx)
+        machine::run(WorldState { state, block: None }, &env, tx)
     });
     let is_refused = ran.is_err();
     if let Ok((result, changes)) = ran {

@@ -17,7 +17,7 @@ use revm::primitives::hardfork::SpecId;
 use revm::{Context, ExecuteEvm, MainBuilder, MainContext};
 
 use crate::rows::refused;
-use crate::world::{self, Changes, StorageError, World};
+use crate::world::{self, Changes, StorageError, WorldState};
 
 /// The rules of Ethereum that hold here.
 pub(crate) const FORK: SpecId = SpecId::CANCUN;
@@ -31,14 +31,14 @@ static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
     })]);
     // Contract 4 only copies its input, so its gas is not counted.
     let counted: [(u64, PrecompileFn); 8] = [
-        (1, run_metered::<1>),
-        (2, run_metered::<2>),
-        (3, run_metered::<3>),
-        (5, run_metered::<5>),
-        (6, run_metered::<6>),
-        (7, run_metered::<7>),
-        (8, run_metered::<8>),
-        (9, run_metered::<9>),
+        (1, run_metered_precompile::<1>),
+        (2, run_metered_precompile::<2>),
+        (3, run_metered_precompile::<3>),
+        (5, run_metered_precompile::<5>),
+        (6, run_metered_precompile::<6>),
+        (7, run_metered_precompile::<7>),
+        (8, run_metered_precompile::<8>),
+        (9, run_metered_precompile::<9>),
     ];
     all.extend(counted.map(|(number, run)| PrecompileWithAddress(u64_to_address(number), run)));
     all
@@ -56,7 +56,7 @@ pub(crate) fn take_precompile_gas() -> u64 {
 }
 
 /// Runs a precompiled contract, and adds up its gas. One that fails uses all that it was given.
-fn run_metered<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
+fn run_metered_precompile<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
     let run =
         Precompiles::berlin().get(&u64_to_address(NUMBER)).expect("Berlin has the numbers 1 to 9");
     let result = run(input, gas);
@@ -75,7 +75,7 @@ pub(crate) struct Environment {
 
 /// Executes a transaction, and returns its result and its changes without storing them.
 pub(crate) fn run(
-    world: World<'_, '_>,
+    world: WorldState<'_, '_>,
     env: &Environment,
     tx: TxEnv,
 ) -> Result<(ExecutionResult, Changes), Fault> {
@@ -110,7 +110,7 @@ fn geth_message(why: &InvalidTransaction) -> String {
             format!("insufficient funds for transfer: have {balance}, want {fee}")
         }
         InvalidTransaction::CallerGasLimitMoreThanBlock => {
-            format!("exceeds block gas limit of {}", crate::blocks::GAS_MAX)
+            format!("exceeds block gas limit of {}", crate::blocks::BLOCK_GAS_LIMIT)
         }
         why => why.to_string(),
     }

@@ -33,11 +33,11 @@ use smol::block_on;
 use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
-use arguments::{Arguments, Command, New};
-use chain::{Chain, Genesis};
+use arguments::{Arguments, Command, NewChainArguments};
+use chain::{EvmProgram, Genesis};
 
 /// How long we wait for the node to answer, or to seal a genesis.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const NODE_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
     let done = match arguments::parse() {
@@ -79,8 +79,8 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         .map_err(|error| error.to_string())?;
     // If memory runs out, the kernel should kill this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "500");
-    let (node, chain) = (Node::at(api), Chain::default());
-    let dir = block_on(within(TIMEOUT, node.directory(&topic(Chain::NAME, name)?)))
+    let (node, chain) = (Node::at(api), EvmProgram::default());
+    let dir = block_on(within(NODE_TIMEOUT, node.directory(&topic(EvmProgram::NAME, name)?)))
         .map_err(explain_node_error)?;
     let listener = block_on(smol::net::TcpListener::bind(listen)).map_err(|error| {
         format!("cannot listen on {listen}: {error}; --listen names another port")
@@ -92,7 +92,7 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         error => format!("{error}; if data.mdb in {} is damaged, delete that", dir.display()),
     })?;
     log::info!("the chain {name} answers JSON-RPC at http://{listen}");
-    let rpc = rpc::Rpc::new(space, chain);
+    let rpc = rpc::RpcServer::new(space, chain);
     let warn_of_typo = async {
         if let Ok(false) = rpc.space.read(|state| Ok(blocks::head(state).is_ok())).await {
             log::warn!(
@@ -113,22 +113,22 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
 }
 
 /// Writes a genesis, unless the chain has one. Repeating the same genesis is not an error.
-fn create_chain(new: &New, api: &Path) -> Result<(), String> {
-    let (node, topic, name) = (Node::at(api), topic(Chain::NAME, &new.name)?, &new.name);
+fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
+    let (node, topic, name) = (Node::at(api), topic(EvmProgram::NAME, &new.name)?, &new.name);
     let ours = Genesis { chain_id: new.chain_id, funds: new.fund.clone() };
     Genesis::from_call(&ours.to_call()).ok_or("the funds are more than 256 bits can hold")?;
     let mut funded = BTreeSet::new();
     if let Some(twice) = ours.funds.iter().find(|it| !funded.insert(it.address)) {
         return Err(format!("{} is funded twice; name each address once", twice.address));
     }
-    block_on(within(TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
+    block_on(within(NODE_TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
     let first = async {
         if find_call(&node, &topic, Genesis::from_call).await?.is_none() {
             write_call(&node, &topic, ours.to_call()).await?;
         }
         find_call(&node, &topic, Genesis::from_call).await
     };
-    match block_on(within(TIMEOUT, first)) {
+    match block_on(within(NODE_TIMEOUT, first)) {
         Ok(Some(first)) if first == ours => print_line(&format!(
             "the chain {name} has begun with id {}, and {}\neach member runs it with `hypernode-evm --chain {name} --api SOCKET`",
             ours.chain_id,

@@ -5,25 +5,25 @@ use alloy_rlp::{Decodable, Encodable};
 use hypernode_runner::{Fault, State};
 
 /// The prefix of the state trie's leaves, which map the hash of an address to its `Account`.
-pub(crate) const ACCOUNTS: u8 = b'a';
+pub(crate) const ACCOUNT_PREFIX: u8 = b'a';
 /// The prefix of the rows that map a path to a branch of the state trie.
-pub(crate) const ACCOUNT_BRANCHES: u8 = b'A';
+pub(crate) const ACCOUNT_BRANCH_PREFIX: u8 = b'A';
 /// The prefix of the rows that map a block number to its `Block`.
-pub(crate) const BLOCKS: u8 = b'b';
+pub(crate) const BLOCK_PREFIX: u8 = b'b';
 /// The prefix of the rows that map a code hash to the code.
-pub(crate) const CODE: u8 = b'c';
+pub(crate) const CODE_PREFIX: u8 = b'c';
 /// The key of the row that holds the chain's `Head`.
-pub(crate) const HEAD: u8 = b'h';
+pub(crate) const HEAD_KEY: u8 = b'h';
 /// The prefix of the rows that map the hash of a block or a transaction to the block's number.
-pub(crate) const BLOCK_NUMBERS: u8 = b'n';
+pub(crate) const NUMBER_BY_HASH_PREFIX: u8 = b'n';
 /// The prefix of the rows that map `account or slot ‖ block number` to the value before that block.
-pub(crate) const OLD_VALUES: u8 = b'o';
+pub(crate) const OLD_VALUE_PREFIX: u8 = b'o';
 /// The prefix of the rows that list, by block number, the accounts and slots that it changed.
-pub(crate) const OLD_KEYS: u8 = b'O';
+pub(crate) const CHANGED_KEYS_PREFIX: u8 = b'O';
 /// The prefix of the rows that map `hash of an address ‖ hash of a slot` to the slot's value.
-pub(crate) const SLOTS: u8 = b's';
+pub(crate) const SLOT_PREFIX: u8 = b's';
 /// The prefix of the rows that map `hash of an address ‖ path` to a branch of its storage trie.
-pub(crate) const SLOT_BRANCHES: u8 = b'S';
+pub(crate) const SLOT_BRANCH_PREFIX: u8 = b'S';
 
 /// Builds a row's key from the prefix `kind` and the bytes that follow it.
 pub(crate) fn key(kind: u8, rest: &[u8]) -> Vec<u8> {

@@ -19,27 +19,27 @@ use serde_json::{Value, json};
 use smol::LocalExecutor;
 use smol::lock::{OnceCell, Semaphore};
 
-use crate::chain::Chain;
+use crate::chain::EvmProgram;
 use filters::Filters;
 use params::Params;
 use render::hex;
 use sending::PendingNonces;
 
 /// The most requests in one JSON-RPC batch.
-const BATCH_MAX: usize = 1_000;
+const REQUESTS_PER_BATCH_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The limit for answers that clients have not read yet. Above it, only short answers are given.
 const UNSENT_BYTES_MAX: usize = 64 * 1024 * 1024;
 const SHORT_ANSWER_BYTES: usize = 1024;
 /// How many reads of one batch may be queued at once. Other members' transactions wait behind them.
-const BATCH_READS_MAX: usize = 2;
+const QUEUED_READS_PER_BATCH_MAX: usize = 2;
 /// The timeout of a request. It is long because a call may wait out the slot of a dead member.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The JSON-RPC server of one chain, with its clients' pending transactions and filters.
-pub(crate) struct Rpc {
+pub(crate) struct RpcServer {
     pub space: Space,
-    chain: Chain,
+    chain: EvmProgram,
     nonces: RefCell<PendingNonces>,
     filters: RefCell<Filters>,
     unsent_bytes: Arc<AtomicUsize>,
@@ -69,30 +69,30 @@ pub(crate) struct RpcError {
 }
 
 /// What the requests of one batch share: one catch-up with the network, and their limits.
-struct Batch {
-    caught_up: OnceCell<Result<(), Error>>,
-    reads: Semaphore,
+struct BatchContext {
+    catch_up_result: OnceCell<Result<(), Error>>,
+    read_permits: Semaphore,
     unsent: RefCell<PendingAnswer>,
 }
 
 /// The text of an answer. It counts against `UNSENT_BYTES_MAX` until it is dropped.
 pub(crate) struct PendingAnswer {
     text: String,
-    bytes: usize,
-    all: Arc<AtomicUsize>,
+    reserved_bytes: usize,
+    total_unsent_bytes: Arc<AtomicUsize>,
 }
 
 impl PendingAnswer {
     /// Reserves memory for one long result, or says which limit is exceeded.
-    fn add(&mut self, bytes: usize) -> Result<(), &'static str> {
-        if self.bytes > ANSWER_BYTES_MAX {
+    fn reserve_bytes(&mut self, bytes: usize) -> Result<(), &'static str> {
+        if self.reserved_bytes > ANSWER_BYTES_MAX {
             return Err("the answers are too long: send a shorter batch");
         }
-        if self.all.load(Ordering::Relaxed) > UNSENT_BYTES_MAX {
+        if self.total_unsent_bytes.load(Ordering::Relaxed) > UNSENT_BYTES_MAX {
             return Err("too many long answers are under way: try again");
         }
-        self.bytes += bytes;
-        self.all.fetch_add(bytes, Ordering::Relaxed);
+        self.reserved_bytes += bytes;
+        self.total_unsent_bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
     }
 }
@@ -105,16 +105,16 @@ impl AsRef<[u8]> for PendingAnswer {
 
 impl Drop for PendingAnswer {
     fn drop(&mut self) {
-        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.total_unsent_bytes.fetch_sub(self.reserved_bytes, Ordering::Relaxed);
     }
 }
 
 type RpcResult = Result<Value, RpcError>;
 
-impl Rpc {
+impl RpcServer {
     /// `chain` must be a clone of the program that `space` runs, to share its cache of senders.
-    pub(crate) fn new(space: Space, chain: Chain) -> Rpc {
-        Rpc {
+    pub(crate) fn new(space: Space, chain: EvmProgram) -> RpcServer {
+        RpcServer {
             space,
             chain,
             nonces: RefCell::default(),
@@ -125,11 +125,14 @@ impl Rpc {
 
     /// Answers a request or a batch. The answer is empty if there were only notifications.
     pub(crate) async fn answer(&self, body: &[u8]) -> PendingAnswer {
-        let unsent =
-            PendingAnswer { text: String::new(), bytes: 0, all: Arc::clone(&self.unsent_bytes) };
-        let batch = Batch {
-            caught_up: OnceCell::new(),
-            reads: Semaphore::new(BATCH_READS_MAX),
+        let unsent = PendingAnswer {
+            text: String::new(),
+            reserved_bytes: 0,
+            total_unsent_bytes: Arc::clone(&self.unsent_bytes),
+        };
+        let batch = BatchContext {
+            catch_up_result: OnceCell::new(),
+            read_permits: Semaphore::new(QUEUED_READS_PER_BATCH_MAX),
             unsent: RefCell::new(unsent),
         };
         let text = self.answer_text(body, &batch).await;
@@ -138,16 +141,16 @@ impl Rpc {
         unsent
     }
 
-    async fn answer_text(&self, body: &[u8], batch: &Batch) -> String {
+    async fn answer_text(&self, body: &[u8], batch: &BatchContext) -> String {
         let executor = LocalExecutor::new();
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         let fail =
             |code, message: String| response(&Value::Null, Err(RpcError::new(code, message)));
         let requests = match serde_json::from_slice(body) {
             Err(error) => return fail(Code::ParseError, format!("parse error: {error}")),
-            Ok(Value::Array(list)) if (1..=BATCH_MAX).contains(&list.len()) => list,
+            Ok(Value::Array(list)) if (1..=REQUESTS_PER_BATCH_MAX).contains(&list.len()) => list,
             Ok(Value::Array(_)) => {
-                let message = format!("a batch has 1 to {BATCH_MAX} requests");
+                let message = format!("a batch has 1 to {REQUESTS_PER_BATCH_MAX} requests");
                 return fail(Code::InvalidRequest, message);
             }
             Ok(request) => return self.answer_request(request, batch).await.unwrap_or_default(),
@@ -162,22 +165,24 @@ impl Rpc {
         if answers.is_empty() { String::new() } else { format!("[{}]", answers.join(",")) }
     }
 
-    async fn answer_request(&self, mut request: Value, batch: &Batch) -> Option<String> {
+    async fn answer_request(&self, mut request: Value, batch: &BatchContext) -> Option<String> {
         let Some(method) = request["method"].as_str().map(str::to_owned) else {
             let error = RpcError::new(Code::InvalidRequest, "invalid request: it names no method");
             return Some(response(&request["id"], Err(error)));
         };
         let _turn = match method.as_str() {
             "eth_sendRawTransaction" => None,
-            _ => Some(batch.reads.acquire().await),
+            _ => Some(batch.read_permits.acquire().await),
         };
         let answer = match request["params"].take() {
             Value::Null => self.dispatch(method, Params(Vec::new()), batch).await,
             Value::Array(list) => self.dispatch(method, Params(list), batch).await,
-            _ => Err(params::invalid("expected a list")),
+            _ => Err(params::invalid_params_error("expected a list")),
         };
         let text = response(request.get("id")?, answer);
-        match (text.len() > SHORT_ANSWER_BYTES).then(|| batch.unsent.borrow_mut().add(text.len())) {
+        match (text.len() > SHORT_ANSWER_BYTES)
+            .then(|| batch.unsent.borrow_mut().reserve_bytes(text.len()))
+        {
             Some(Err(why)) => {
                 Some(response(&request["id"], Err(RpcError::new(Code::LimitExceeded, why))))
             }
@@ -185,15 +190,17 @@ impl Rpc {
         }
     }
 
-    async fn dispatch(&self, method: String, params: Params, batch: &Batch) -> RpcResult {
+    async fn dispatch(&self, method: String, params: Params, batch: &BatchContext) -> RpcResult {
         Ok(match method.as_str() {
             "web3_clientVersion" => concat!("hypernode-evm/", env!("CARGO_PKG_VERSION")).into(),
-            "web3_sha3" => hex(keccak256(params.read::<Bytes>(0)?)),
+            "web3_sha3" => hex(keccak256(params.parse_required::<Bytes>(0)?)),
             "net_listening" => true.into(),
             "eth_syncing" | "eth_mining" => false.into(),
             "eth_accounts" => json!([]),
             "eth_gasPrice" | "eth_maxPriorityFeePerGas" => "0x0".into(),
-            "eth_sendRawTransaction" => hex(self.send(params.read(0)?).await?),
+            "eth_sendRawTransaction" => {
+                hex(self.send_raw_transaction(params.parse_required(0)?).await?)
+            }
             "eth_sendTransaction" | "eth_sign" => {
                 let message = "this server has no keys: sign in a wallet";
                 return Err(RpcError::new(Code::MethodNotFound, message));
@@ -208,7 +215,7 @@ impl Rpc {
                 self.poll_filter(&params, method == "eth_getFilterChanges").await?
             }
             name => {
-                let read = reads::method(name).ok_or_else(|| {
+                let read = reads::find_method(name).ok_or_else(|| {
                     RpcError::new(
                         Code::MethodNotFound,
                         format_args!("the method {name:.60} does not exist"),
@@ -221,15 +228,19 @@ impl Rpc {
     }
 
     /// Waits until reads see every transaction that has a receipt on any member.
-    async fn catch_up(&self, batch: &Batch) -> Result<(), RpcError> {
-        Ok(batch.caught_up.get_or_init(|| within(TIMEOUT, self.space.catch_up())).await.clone()?)
+    async fn catch_up(&self, batch: &BatchContext) -> Result<(), RpcError> {
+        Ok(batch
+            .catch_up_result
+            .get_or_init(|| within(REQUEST_TIMEOUT, self.space.catch_up()))
+            .await
+            .clone()?)
     }
 
     async fn read<T: Send + 'static>(
         &self,
         read: impl Fn(&State<'_>) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        within(TIMEOUT, self.space.read(move |state| Ok(read(state)))).await?
+        within(REQUEST_TIMEOUT, self.space.read(move |state| Ok(read(state)))).await?
     }
 }
 

@@ -13,7 +13,7 @@ use hypernode_runner::Error;
 use smol::LocalExecutor;
 use smol::net::{TcpListener, TcpStream};
 
-use crate::rpc::Rpc;
+use crate::rpc::RpcServer;
 
 /// The most connections at once. Further clients wait until one is closed.
 const CONNECTIONS_MAX: usize = 128;
@@ -23,7 +23,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Answers clients until the chain stops on this member, and returns why it stopped. `sites` are
 /// the web origins that may use the port.
-pub(crate) async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error {
+pub(crate) async fn serve(listener: &TcpListener, rpc: &RpcServer, sites: &[String]) -> Error {
     let loopback = listener.local_addr().ok().map(|it| it.ip()).filter(IpAddr::is_loopback);
     let serve = move |(stream, _): (TcpStream, _)| async move {
         // If this fails, answers are only slower.
@@ -47,7 +47,7 @@ pub(crate) async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -
 /// that the port is for this machine alone.
 async fn respond(
     request: Request<Incoming>,
-    rpc: &Rpc,
+    rpc: &RpcServer,
     sites: &[String],
     loopback: Option<IpAddr>,
 ) -> FullResponse {
@@ -60,7 +60,7 @@ async fn respond(
             format!("the origin {origin:?} is not allowed; see --allow-origin\n"),
         );
     }
-    if loopback.is_some_and(|ip| !source.is_local(ip)) && !source.is_for_one_of(sites) {
+    if loopback.is_some_and(|ip| !source.is_local(ip)) && !source.host_matches_any_origin(sites) {
         let text = "this port is for its own machine; to serve it through a proxy, name the proxy's site with --allow-origin, \
                     and let the proxy pass on the header Host\n";
         return text_response(StatusCode::FORBIDDEN, text);
@@ -83,7 +83,7 @@ async fn respond(
     response
 }
 
-async fn answer_post(body: Incoming, rpc: &Rpc) -> FullResponse {
+async fn answer_post(body: Incoming, rpc: &RpcServer) -> FullResponse {
     let Some(Ok(body)) = timeout(READ_TIMEOUT, read_body(body, BODY_BYTES_MAX)).await else {
         let text = "a request has 1 MiB at most, and must come within 20 s\n";
         return text_response(StatusCode::PAYLOAD_TOO_LARGE, text);

@@ -15,8 +15,8 @@ type NodeRef = Vec<u8>;
 
 /// One trie, identified by the key prefixes of its leaf rows and of its branch rows.
 pub(crate) struct Trie {
-    pub leaves: Vec<u8>,
-    pub branches: Vec<u8>,
+    pub leaf_key_prefix: Vec<u8>,
+    pub branch_key_prefix: Vec<u8>,
 }
 
 #[derive(Default)]
@@ -29,7 +29,7 @@ struct Branch {
 impl Trie {
     /// The key of the row of a leaf.
     pub(crate) fn leaf_key(&self, key: &B256) -> Vec<u8> {
-        [&self.leaves[..], &key.0].concat()
+        [&self.leaf_key_prefix[..], &key.0].concat()
     }
 
     /// Gives a key a value in RLP, or deletes it. Returns the new root.
@@ -57,7 +57,7 @@ impl Trie {
         depth: usize,
     ) -> Result<NodeRef, Fault> {
         let path = &key[..depth];
-        let Some(mut branch) = self.branch(state, path)? else {
+        let Some(mut branch) = self.load_branch(state, path)? else {
             return self.build_from_leaves(state, path);
         };
         let common = common_prefix_len(&branch.extension, &key[depth..]);
@@ -67,7 +67,7 @@ impl Trie {
             let lower = Branch { extension: rest[1..].to_vec(), children: branch.children };
             let mut upper = Branch { extension: extension.to_vec(), ..Branch::default() };
             upper.children[usize::from(rest[0])] =
-                self.store(state, &[path, extension, &rest[..1]].concat(), &lower)?;
+                self.store_branch(state, &[path, extension, &rest[..1]].concat(), &lower)?;
             branch = upper;
         }
         let at = depth + branch.extension.len();
@@ -76,16 +76,16 @@ impl Trie {
         }
         let mut children = (0..16).filter(|it| !branch.children[usize::from(*it)].is_empty());
         let (Some(only), None) = (children.next(), children.next()) else {
-            return self.store(state, path, &branch);
+            return self.store_branch(state, path, &branch);
         };
         // A branch with only one child left is replaced by that child.
         let between = [&branch.extension[..], &[only]].concat();
         let below = [path, &between].concat();
-        let child = self.branch(state, &below)?;
+        let child = self.load_branch(state, &below)?;
         state.delete(&self.branch_key(path))?;
         state.delete(&self.branch_key(&below))?;
         match child {
-            Some(Branch { extension, children }) => self.store(
+            Some(Branch { extension, children }) => self.store_branch(
                 state,
                 path,
                 &Branch { extension: [between, extension].concat(), children },
@@ -99,11 +99,11 @@ impl Trie {
     fn build_from_leaves(&self, state: &mut State<'_>, path: &[u8]) -> Result<NodeRef, Fault> {
         let first: Vec<u8> =
             path.chunks(2).map(|it| it[0] << 4 | it.get(1).unwrap_or(&0)).collect();
-        let start = [&self.leaves[..], &first].concat();
-        let rows = state.range(&start, &[&self.leaves[..], &[u8::MAX; 33]].concat())?;
-        let rows = rows
-            .take(2)
-            .map(|row| row.map(|(key, value)| (nibbles(&key[self.leaves.len()..]), value)));
+        let start = [&self.leaf_key_prefix[..], &first].concat();
+        let rows = state.range(&start, &[&self.leaf_key_prefix[..], &[u8::MAX; 33]].concat())?;
+        let rows = rows.take(2).map(|row| {
+            row.map(|(key, value)| (nibbles(&key[self.leaf_key_prefix.len()..]), value))
+        });
         let mut leaves = rows.collect::<Result<Vec<_>, Fault>>()?;
         leaves.retain(|(key, _)| key.starts_with(path));
         match &leaves[..] {
@@ -116,13 +116,18 @@ impl Trie {
                 leaves.iter().for_each(|(key, value)| {
                     branch.children[usize::from(key[at])] = leaf_ref(&key[at + 1..], value)
                 });
-                self.store(state, path, &branch)
+                self.store_branch(state, path, &branch)
             }
         }
     }
 
     /// Stores a branch as its length-prefixed extension and children, and returns its reference.
-    fn store(&self, state: &mut State<'_>, path: &[u8], branch: &Branch) -> Result<NodeRef, Fault> {
+    fn store_branch(
+        &self,
+        state: &mut State<'_>,
+        path: &[u8],
+        branch: &Branch,
+    ) -> Result<NodeRef, Fault> {
         let (mut row, mut items) = (Vec::with_capacity(640), Vec::with_capacity(640));
         for part in [&branch.extension].into_iter().chain(&branch.children) {
             row.push(u8::try_from(part.len()).expect("a path has 64 nibbles, and a link 33 bytes"));
@@ -140,7 +145,7 @@ impl Trie {
         })
     }
 
-    fn branch(&self, state: &State<'_>, path: &[u8]) -> Result<Option<Branch>, Fault> {
+    fn load_branch(&self, state: &State<'_>, path: &[u8]) -> Result<Option<Branch>, Fault> {
         let Some(mut row) = state.get(&self.branch_key(path))? else { return Ok(None) };
         let mut branch = Branch::default();
         for part in [&mut branch.extension].into_iter().chain(&mut branch.children) {
@@ -155,7 +160,7 @@ impl Trie {
     }
 
     fn branch_key(&self, path: &[u8]) -> Vec<u8> {
-        [&self.branches[..], path].concat()
+        [&self.branch_key_prefix[..], path].concat()
     }
 }
 
@@ -196,12 +201,12 @@ mod tests {
     use alloy_trie::{HashBuilder, Nibbles};
 
     use super::*;
-    use crate::chain::Chain;
+    use crate::chain::EvmProgram;
 
     #[test]
     fn root_is_that_of_alloy_after_each_change_and_nothing_is_left_behind() {
         let dir = tempfile::tempdir().unwrap();
-        let trie = Trie { leaves: vec![1], branches: vec![2] };
+        let trie = Trie { leaf_key_prefix: vec![1], branch_key_prefix: vec![2] };
         let work = |state: &mut State<'_>| {
             let mut leaves = BTreeMap::new();
             for step in 0..3_000_u32 {
@@ -221,6 +226,6 @@ mod tests {
             leaves.keys().try_for_each(|key| trie.set(state, key, None).map(drop))?;
             Ok(state.bytes())
         };
-        assert_eq!(hypernode_runner::with_state::<Chain, _>(dir.path(), work), Ok(0));
+        assert_eq!(hypernode_runner::with_state::<EvmProgram, _>(dir.path(), work), Ok(0));
     }
 }

@@ -13,16 +13,17 @@ use revm::state::{AccountInfo, Bytecode, EvmState};
 
 use crate::blocks;
 use crate::rows::{
-    self, ACCOUNT_BRANCHES, ACCOUNTS, CODE, OLD_KEYS, OLD_VALUES, SLOT_BRANCHES, SLOTS, key,
+    self, ACCOUNT_BRANCH_PREFIX, ACCOUNT_PREFIX, CHANGED_KEYS_PREFIX, CODE_PREFIX,
+    OLD_VALUE_PREFIX, SLOT_BRANCH_PREFIX, SLOT_PREFIX, key,
 };
 use crate::trie::Trie;
 
 /// For how many past blocks the state can be read. Wallets ask for the last one that they saw.
-pub(crate) const PAST_BLOCKS: u64 = 64;
+pub(crate) const STATE_HISTORY_BLOCKS: u64 = 64;
 
 /// A view of all accounts, code and storage as of one block.
 #[derive(Clone, Copy)]
-pub(crate) struct World<'a, 'b> {
+pub(crate) struct WorldState<'a, 'b> {
     pub state: &'a State<'b>,
     /// The number of the block, or `None` for the newest.
     pub block: Option<u64>,
@@ -46,7 +47,7 @@ pub(crate) type Changes = BTreeMap<Address, Option<AccountChange>>;
 #[derive(Debug)]
 pub(crate) struct StorageError(pub Fault);
 
-impl World<'_, '_> {
+impl WorldState<'_, '_> {
     /// Reads the account of an address, if it has one.
     pub(crate) fn account(&self, address: Address) -> Result<Option<Account>, Fault> {
         self.get(&account_trie().leaf_key(&keccak256(address)))
@@ -61,12 +62,13 @@ impl World<'_, '_> {
 
     /// Reads contract code by its hash. An unknown hash gives empty code.
     pub(crate) fn code(&self, hash: B256) -> Result<Bytes, Fault> {
-        Ok(Bytes::copy_from_slice(self.state.get(&key(CODE, &hash.0))?.unwrap_or_default()))
+        Ok(Bytes::copy_from_slice(self.state.get(&key(CODE_PREFIX, &hash.0))?.unwrap_or_default()))
     }
 
     fn get<T: Decodable>(&self, row: &[u8]) -> Result<Option<T>, Fault> {
         let Some(block) = self.block else { return rows::get(self.state, row) };
-        let mut later = self.state.range(&old_key(row, block + 1), &old_key(row, u64::MAX))?;
+        let mut later =
+            self.state.range(&old_value_key(row, block + 1), &old_value_key(row, u64::MAX))?;
         match later.next().transpose()? {
             Some((_, old)) => (!old.is_empty()).then(|| rows::decode(old)).transpose(),
             None => rows::get(self.state, row),
@@ -74,7 +76,7 @@ impl World<'_, '_> {
     }
 }
 
-impl revm::Database for World<'_, '_> {
+impl revm::Database for WorldState<'_, '_> {
     type Error = StorageError;
 
     fn basic(&mut self, address: Address) -> Result<Option<AccountInfo>, StorageError> {
@@ -96,7 +98,7 @@ impl revm::Database for World<'_, '_> {
     }
 
     fn block_hash(&mut self, number: u64) -> Result<B256, StorageError> {
-        Ok(blocks::hash(self.state, number).map_err(StorageError)?.unwrap_or_default())
+        Ok(blocks::read_block_hash(self.state, number).map_err(StorageError)?.unwrap_or_default())
     }
 }
 
@@ -123,7 +125,8 @@ pub(crate) fn collect_changes(touched: EvmState) -> Changes {
 pub(crate) fn apply(state: &mut State<'_>, changes: &Changes) -> Result<Option<B256>, Fault> {
     let mut root = None;
     for (address, change) in changes {
-        let (hash, old) = (keccak256(address), World { state, block: None }.account(*address)?);
+        let (hash, old) =
+            (keccak256(address), WorldState { state, block: None }.account(*address)?);
         let new = change.as_ref().map(|it| apply_to_account(state, &hash, old, it)).transpose()?;
         if new != old {
             root = Some(account_trie().set(state, &hash, new.map(alloy_rlp::encode).as_deref())?);
@@ -146,12 +149,13 @@ fn apply_to_account(
     }
     if let Some(code) = &change.code {
         code_hash = keccak256(code);
-        state.put(&key(CODE, &code_hash.0), code)?;
+        state.put(&key(CODE_PREFIX, &code_hash.0), code)?;
     }
     Ok(Account { nonce: change.nonce, balance: change.balance, storage_root, code_hash })
 }
 
-/// Saves the values that block `number` will overwrite, and prunes those older than `PAST_BLOCKS`.
+/// Saves the values that block `number` will overwrite, and prunes those older than
+/// `STATE_HISTORY_BLOCKS`.
 pub(crate) fn save_old_values(
     state: &mut State<'_>,
     changes: &Changes,
@@ -167,26 +171,29 @@ pub(crate) fn save_old_values(
     }
     for row in &keys {
         let old = state.get(row)?.unwrap_or_default().to_vec();
-        state.put(&old_key(row, number), &old)?;
+        state.put(&old_value_key(row, number), &old)?;
     }
-    rows::put(state, &key(OLD_KEYS, &number.to_be_bytes()), &keys)?;
-    let expired = number.saturating_sub(PAST_BLOCKS);
-    let list = key(OLD_KEYS, &expired.to_be_bytes());
+    rows::put(state, &key(CHANGED_KEYS_PREFIX, &number.to_be_bytes()), &keys)?;
+    let expired = number.saturating_sub(STATE_HISTORY_BLOCKS);
+    let list = key(CHANGED_KEYS_PREFIX, &expired.to_be_bytes());
     let expired_keys = rows::get::<Vec<Bytes>>(state, &list)?;
-    expired_keys.iter().flatten().try_for_each(|row| state.delete(&old_key(row, expired)))?;
+    expired_keys.iter().flatten().try_for_each(|row| state.delete(&old_value_key(row, expired)))?;
     state.delete(&list)
 }
 
-fn old_key(row: &[u8], number: u64) -> Vec<u8> {
-    [&[OLD_VALUES], row, &number.to_be_bytes()].concat()
+fn old_value_key(row: &[u8], number: u64) -> Vec<u8> {
+    [&[OLD_VALUE_PREFIX], row, &number.to_be_bytes()].concat()
 }
 
 fn account_trie() -> Trie {
-    Trie { leaves: vec![ACCOUNTS], branches: vec![ACCOUNT_BRANCHES] }
+    Trie { leaf_key_prefix: vec![ACCOUNT_PREFIX], branch_key_prefix: vec![ACCOUNT_BRANCH_PREFIX] }
 }
 
 fn storage_trie(account: &B256) -> Trie {
-    Trie { leaves: key(SLOTS, &account.0), branches: key(SLOT_BRANCHES, &account.0) }
+    Trie {
+        leaf_key_prefix: key(SLOT_PREFIX, &account.0),
+        branch_key_prefix: key(SLOT_BRANCH_PREFIX, &account.0),
+    }
 }
 
 fn slot_hash(slot: U256) -> B256 {

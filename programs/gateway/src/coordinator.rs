@@ -12,34 +12,34 @@ use hypernode_runner::Error;
 use hypernode_runner::ranges::Epoch;
 use serde_json::{Value, json};
 
-use crate::servers::Servers;
+use crate::servers::FailoverServers;
 
 /// How long a coordinator may take to answer. etcd elects a new leader within a few seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) struct Coordinator<'a> {
-    pub servers: &'a Servers,
+pub(crate) struct CoordinatorClient<'a> {
+    pub servers: &'a FailoverServers,
     /// The URL path at which the servers accept a transaction in JSON.
     pub path: String,
     pub space: &'a str,
 }
 
-impl Coordinator<'_> {
+impl CoordinatorClient<'_> {
     /// Creates a key for `owner` unless it exists, and returns its creation revision as the range.
     /// So no two gateways get the same range, and asking again is harmless.
-    pub(crate) async fn lease_range(&self, owner: u64) -> Result<u64, Error> {
+    pub(crate) async fn allocate_range_id(&self, owner: u64) -> Result<u64, Error> {
         let key = self.key(&format!("gateways/{owner:016x}"));
         let read = RequestOp {
             request_range: Some(RangeRequest { key: key.clone(), ..RangeRequest::default() }),
             ..RequestOp::default()
         };
         let txn = TxnRequest {
-            compare: vec![is_absent(&key)],
-            success: vec![put(&key, String::new()), read.clone()],
+            compare: vec![absent_key_condition(&key)],
+            success: vec![put_op(&key, String::new()), read.clone()],
             failure: vec![read],
         };
         let found =
-            self.run(txn).await?.responses.pop().and_then(|it| it.response_range?.kvs.pop());
+            self.run_txn(txn).await?.responses.pop().and_then(|it| it.response_range?.kvs.pop());
         found
             .map(|it| it.create_revision.unsigned_abs())
             .ok_or_else(|| Error::Unavailable("the coordinator gives no range".to_owned()))
@@ -49,8 +49,10 @@ impl Coordinator<'_> {
     pub(crate) async fn publish(&self, epoch: &Epoch) -> Result<(), Error> {
         // etcd compares values as bytes, so the height has a key of its own and a fixed length.
         let (key, height) = (self.key("height"), format!("{:020}", epoch.height));
-        let success =
-            vec![put(&key, height.clone()), put(&self.key("epoch"), json!(epoch).to_string())];
+        let success = vec![
+            put_op(&key, height.clone()),
+            put_op(&self.key("epoch"), json!(epoch).to_string()),
+        ];
         let is_older = Compare {
             result: CompareResult::Less.into(),
             target: CompareTarget::Value.into(),
@@ -61,14 +63,16 @@ impl Coordinator<'_> {
         let later =
             TxnRequest { compare: vec![is_older], success: success.clone(), failure: Vec::new() };
         let failure = vec![RequestOp { request_txn: Some(later), ..RequestOp::default() }];
-        self.run(TxnRequest { compare: vec![is_absent(&key)], success, failure }).await.map(drop)
+        self.run_txn(TxnRequest { compare: vec![absent_key_condition(&key)], success, failure })
+            .await
+            .map(drop)
     }
 
     fn key(&self, name: &str) -> Vec<u8> {
         format!("hypernode/{}/{name}", self.space).into_bytes()
     }
 
-    async fn run(&self, txn: TxnRequest) -> Result<TxnResponse, Error> {
+    async fn run_txn(&self, txn: TxnRequest) -> Result<TxnResponse, Error> {
         let body = Some(txn.to_json().to_string().into());
         let (_, answer) = self.servers.ask(&self.path, body, ANSWER_TIMEOUT).await?;
         let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
@@ -78,12 +82,12 @@ impl Coordinator<'_> {
 }
 
 /// A comparison that holds if `key` is absent. It tests `version < 1`, since JSON omits a 0.
-fn is_absent(key: &[u8]) -> Compare {
+fn absent_key_condition(key: &[u8]) -> Compare {
     let (target, result) = (CompareTarget::Version.into(), CompareResult::Less.into());
     Compare { target, result, key: key.to_vec(), version: 1, ..Compare::default() }
 }
 
-fn put(key: &[u8], value: String) -> RequestOp {
+fn put_op(key: &[u8], value: String) -> RequestOp {
     let put = PutRequest { key: key.to_vec(), value: value.into_bytes(), ..PutRequest::default() };
     RequestOp { request_put: Some(put), ..RequestOp::default() }
 }

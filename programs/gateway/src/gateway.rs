@@ -18,17 +18,17 @@ use smol::future::FutureExt;
 use smol::lock::Semaphore;
 
 use crate::journal::Journal;
-use crate::sender::{Nodes, READ_TIMEOUT, Submission, Worker};
-use crate::servers::Servers;
+use crate::sender::{MemberClient, READ_TIMEOUT, Submission, Worker};
+use crate::servers::FailoverServers;
 
 /// How many calls may be queued for the journal. Further callers wait.
-const SUBMISSIONS_MAX: usize = 1_024;
+const QUEUED_SUBMISSIONS_MAX: usize = 1_024;
 /// How many reads that may return many keys can be in flight, or waiting for their clients.
-const LARGE_READS_MAX: usize = 8;
+const LARGE_READS_IN_FLIGHT_MAX: usize = 8;
 const WATCH_TIMEOUT: Duration = Duration::from_secs(12);
 /// After this time a client learns why its write waits, just before the server's own timeout.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(29);
-const WATCH_PAUSE: Duration = Duration::from_millis(500);
+const WATCH_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// How a gateway is set up.
 #[derive(Debug, Clone)]
@@ -47,12 +47,12 @@ pub struct Options {
 /// A running gateway. Dropping it ends its thread; calls that still wait are sent when it is opened
 /// again.
 pub struct Gateway {
-    nodes: Arc<Nodes>,
+    nodes: Arc<MemberClient>,
     submissions: Sender<Submission>,
-    large_reads: Arc<Semaphore>,
-    stopped: Arc<OnceLock<Error>>,
+    large_read_permits: Arc<Semaphore>,
+    stop_reason: Arc<OnceLock<Error>>,
     /// Carries no messages. It closes when the gateway's thread ends.
-    running: Receiver<()>,
+    thread_exit_signal: Receiver<()>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -74,13 +74,13 @@ impl Gateway {
         let journal = Journal::open(&dir, &space)?;
         // To spread the load, each gateway asks a random member first.
         let first = usize::from(journal.head.owner.to_le_bytes()[0]);
-        let servers = Servers::new(nodes, first);
-        let nodes = Arc::new(Nodes { servers, space, stall_reason: Mutex::default() });
-        let stopped = Arc::new(OnceLock::new());
-        let (submissions, queue) = channel::bounded(SUBMISSIONS_MAX);
-        let (alive, running) = channel::bounded::<()>(1);
-        let etcd = (!coordinator.is_empty()).then(|| Servers::new(coordinator, 0));
-        let (asked, why) = (Arc::clone(&nodes), Arc::clone(&stopped));
+        let servers = FailoverServers::new(nodes, first);
+        let nodes = Arc::new(MemberClient { servers, space, stall_reason: Mutex::default() });
+        let stop_reason = Arc::new(OnceLock::new());
+        let (submissions, queue) = channel::bounded(QUEUED_SUBMISSIONS_MAX);
+        let (alive, thread_exit_signal) = channel::bounded::<()>(1);
+        let etcd = (!coordinator.is_empty()).then(|| FailoverServers::new(coordinator, 0));
+        let (asked, why) = (Arc::clone(&nodes), Arc::clone(&stop_reason));
         let thread = Builder::new().name("gateway".to_owned()).spawn(move || {
             let work = Worker::new(journal, &asked, etcd);
             if let Err(fault) = smol::block_on(work.run(&queue)) {
@@ -92,8 +92,15 @@ impl Gateway {
             drop((work, alive));
         });
         let thread = Some(thread.map_err(|error| Error::Stopped(format!("no thread: {error}")))?);
-        let large_reads = Arc::new(Semaphore::new(LARGE_READS_MAX));
-        Ok(Gateway { nodes, submissions, large_reads, stopped, running, thread })
+        let large_read_permits = Arc::new(Semaphore::new(LARGE_READS_IN_FLIGHT_MAX));
+        Ok(Gateway {
+            nodes,
+            submissions,
+            large_read_permits,
+            stop_reason,
+            thread_exit_signal,
+            thread,
+        })
     }
 
     /// Stores a command on disk. Commands run in the order in which they were stored. If `key` was
@@ -134,7 +141,7 @@ impl Gateway {
     pub async fn read(&self, query: &Query) -> Result<Found, Refusal> {
         let time = if query.watches.is_empty() { READ_TIMEOUT } else { WATCH_TIMEOUT };
         let body = Some(query.encode_to_vec().into());
-        let asked = self.nodes.servers.ask(&self.nodes.path("query"), body, time).await;
+        let asked = self.nodes.servers.ask(&self.nodes.url_path("query"), body, time).await;
         let (_, answer) = asked.map_err(|error| match error {
             Error::Stopped(why) | Error::Unavailable(why) => {
                 Refusal::new(Code::Unavailable, format!("no member answers: {why}"))
@@ -150,18 +157,18 @@ impl Gateway {
     pub async fn check(&self) -> Result<(), Error> {
         // This request needs a token that may write, but writes nothing.
         let nothing = r#"{"success": [{"request_range": {"key": "AA==", "serializable": true}}]}"#;
-        let path = self.nodes.path("txn");
+        let path = self.nodes.url_path("txn");
         self.nodes.servers.ask(&path, Some(nothing.into()), READ_TIMEOUT).await.map(drop)
     }
 
     /// Returns when the gateway cannot go on, and says why.
     pub async fn stopped(&self) -> Error {
-        self.running.recv().await.unwrap_or_default();
+        self.thread_exit_signal.recv().await.unwrap_or_default();
         self.stop_error()
     }
 
     fn stop_error(&self) -> Error {
-        self.stopped.get().cloned().unwrap_or_else(closed_error)
+        self.stop_reason.get().cloned().unwrap_or_else(closed_error)
     }
 }
 
@@ -207,7 +214,7 @@ impl Backend for Gateway {
                 Err(refusal)
                     if refusal.status() == Code::Unavailable && !query.watches.is_empty() =>
                 {
-                    smol::Timer::after(WATCH_PAUSE).await;
+                    smol::Timer::after(WATCH_RETRY_PAUSE).await;
                     Ok(Found::default())
                 }
                 found => found,
@@ -218,7 +225,7 @@ impl Backend for Gateway {
     fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
         Box::pin(async move {
             let share = match query.txn.as_ref().is_some_and(hypernode_kv::may_return_many_keys) {
-                true => MemoryPermit::new(self.large_reads.acquire_arc().await),
+                true => MemoryPermit::new(self.large_read_permits.acquire_arc().await),
                 false => MemoryPermit::default(),
             };
             Ok((self.query(query).await?, share))
@@ -226,7 +233,7 @@ impl Backend for Gateway {
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {
-        Box::pin(async { Ok(self.nodes.epoch().await?) })
+        Box::pin(async { Ok(self.nodes.fetch_epoch().await?) })
     }
 
     fn run(&self) -> Pin<Box<dyn Future<Output = Error> + '_>> {

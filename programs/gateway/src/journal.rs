@@ -8,23 +8,25 @@ use heed::byteorder::BigEndian;
 use heed::types::{Bytes, U64};
 use heed::{Database, Env, EnvOpenOptions, RwTxn, WithoutTls};
 use hypernode_kv::{Code, Refusal};
-use hypernode_runner::ranges::{CallGroup, GROUP_MAX, Outcome, RangeKey, decode, digest, encode};
+use hypernode_runner::ranges::{
+    CallGroup, GROUP_MAX, GatewaySigningKey, Outcome, decode, digest, encode,
+};
 use hypernode_runner::{CALL_BYTES_MAX, Error, Fault};
 use serde::{Deserialize, Serialize};
 
 /// How many calls may be unconfirmed, and for how many past calls idempotency keys are kept.
-const CALLS_MAX: u64 = 65_536;
-const WAITING_BYTES_MAX: u64 = 64 * 1024 * 1024;
+const UNCONFIRMED_CALLS_MAX: u64 = 65_536;
+const UNCONFIRMED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The longest result that is kept for a client that asks again.
-const RESULT_BYTES_MAX: usize = 1024;
-const MAP_BYTES: usize = 512 * 1024 * 1024;
+const STORED_RESULT_BYTES_MAX: usize = 1024;
+const LMDB_MAP_BYTES: usize = 512 * 1024 * 1024;
 const HEAD_KEY: &[u8] = b"head";
 /// The seed of the gateway's key. A journal of release 0.2.0 has none, and keeps its range without
 /// one.
-const SEED_KEY: &[u8] = b"seed";
+const SIGNING_SEED_ROW_KEY: &[u8] = b"seed";
 
 /// The hash of a client's idempotency key.
-pub(crate) type KeyHash = [u8; 16];
+pub(crate) type IdempotencyKeyHash = [u8; 16];
 
 /// The journal's metadata. Invariant: `done <= next`, and each call in `done..next` is stored.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -41,7 +43,7 @@ pub(crate) struct Head {
 #[derive(Serialize, Deserialize)]
 struct Entry {
     /// The hash of the idempotency key, and the hash of the call that it was used for.
-    key: Option<(KeyHash, KeyHash)>,
+    key: Option<(IdempotencyKeyHash, IdempotencyKeyHash)>,
     /// `Ok` with the outcome once the call has run, and until then `Err` with the call itself.
     state: Result<Outcome, Vec<u8>>,
 }
@@ -52,10 +54,10 @@ pub(crate) type StoredCall = (u64, Option<Outcome>);
 pub(crate) struct Journal {
     pub head: Head,
     /// The key that signs our groups. Invariant: its `owner()` equals `head.owner`.
-    pub key: Option<RangeKey>,
+    pub key: Option<GatewaySigningKey>,
     env: Env<WithoutTls>,
     calls: Database<U64<BigEndian>, Bytes>,
-    keys: Database<Bytes, U64<BigEndian>>,
+    call_by_idempotency_key: Database<Bytes, U64<BigEndian>>,
     meta: Database<Bytes, Bytes>,
     _lock: File,
 }
@@ -67,23 +69,23 @@ impl Journal {
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other
         // gateways out.
-        let env = unsafe { options.max_dbs(3).map_size(MAP_BYTES).open(dir) }?;
+        let env = unsafe { options.max_dbs(3).map_size(LMDB_MAP_BYTES).open(dir) }?;
         let mut txn = env.write_txn()?;
         let calls = env.create_database(&mut txn, Some("calls"))?;
-        let keys = env.create_database(&mut txn, Some("keys"))?;
+        let call_by_idempotency_key = env.create_database(&mut txn, Some("keys"))?;
         let meta: Database<Bytes, Bytes> = env.create_database(&mut txn, Some("gateway"))?;
         let head = meta.get(&txn, HEAD_KEY)?.map(decode::<Head>).transpose()?;
         let head = match head {
             Some(head) => head,
             None => Head {
                 space: space.to_owned(),
-                owner: new_key(meta, &mut txn)?.owner(),
+                owner: create_signing_key(meta, &mut txn)?.owner(),
                 ..Head::default()
             },
         };
-        let seed = meta.get(&txn, SEED_KEY)?.map(decode).transpose()?;
+        let seed = meta.get(&txn, SIGNING_SEED_ROW_KEY)?.map(decode).transpose()?;
         // Release 0.2.0 may have drawn another owner since.
-        let key = seed.map(RangeKey::from_seed).filter(|key| key.owner() == head.owner);
+        let key = seed.map(GatewaySigningKey::from_seed).filter(|key| key.owner() == head.owner);
         if head.space != space {
             return Err(Fault::Broken(format!(
                 "it holds the calls of the key space {}",
@@ -93,13 +95,13 @@ impl Journal {
         meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
         txn.commit()?;
         File::open(dir)?.sync_all()?;
-        Ok(Journal { head, key, env, calls, keys, meta, _lock: lock })
+        Ok(Journal { head, key, env, calls, call_by_idempotency_key, meta, _lock: lock })
     }
 
     /// Stores calls with one flush. A call with a known idempotency key keeps its earlier number.
     pub(crate) fn add<'a>(
         &mut self,
-        calls: impl Iterator<Item = (Option<KeyHash>, &'a [u8])>,
+        calls: impl Iterator<Item = (Option<IdempotencyKeyHash>, &'a [u8])>,
     ) -> Result<Vec<Result<StoredCall, Error>>, Fault> {
         self.transact(|journal, txn, head| {
             calls.map(|(key, call)| journal.add_one(txn, head, key, call)).collect()
@@ -110,12 +112,14 @@ impl Journal {
         &self,
         txn: &mut RwTxn<'_>,
         head: &mut Head,
-        key: Option<KeyHash>,
+        key: Option<IdempotencyKeyHash>,
         call: &[u8],
     ) -> Result<Result<StoredCall, Error>, Fault> {
         let refuse = |code, why| Ok(Err(Error::Refused(Refusal::new(code, why).to_bytes())));
         let key = key.map(|key| (key, digest(call)));
-        if let Some(number) = key.map(|(key, _)| self.keys.get(txn, &key)).transpose()?.flatten() {
+        if let Some(number) =
+            key.map(|(key, _)| self.call_by_idempotency_key.get(txn, &key)).transpose()?.flatten()
+        {
             let known = self.entry(txn, number)?;
             if known.key != key {
                 let message = "this Idempotency-Key was used for another request";
@@ -123,11 +127,14 @@ impl Journal {
             }
             return Ok(Ok((number, known.state.ok())));
         }
-        if head.next - head.done >= CALLS_MAX || head.waiting_bytes >= WAITING_BYTES_MAX {
+        if head.next - head.done >= UNCONFIRMED_CALLS_MAX
+            || head.waiting_bytes >= UNCONFIRMED_BYTES_MAX
+        {
             let message = "too many writes wait in this gateway; this one is not taken";
             return refuse(Code::ResourceExhausted, message);
         }
-        key.iter().try_for_each(|(key, _)| self.keys.put(txn, key, &head.next))?;
+        key.iter()
+            .try_for_each(|(key, _)| self.call_by_idempotency_key.put(txn, key, &head.next))?;
         self.calls.put(txn, &head.next, &encode(&Entry { key, state: Err(call.to_vec()) }))?;
         head.waiting_bytes += call.len() as u64;
         head.next += 1;
@@ -135,7 +142,7 @@ impl Journal {
     }
 
     /// The oldest unconfirmed calls, as many as fit into a record.
-    pub(crate) fn next_group(&self, range: u64) -> Result<CallGroup, Fault> {
+    pub(crate) fn next_unconfirmed_group(&self, range: u64) -> Result<CallGroup, Fault> {
         let mut group =
             CallGroup { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
         let (txn, mut bytes) = (self.env.read_txn()?, group.bytes());
@@ -156,14 +163,16 @@ impl Journal {
             for outcome in outcomes {
                 let Entry { key, state } = journal.entry(txn, head.done)?;
                 head.waiting_bytes -= state.err().map_or(0, |call| call.len() as u64);
-                let state = Ok(outcome.clone().unless(outcome.bytes() > RESULT_BYTES_MAX));
+                let state = Ok(outcome.clone().unless(outcome.bytes() > STORED_RESULT_BYTES_MAX));
                 match key {
                     Some(_) => {
                         journal.calls.put(txn, &head.done, &encode(&Entry { key, state }))?
                     }
                     None => _ = journal.calls.delete(txn, &head.done)?,
                 }
-                head.done.checked_sub(CALLS_MAX).map_or(Ok(()), |old| journal.forget(txn, old))?;
+                head.done
+                    .checked_sub(UNCONFIRMED_CALLS_MAX)
+                    .map_or(Ok(()), |old| journal.forget_call(txn, old))?;
                 head.done += 1;
             }
             Ok(())
@@ -171,13 +180,13 @@ impl Journal {
     }
 
     /// Stores our range. `None` gives up a range that is another gateway's, and makes a new key.
-    pub(crate) fn set_range(&mut self, range: Option<u64>) -> Result<(), Fault> {
+    pub(crate) fn set_range_id(&mut self, range: Option<u64>) -> Result<(), Fault> {
         self.key = self.transact(|journal, txn, head| {
             head.range = range;
             if range.is_some() {
                 return Ok(journal.key.clone());
             }
-            let key = new_key(journal.meta, txn)?;
+            let key = create_signing_key(journal.meta, txn)?;
             head.owner = key.owner();
             Ok(Some(key))
         })?;
@@ -185,11 +194,11 @@ impl Journal {
         Ok(())
     }
 
-    fn forget(&self, txn: &mut RwTxn<'_>, number: u64) -> Result<(), Fault> {
+    fn forget_call(&self, txn: &mut RwTxn<'_>, number: u64) -> Result<(), Fault> {
         if let Some((key, _)) =
             self.calls.get(txn, &number)?.map(decode::<Entry>).transpose()?.and_then(|it| it.key)
         {
-            self.keys.delete(txn, &key)?;
+            self.call_by_idempotency_key.delete(txn, &key)?;
             self.calls.delete(txn, &number)?;
         }
         Ok(())
@@ -213,9 +222,12 @@ impl Journal {
 }
 
 #[allow(clippy::disallowed_methods, reason = "a key must be random")]
-fn new_key(meta: Database<Bytes, Bytes>, txn: &mut RwTxn<'_>) -> Result<RangeKey, Fault> {
+fn create_signing_key(
+    meta: Database<Bytes, Bytes>,
+    txn: &mut RwTxn<'_>,
+) -> Result<GatewaySigningKey, Fault> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("Linux has random bytes");
-    meta.put(txn, SEED_KEY, &encode(&seed))?;
-    Ok(RangeKey::from_seed(seed))
+    meta.put(txn, SIGNING_SEED_ROW_KEY, &encode(&seed))?;
+    Ok(GatewaySigningKey::from_seed(seed))
 }

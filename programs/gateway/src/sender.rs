@@ -13,9 +13,9 @@ use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 
-use crate::coordinator::Coordinator;
-use crate::journal::{Journal, KeyHash};
-use crate::servers::Servers;
+use crate::coordinator::CoordinatorClient;
+use crate::journal::{IdempotencyKeyHash, Journal};
+use crate::servers::FailoverServers;
 
 /// How long a member may take before the next is asked. The time doubles when none answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -25,15 +25,15 @@ pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(6);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The members, and the key space that they are asked about.
-pub(crate) struct Nodes {
-    pub servers: Servers,
+pub(crate) struct MemberClient {
+    pub servers: FailoverServers,
     pub space: String,
     /// The reason why writes cannot be delivered at present, if any.
     pub stall_reason: Mutex<Option<String>>,
 }
 
-impl Nodes {
-    pub(crate) fn path(&self, route: &str) -> String {
+impl MemberClient {
+    pub(crate) fn url_path(&self, route: &str) -> String {
         format!("/v1/kv/{route}?space={}", self.space)
     }
 
@@ -41,15 +41,15 @@ impl Nodes {
         *self.stall_reason.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
-    pub(crate) async fn epoch(&self) -> Result<Epoch, Error> {
-        let (_, answer) = self.servers.ask(&self.path("epoch"), None, READ_TIMEOUT).await?;
+    pub(crate) async fn fetch_epoch(&self) -> Result<Epoch, Error> {
+        let (_, answer) = self.servers.ask(&self.url_path("epoch"), None, READ_TIMEOUT).await?;
         serde_json::from_slice(&answer).map_err(|error| Error::Unavailable(error.to_string()))
     }
 }
 
 /// A call that waits to be written to the journal, with the channels that answer its client.
 pub(crate) struct Submission {
-    pub key: Option<KeyHash>,
+    pub key: Option<IdempotencyKeyHash>,
     pub call: Vec<u8>,
     pub stored: Sender<Result<u64, Error>>,
     pub result: Sender<Outcome>,
@@ -60,33 +60,40 @@ type Signal = (Sender<()>, Receiver<()>);
 
 pub(crate) struct Worker<'a> {
     journal: RefCell<Journal>,
-    nodes: &'a Nodes,
-    etcd: Option<Servers>,
+    nodes: &'a MemberClient,
+    etcd: Option<FailoverServers>,
     /// The clients that wait for a result, by call number.
-    waiting: RefCell<BTreeMap<u64, Vec<Sender<Outcome>>>>,
-    stored: Signal,
-    confirmed: Signal,
+    waiters_by_call: RefCell<BTreeMap<u64, Vec<Sender<Outcome>>>>,
+    calls_stored: Signal,
+    calls_confirmed: Signal,
 }
 
 impl<'a> Worker<'a> {
-    pub(crate) fn new(journal: Journal, nodes: &'a Nodes, etcd: Option<Servers>) -> Worker<'a> {
-        let (stored, confirmed) = (channel::bounded(1), channel::bounded(1));
+    pub(crate) fn new(
+        journal: Journal,
+        nodes: &'a MemberClient,
+        etcd: Option<FailoverServers>,
+    ) -> Worker<'a> {
+        let (calls_stored, calls_confirmed) = (channel::bounded(1), channel::bounded(1));
         Worker {
             journal: RefCell::new(journal),
             nodes,
             etcd,
-            waiting: RefCell::default(),
-            stored,
-            confirmed,
+            waiters_by_call: RefCell::default(),
+            calls_stored,
+            calls_confirmed,
         }
     }
 
     /// Runs until the channel of submissions closes, or a fault stops the gateway.
     pub(crate) async fn run(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
-        self.send().or(self.publish()).or(self.store(submissions)).await
+        self.send_journaled_calls()
+            .or(self.publish_epochs())
+            .or(self.journal_submissions(submissions))
+            .await
     }
 
-    async fn store(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
+    async fn journal_submissions(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
         while let Ok(first) = submissions.recv().await {
             let more = std::iter::from_fn(|| submissions.try_recv().ok());
             let all: Vec<_> = std::iter::once(first).chain(more.take(ranges::GROUP_MAX)).collect();
@@ -101,40 +108,40 @@ impl<'a> Worker<'a> {
                     Err(_) => {}
                 }
             }
-            let _ = self.stored.0.try_send(());
+            let _ = self.calls_stored.0.try_send(());
             smol::future::yield_now().await;
         }
         Ok(())
     }
 
     fn add_waiter(&self, number: u64, result: Sender<Outcome>) {
-        let mut waiting = self.waiting.borrow_mut();
+        let mut waiting = self.waiters_by_call.borrow_mut();
         let clients = waiting.entry(number).or_default();
         clients.retain(|it| !it.is_closed());
         clients.push(result);
     }
 
-    async fn send(&self) -> Result<(), Fault> {
+    async fn send_journaled_calls(&self) -> Result<(), Fault> {
         loop {
             let head = self.journal.borrow().head.clone();
             let Some(range) = head.range else {
                 let report = |why| self.nodes.set_stall_reason(why);
-                let lease = async || self.coordinator().lease_range(head.owner).await;
+                let lease = async || self.coordinator().allocate_range_id(head.owner).await;
                 let range = retry("no range is leased yet", report, lease).await;
                 log::info!("the gateway has range {range}");
-                self.journal.borrow_mut().set_range(Some(range))?;
+                self.journal.borrow_mut().set_range_id(Some(range))?;
                 continue;
             };
             if head.done == head.next {
-                self.stored.1.recv().await.unwrap_or_default();
+                self.calls_stored.1.recv().await.unwrap_or_default();
                 continue;
             }
-            let group = self.journal.borrow().next_group(range)?;
+            let group = self.journal.borrow().next_unconfirmed_group(range)?;
             match self.send_group(&group).await {
                 GroupResult::All(outcomes) => self.confirm(group.first, outcomes)?,
                 // Two coordinators have given out the same number.
                 GroupResult::Taken if group.first == 0 => {
-                    self.journal.borrow_mut().set_range(None)?
+                    self.journal.borrow_mut().set_range_id(None)?
                 }
                 GroupResult::Full => {
                     return Err(Fault::Broken(
@@ -158,7 +165,7 @@ impl<'a> Worker<'a> {
             let topic = format!("{}:{}", Store::NAME, self.nodes.space);
             body.extend(ranges::encode(&key.sign(&topic, group)));
         }
-        let (path, body) = (self.nodes.path("calls"), hyper::body::Bytes::from(body));
+        let (path, body) = (self.nodes.url_path("calls"), hyper::body::Bytes::from(body));
         let (servers, mut time, mut refusers) =
             (&self.nodes.servers, ANSWER_TIMEOUT, BTreeSet::new());
         let attempt = async || {
@@ -183,31 +190,31 @@ impl<'a> Worker<'a> {
         // The members remember these results until the next group, so clients need not wait for our
         // disk.
         for (number, outcome) in (first..).zip(&outcomes) {
-            let clients = self.waiting.borrow_mut().remove(&number);
+            let clients = self.waiters_by_call.borrow_mut().remove(&number);
             clients.iter().flatten().for_each(|client| _ = client.try_send(outcome.clone()));
         }
-        let _ = self.confirmed.0.try_send(());
+        let _ = self.calls_confirmed.0.try_send(());
         self.journal.borrow_mut().confirm(&outcomes)
     }
 
     /// Publishes an epoch to etcd after confirmed writes. While etcd is down, epochs are skipped.
-    async fn publish(&self) -> Result<(), Fault> {
+    async fn publish_epochs(&self) -> Result<(), Fault> {
         while self.etcd.is_some() {
             retry("no epoch is published", drop, async || {
-                self.coordinator().publish(&self.nodes.epoch().await?).await
+                self.coordinator().publish(&self.nodes.fetch_epoch().await?).await
             })
             .await;
-            self.confirmed.1.recv().await.unwrap_or_default();
+            self.calls_confirmed.1.recv().await.unwrap_or_default();
         }
         smol::future::pending().await
     }
 
-    fn coordinator(&self) -> Coordinator<'_> {
+    fn coordinator(&self) -> CoordinatorClient<'_> {
         let (servers, path) = match &self.etcd {
             Some(etcd) => (etcd, "/v3/kv/txn".to_owned()),
-            None => (&self.nodes.servers, self.nodes.path("txn")),
+            None => (&self.nodes.servers, self.nodes.url_path("txn")),
         };
-        Coordinator { servers, path, space: &self.nodes.space }
+        CoordinatorClient { servers, path, space: &self.nodes.space }
     }
 }
 

@@ -10,14 +10,14 @@ use hypernode_runner::Error;
 use hypernode_runner::http::{Server, within};
 use serde_json::Value;
 
-pub(crate) struct Servers {
+pub(crate) struct FailoverServers {
     list: Vec<Server>,
-    first: AtomicUsize,
+    preferred_index: AtomicUsize,
 }
 
-impl Servers {
-    pub(crate) fn new(list: Vec<Server>, first: usize) -> Servers {
-        Servers { list, first: AtomicUsize::new(first) }
+impl FailoverServers {
+    pub(crate) fn new(list: Vec<Server>, first: usize) -> FailoverServers {
+        FailoverServers { list, preferred_index: AtomicUsize::new(first) }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -36,13 +36,13 @@ impl Servers {
         time: Duration,
     ) -> Result<(usize, Bytes), Error> {
         let (first, mut reasons, mut refusals) =
-            (self.first.load(Ordering::Relaxed), Vec::new(), 0);
+            (self.preferred_index.load(Ordering::Relaxed), Vec::new(), 0);
         for at in (0..self.len()).map(|it| (first + it) % self.len()) {
             let method = if body.is_some() { Method::POST } else { Method::GET };
             let (server, request) = (&self.list[at], Request::builder().method(method).uri(path));
             match within(time, server.fetch((request, body.clone().unwrap_or_default()))).await {
                 Ok((StatusCode::OK, answer)) => {
-                    self.first.store(at, Ordering::Relaxed);
+                    self.preferred_index.store(at, Ordering::Relaxed);
                     return Ok((at, answer));
                 }
                 Ok((status, answer)) => {
@@ -64,7 +64,7 @@ impl Servers {
 
     /// Makes the server after the one at this index the first to be asked.
     pub(crate) fn fail_over_from(&self, at: usize) {
-        self.first.store(at + 1, Ordering::Relaxed);
+        self.preferred_index.store(at + 1, Ordering::Relaxed);
     }
 }
 

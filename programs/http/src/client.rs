@@ -46,7 +46,7 @@ pub async fn read_response(
         if bytes.len() > bytes_max {
             return Err(ErrorKind::FileTooLarge.into());
         }
-        let response = parse(&bytes, framing, length == 0);
+        let response = parse_response(&bytes, framing, length == 0);
         if response.is_some() || length == 0 {
             return response.ok_or(ErrorKind::InvalidData.into());
         }
@@ -60,7 +60,7 @@ pub fn header<'a>(answer: &httparse::Response<'_, 'a>, name: &str) -> Option<&'a
 }
 
 /// Returns `None` unless the bytes hold a whole response.
-fn parse(bytes: &[u8], framing: Framing, is_closed: bool) -> Option<(u16, Vec<u8>)> {
+fn parse_response(bytes: &[u8], framing: Framing, is_closed: bool) -> Option<(u16, Vec<u8>)> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Response::new(&mut headers);
     let Status::Complete(start) = head.parse(bytes).ok()? else { return None };
@@ -70,14 +70,14 @@ fn parse(bytes: &[u8], framing: Framing, is_closed: bool) -> Option<(u16, Vec<u8
             let is_whole = is_closed && length?.parse() == Ok(rest.len());
             (is_whole && head.version == Some(1)).then(|| rest.to_vec())?
         }
-        (Some(coding), _) if coding.eq_ignore_ascii_case("chunked") => join_chunks(rest)?,
+        (Some(coding), _) if coding.eq_ignore_ascii_case("chunked") => decode_chunked_body(rest)?,
         (_, Some(length)) => rest.get(..length.parse().ok()?)?.to_vec(),
         (_, None) => is_closed.then(|| rest.to_vec())?,
     };
     Some((head.code?, body))
 }
 
-fn join_chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
+fn decode_chunked_body(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     loop {
         let Status::Complete((start, size)) = httparse::parse_chunk_size(rest).ok()? else {
@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn truncated_answer_is_an_error() {
-        let status = |text: &str| parse(text.as_bytes(), Framing::Exact, true).map(|it| it.0);
+        let status =
+            |text: &str| parse_response(text.as_bytes(), Framing::Exact, true).map(|it| it.0);
         assert_eq!(status("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"), Some(200));
         assert_eq!(
             status("HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n"),

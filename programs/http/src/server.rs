@@ -19,8 +19,8 @@ use smol::{LocalExecutor, Task, Timer};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 /// A connection younger than this is not evicted, so a burst of clients only waits a moment.
-const GRACE: Duration = Duration::from_millis(250);
-const GRACE_POLL: Duration = Duration::from_millis(2);
+const EVICTION_GRACE: Duration = Duration::from_millis(250);
+const EVICTION_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The open connections of one listener, the oldest first. Dropping the last clone closes them.
 #[derive(Clone, Default)]
@@ -32,16 +32,16 @@ type Entry = (Rc<Connection>, Task<()>);
 #[derive(Default)]
 pub struct Connection {
     /// Whether the request waits for us, in which case the connection is not evicted.
-    pub is_queued: Cell<bool>,
+    pub is_request_queued: Cell<bool>,
     /// Set if the connection is long-lived, like a stream. It then counts towards a limit that the
     /// handler keeps with this reference, and not towards the listener's.
-    pub long_lived: OnceCell<Rc<()>>,
+    pub long_lived_permit: OnceCell<Rc<()>>,
     /// Who has connected: a Unix user id, or a digest of an IP address.
-    user: u32,
+    client_id: u32,
     /// The length of the answer, which stays in memory until the client has read it.
     answer_bytes: Cell<usize>,
-    accepted: Option<Instant>,
-    all: Weak<RefCell<Vec<Entry>>>,
+    accepted_at: Option<Instant>,
+    listener_connections: Weak<RefCell<Vec<Entry>>>,
 }
 
 impl Connections {
@@ -59,12 +59,18 @@ impl Connections {
         serve: impl Fn(S, Rc<Connection>) -> F,
     ) -> io::Result<Infallible> {
         loop {
-            let (stream, user) = next().await?;
+            let (stream, client_id) = next().await?;
             while !self.try_make_room(max) {
-                Timer::after(GRACE_POLL).await;
+                Timer::after(EVICTION_POLL_INTERVAL).await;
             }
-            let (accepted, all) = (Some(Instant::now()), Rc::downgrade(&self.0));
-            let connection = Rc::new(Connection { user, accepted, all, ..Connection::default() });
+            let (accepted_at, listener_connections) =
+                (Some(Instant::now()), Rc::downgrade(&self.0));
+            let connection = Rc::new(Connection {
+                client_id,
+                accepted_at,
+                listener_connections,
+                ..Connection::default()
+            });
             if let Some(executor) = executor.upgrade() {
                 let task = executor.spawn(serve(stream, Rc::clone(&connection)));
                 self.0.borrow_mut().push((connection, task));
@@ -83,14 +89,16 @@ impl Connections {
     fn try_make_room(&self, max: usize) -> bool {
         let mut all = self.0.borrow_mut();
         all.retain(|(_, task)| !task.is_finished());
-        let count = |(it, _): &Entry| (it.user, usize::from(it.long_lived.get().is_none()));
+        let count =
+            |(it, _): &Entry| (it.client_id, usize::from(it.long_lived_permit.get().is_none()));
         let held: Vec<_> = all.iter().map(count).collect();
         if held.iter().map(|it| it.1).sum::<usize>() < max {
             return true;
         }
         let at = index_to_evict(&held);
-        let Connection { accepted, is_queued, .. } = &*all[at].0;
-        let may_evict = accepted.is_some_and(|it| it.elapsed() >= GRACE) && !is_queued.get();
+        let Connection { accepted_at, is_request_queued, .. } = &*all[at].0;
+        let may_evict = accepted_at.is_some_and(|it| it.elapsed() >= EVICTION_GRACE)
+            && !is_request_queued.get();
         if may_evict {
             drop(all.remove(at));
         }
@@ -103,18 +111,18 @@ impl Connection {
     /// `total_max`. Evicts connections of users who hold more. Returns false if this user holds the
     /// most: a clear refusal is better than cutting off an answer that they may be reading.
     pub fn reserve_answer(&self, bytes: usize, total_max: usize) -> bool {
-        let Some(all) = self.all.upgrade() else { return false };
+        let Some(all) = self.listener_connections.upgrade() else { return false };
         let mut all = all.borrow_mut();
         all.retain(|(_, task)| !task.is_finished());
         loop {
-            let unread = all.iter().map(|(it, _)| (it.user, it.answer_bytes.get()));
-            let held: Vec<_> = unread.chain([(self.user, bytes)]).collect();
+            let unread = all.iter().map(|(it, _)| (it.client_id, it.answer_bytes.get()));
+            let held: Vec<_> = unread.chain([(self.client_id, bytes)]).collect();
             if held.iter().map(|it| it.1).sum::<usize>() <= total_max {
                 self.answer_bytes.set(bytes);
                 return true;
             }
             let at = index_to_evict(&held);
-            if held[at].0 == self.user {
+            if held[at].0 == self.client_id {
                 return false;
             }
             drop(all.remove(at));
@@ -193,8 +201,12 @@ mod tests {
     #[test]
     fn unread_answers_are_bounded_at_the_cost_of_the_user_who_has_most() {
         let (executor, Connections(all)) = (LocalExecutor::new(), Connections::default());
-        let connect = |(user, bytes)| {
-            let it = Rc::new(Connection { user, all: Rc::downgrade(&all), ..Default::default() });
+        let connect = |(client_id, bytes)| {
+            let it = Rc::new(Connection {
+                client_id,
+                listener_connections: Rc::downgrade(&all),
+                ..Default::default()
+            });
             all.borrow_mut().push((Rc::clone(&it), executor.spawn(std::future::pending())));
             it.reserve_answer(bytes, 100)
         };

@@ -13,7 +13,7 @@ use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN, USER_AGENT};
 use hyper::http::request::Parts;
 
 /// Endings of names that nobody on the internet can point at a board.
-const HOME_DOMAINS: [&str; 4] = [".local", ".localhost", ".home.arpa", ".internal"];
+const LOCAL_DOMAIN_SUFFIXES: [&str; 4] = [".local", ".localhost", ".home.arpa", ".internal"];
 /// Headers that proxies add, beside those that begin with `x-forwarded-`.
 const PROXY_HEADERS: [&str; 5] =
     ["forwarded", "via", "x-real-ip", "cf-connecting-ip", "true-client-ip"];
@@ -58,10 +58,11 @@ impl<'a> Source<'a> {
 
     /// Whether the request is for one of these names, or for a name that no stranger can own. A
     /// foreign site can point its own name at a board, and its scripts could then read the answers.
-    pub fn has_own_host(self, names: &[String]) -> bool {
+    pub fn has_trusted_host(self, names: &[String]) -> bool {
         // Browsers always send `Host`; the health checks of some proxies do not.
         self.host().map(host_name).is_none_or(|name| {
-            let is_home = !name.contains('.') || HOME_DOMAINS.iter().any(|end| name.ends_with(end));
+            let is_home =
+                !name.contains('.') || LOCAL_DOMAIN_SUFFIXES.iter().any(|end| name.ends_with(end));
             name.parse::<IpAddr>().is_ok()
                 || is_dns_name(&name) && (is_home || names.contains(&name))
         })
@@ -69,14 +70,14 @@ impl<'a> Source<'a> {
 
     /// Whether the request is for the host of one of these origins, such as
     /// `https://rpc.example.org`.
-    pub fn is_for_one_of(self, origins: &[String]) -> bool {
+    pub fn host_matches_any_origin(self, origins: &[String]) -> bool {
         let host = self.header("x-forwarded-host").or(self.host()).map(host_name);
         origins.iter().filter_map(|it| strip_scheme(it)).any(|site| Some(host_name(site)) == host)
     }
 
     /// Whether the request has no `Origin`, or comes from the page that this port serves, perhaps
     /// under one of these names.
-    pub fn has_own_origin(self, names: &[String]) -> bool {
+    pub fn is_same_origin(self, names: &[String]) -> bool {
         // A reverse proxy may put its own `Host` in.
         let is_own = |site: &str| {
             self.host().is_some_and(|it| site.eq_ignore_ascii_case(it))
@@ -210,7 +211,7 @@ mod tests {
     #[test]
     fn host_is_ours_unless_a_stranger_could_own_its_name() {
         let names = ["node.example.org".to_owned()];
-        let is_own = |host| Source::new(&head("/", &[("host", host)])).has_own_host(&names);
+        let is_own = |host| Source::new(&head("/", &[("host", host)])).has_trusted_host(&names);
         for host in ["Anna.Local.:80", "anna", "10.0.0.2:80", "[::1]:80", "[::1]", &names[0]] {
             assert!(is_own(host), "{host}");
         }

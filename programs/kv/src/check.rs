@@ -13,22 +13,22 @@ use crate::rows::KeyRange;
 const KEY_BYTES_MAX: usize = 500;
 const _: () = assert!(1 + size_of::<i64>() + KEY_BYTES_MAX <= hypernode_runner::KEY_BYTES_MAX);
 /// The most comparisons or steps in a list, less those of the transactions around it.
-const STEPS_MAX: usize = 128;
+const TXN_STEPS_MAX: usize = 128;
 
 /// What a list of steps may write.
-struct Writes<'a> {
+struct WriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,
     deletes: Vec<KeyRange<'a>>,
 }
 
 /// Refuses a transaction that is invalid regardless of the state.
 pub fn check(txn: &TxnRequest) -> Result<(), Fault> {
-    check_steps(txn, STEPS_MAX)?;
+    check_steps(txn, TXN_STEPS_MAX)?;
     collect_writes(&txn.success).and(collect_writes(&txn.failure)).map(drop)
 }
 
 /// The fuel for checking a transaction. Each of its puts is compared with each of its deletes.
-pub(crate) fn price(txn: &TxnRequest) -> u64 {
+pub(crate) fn validation_fuel(txn: &TxnRequest) -> u64 {
     let (mut steps, mut puts, mut deletes, mut left) = (0, 0, 0, vec![txn]);
     while let Some(txn) = left.pop() {
         for step in txn.success.iter().chain(&txn.failure) {
@@ -81,11 +81,11 @@ fn check_key(key: &[u8]) -> Result<(), Fault> {
 
 /// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion
 /// without an end, and one in a nested transaction after another that puts.
-fn collect_writes(steps: &[RequestOp]) -> Result<Writes<'_>, Fault> {
+fn collect_writes(steps: &[RequestOp]) -> Result<WriteSet<'_>, Fault> {
     let deletes = steps.iter().filter_map(|step| step.request_delete_range.as_ref());
     let deletes = deletes.filter(|it| it.range_end != [0]);
     let deletes = deletes.map(|it| KeyRange { key: &it.key, end: &it.range_end }).collect();
-    let mut all = Writes { puts: BTreeSet::new(), deletes };
+    let mut all = WriteSet { puts: BTreeSet::new(), deletes };
     for txn in steps.iter().filter_map(|step| step.request_txn.as_ref()) {
         // Only one branch of a transaction runs, so both may put the same key.
         let (one, other) = (collect_writes(&txn.success)?, collect_writes(&txn.failure)?);
@@ -97,7 +97,7 @@ fn collect_writes(steps: &[RequestOp]) -> Result<Writes<'_>, Fault> {
     Ok(all)
 }
 
-impl<'a> Writes<'a> {
+impl<'a> WriteSet<'a> {
     fn put(&mut self, key: &'a [u8]) -> Result<(), Fault> {
         let is_deleted = self.deletes.iter().any(|span| span.contains(key));
         require(self.puts.insert(key) && !is_deleted, refusal::DUPLICATE_KEY)

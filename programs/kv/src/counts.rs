@@ -12,52 +12,58 @@ use crate::rows::KeyRange;
 use crate::versions;
 
 /// For how many paged lists the count is cached.
-const LISTS_MAX: usize = 64;
+const CACHED_COUNTS_MAX: usize = 64;
 /// Smaller counts are not cached, since counting them again is quick.
-const COUNT_MIN: i64 = 1_000;
+const KEY_COUNT_TO_CACHE_MIN: i64 = 1_000;
 
 /// The number of keys that remain in recent paged lists, oldest list first.
 #[derive(Default)]
-pub(crate) struct CountCache(VecDeque<CachedCount>);
+pub(crate) struct KeyCountCache(VecDeque<CachedCount>);
 
 struct CachedCount {
-    key: Vec<u8>,
-    end: Vec<u8>,
+    range_start: Vec<u8>,
+    range_end: Vec<u8>,
     revision: i64,
-    keys: i64,
+    key_count: i64,
 }
 
-impl CountCache {
+impl KeyCountCache {
     /// Derives the number of keys in `span` from an earlier page of the same list, if one is
     /// cached. The cache entry moves on to this page, even if the read fails afterwards.
-    pub(crate) fn advance(
+    pub(crate) fn count_from_earlier_page(
         &mut self,
         state: &State<'_>,
         span: KeyRange<'_>,
         revision: i64,
     ) -> Result<Option<i64>, Fault> {
         let is_earlier = |it: &&mut CachedCount| {
-            (it.revision, &it.end[..]) == (revision, span.end) && *it.key <= *span.key
+            (it.revision, &it.range_end[..]) == (revision, span.end) && *it.range_start <= *span.key
         };
-        let nearest =
-            self.0.iter_mut().filter(is_earlier).max_by(|one, other| one.key.cmp(&other.key));
+        let nearest = self
+            .0
+            .iter_mut()
+            .filter(is_earlier)
+            .max_by(|one, other| one.range_start.cmp(&other.range_start));
         // A start key beyond the range's end would subtract keys that the list does not have.
         let Some(page) = nearest.filter(|_| span.contains(span.key)) else { return Ok(None) };
-        if page.key != span.key {
-            page.keys -=
-                versions::count(state, KeyRange { key: &page.key, end: span.key }, revision)?;
-            page.key = span.key.to_vec();
+        if page.range_start != span.key {
+            page.key_count -= versions::count(
+                state,
+                KeyRange { key: &page.range_start, end: span.key },
+                revision,
+            )?;
+            page.range_start = span.key.to_vec();
         }
-        Ok(Some(page.keys))
+        Ok(Some(page.key_count))
     }
 
     /// Caches the number of keys that was counted for the first page of a list.
-    pub(crate) fn remember(&mut self, span: KeyRange<'_>, revision: i64, keys: i64) {
-        if keys >= COUNT_MIN {
-            let (key, end) = (span.key.to_vec(), span.end.to_vec());
-            self.0.push_back(CachedCount { key, end, revision, keys });
+    pub(crate) fn remember(&mut self, span: KeyRange<'_>, revision: i64, key_count: i64) {
+        if key_count >= KEY_COUNT_TO_CACHE_MIN {
+            let (range_start, range_end) = (span.key.to_vec(), span.end.to_vec());
+            self.0.push_back(CachedCount { range_start, range_end, revision, key_count });
         }
-        if self.0.len() > LISTS_MAX {
+        if self.0.len() > CACHED_COUNTS_MAX {
             self.0.pop_front();
         }
     }

@@ -39,9 +39,9 @@ macro_rules! numbers {
     )*};
 }
 
-numbers!(i64: quoted, u64: quoted, i32: Value::from);
+numbers!(i64: number_as_string, u64: number_as_string, i32: Value::from);
 
-fn quoted(number: impl ToString) -> Value {
+fn number_as_string(number: impl ToString) -> Value {
     number.to_string().into()
 }
 

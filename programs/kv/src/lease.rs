@@ -11,16 +11,19 @@ use crate::messages::{
     LeaseTimeToLiveResponse, ResponseHeader,
 };
 use crate::refusal::{self, require};
-use crate::rows::{self, ATTACHED, EXPIRIES, KEYS, LEASES, RevisionWriter, decode_i64, row_key};
+use crate::rows::{
+    self, KEY_VALUE_PREFIX, LEASE_ATTACHMENT_PREFIX, LEASE_EXPIRY_PREFIX, LEASE_PREFIX,
+    RevisionWriter, decode_i64, row_key,
+};
 
 /// etcd's shortest time to live, in seconds. A shorter lease is extended to this.
-const TTL_MIN: i64 = 2;
-const TTL_MAX: i64 = 9_000_000_000;
+const TTL_SECONDS_MIN: i64 = 2;
+const TTL_SECONDS_MAX: i64 = 9_000_000_000;
 
 /// A lease that has not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lease {
-    ttl: i64,
+    ttl_seconds: i64,
     /// The nominal expiry time. After the switch each renewal changes it, so it identifies one.
     pub expires_ms: u64,
 }
@@ -28,22 +31,22 @@ pub(crate) struct Lease {
 impl Lease {
     fn decode(bytes: &[u8]) -> Result<Lease, Fault> {
         Ok(Lease {
-            ttl: decode_i64(bytes)?,
+            ttl_seconds: decode_i64(bytes)?,
             expires_ms: decode_u64(bytes.get(8..).unwrap_or_default())?,
         })
     }
 
     pub(crate) fn ttl_ms(self) -> u64 {
-        self.ttl.unsigned_abs() * 1000
+        self.ttl_seconds.unsigned_abs() * 1000
     }
 }
 
 pub(crate) fn find(state: &State<'_>, id: i64) -> Result<Option<Lease>, Fault> {
-    state.get(&row_key(LEASES, &[&id.to_be_bytes()]))?.map(Lease::decode).transpose()
+    state.get(&row_key(LEASE_PREFIX, &[&id.to_be_bytes()]))?.map(Lease::decode).transpose()
 }
 
 /// Reads up to `count` leases, starting at the id `from`, in the order of the ids' bytes.
-pub(crate) fn page(
+pub(crate) fn read_page(
     state: &State<'_>,
     from: [u8; 8],
     count: usize,
@@ -51,7 +54,7 @@ pub(crate) fn page(
     let lease = |(key, value): (&[u8], &[u8])| {
         Ok((decode_i64(&key[1..])?.to_be_bytes(), Lease::decode(value)?))
     };
-    let rows = state.range(&row_key(LEASES, &[&from]), &[LEASES + 1])?;
+    let rows = state.range(&row_key(LEASE_PREFIX, &[&from]), &[LEASE_PREFIX + 1])?;
     rows.take(count).map(|it| lease(it?)).collect()
 }
 
@@ -62,9 +65,14 @@ pub(crate) fn grant(
 ) -> Result<LeaseResponse, Fault> {
     rows::require_free_space(state)?;
     require(request.id != 0, refusal::LEASE_NOT_FOUND)?;
-    require(request.ttl <= TTL_MAX, refusal::TTL_TOO_LARGE)?;
+    require(request.ttl <= TTL_SECONDS_MAX, refusal::TTL_TOO_LARGE)?;
     require(find(state, request.id)?.is_none(), refusal::LEASE_EXISTS)?;
-    renew(state, request.id, Lease { ttl: request.ttl.max(TTL_MIN), expires_ms: 0 }, now_ms)
+    renew(
+        state,
+        request.id,
+        Lease { ttl_seconds: request.ttl.max(TTL_SECONDS_MIN), expires_ms: 0 },
+        now_ms,
+    )
 }
 
 pub(crate) fn keep_alive(
@@ -84,10 +92,12 @@ pub(crate) fn keep_alive(
 pub(crate) fn revoke(state: &mut State<'_>, id: i64) -> Result<(), Fault> {
     let lease = find(state, id)?.ok_or_else(|| refusal::fault(refusal::LEASE_NOT_FOUND))?;
     let mut writer = RevisionWriter::new(state)?;
-    state.prepaid(|state| {
+    state.run_prepaid(|state| {
         loop {
-            let Some(key) =
-                attached_keys(state, id)?.next().transpose()?.map(|it| row_key(KEYS, &[it]))
+            let Some(key) = attached_keys(state, id)?
+                .next()
+                .transpose()?
+                .map(|it| row_key(KEY_VALUE_PREFIX, &[it]))
             else {
                 return Ok(());
             };
@@ -98,13 +108,13 @@ pub(crate) fn revoke(state: &mut State<'_>, id: i64) -> Result<(), Fault> {
         }
     })?;
     state.delete(&expiry_row_key(id, lease))?;
-    state.delete(&row_key(LEASES, &[&id.to_be_bytes()]))
+    state.delete(&row_key(LEASE_PREFIX, &[&id.to_be_bytes()]))
 }
 
 /// Revokes an expired lease, unless it was renewed or revoked since this call was written.
 pub(crate) fn expire(state: &mut State<'_>, expiry: &Expiry, now_ms: u64) -> Result<(), Fault> {
     // We trust one member's timer, since any member may revoke a lease anyway.
-    let is_time = !state.is_before_switch() || expiry.at_ms <= now_ms;
+    let is_time = !state.is_before_rules_switch() || expiry.at_ms <= now_ms;
     match find(state, expiry.id)? {
         Some(lease) if lease.expires_ms == expiry.at_ms && is_time => revoke(state, expiry.id),
         Some(_) | None => Ok(()),
@@ -119,7 +129,11 @@ pub fn next_expiries(state: &State<'_>, count: usize) -> Result<Vec<Expiry>, Fau
             id: decode_i64(key.get(9..).unwrap_or_default())?,
         })
     };
-    state.range(&[EXPIRIES], &[EXPIRIES + 1])?.take(count).map(|it| expiry(it?.0)).collect()
+    state
+        .range(&[LEASE_EXPIRY_PREFIX], &[LEASE_EXPIRY_PREFIX + 1])?
+        .take(count)
+        .map(|it| expiry(it?.0))
+        .collect()
 }
 
 /// Answers a request for a lease's remaining time, which it gets from `left_ms`.
@@ -130,7 +144,9 @@ pub(crate) fn time_to_live(
     left_ms: impl Fn(i64, Lease) -> u64,
 ) -> Result<LeaseTimeToLiveResponse, Fault> {
     let (id, lease) = (request.id, find(state, request.id)?);
-    let left = |it: Lease| i64::try_from(left_ms(id, it) / 1000).unwrap_or(it.ttl).min(it.ttl);
+    let left = |it: Lease| {
+        i64::try_from(left_ms(id, it) / 1000).unwrap_or(it.ttl_seconds).min(it.ttl_seconds)
+    };
     let within_budget = |key: Result<&[u8], Fault>| {
         key.and_then(|it| budget.spend(it.len() + 2).map(|()| it.to_vec()))
     };
@@ -139,17 +155,17 @@ pub(crate) fn time_to_live(
         header: ResponseHeader::at(rows::revision(state)?),
         id,
         ttl: lease.map_or(-1, left),
-        granted_ttl: lease.map_or(0, |it| it.ttl),
+        granted_ttl: lease.map_or(0, |it| it.ttl_seconds),
         keys: keys.collect::<Result<_, _>>()?,
     })
 }
 
-pub(crate) fn leases(
+pub(crate) fn list_leases(
     state: &State<'_>,
     budget: &mut AnswerBudget,
 ) -> Result<LeaseLeasesResponse, Fault> {
     let mut leases = Vec::new();
-    for row in state.range(&[EXPIRIES], &[EXPIRIES + 1])? {
+    for row in state.range(&[LEASE_EXPIRY_PREFIX], &[LEASE_EXPIRY_PREFIX + 1])? {
         budget.spend(size_of::<LeaseRequest>())?;
         leases.push(LeaseRequest {
             id: decode_i64(row?.0.get(9..).unwrap_or_default())?,
@@ -161,26 +177,30 @@ pub(crate) fn leases(
 
 fn renew(state: &mut State<'_>, id: i64, old: Lease, now_ms: u64) -> Result<LeaseResponse, Fault> {
     // A clock that is behind must not shorten the lease.
-    let least_ms = old.expires_ms.wrapping_add(u64::from(!state.is_before_switch()));
+    let least_ms = old.expires_ms.wrapping_add(u64::from(!state.is_before_rules_switch()));
     let new = Lease { expires_ms: now_ms.saturating_add(old.ttl_ms()).max(least_ms), ..old };
     state.delete(&expiry_row_key(id, old))?;
     state.put(&expiry_row_key(id, new), &[])?;
-    let value = [new.ttl.to_be_bytes(), new.expires_ms.to_be_bytes()].concat();
-    state.put(&row_key(LEASES, &[&id.to_be_bytes()]), &value)?;
-    Ok(LeaseResponse { header: ResponseHeader::at(rows::revision(state)?), id, ttl: new.ttl })
+    let value = [new.ttl_seconds.to_be_bytes(), new.expires_ms.to_be_bytes()].concat();
+    state.put(&row_key(LEASE_PREFIX, &[&id.to_be_bytes()]), &value)?;
+    Ok(LeaseResponse {
+        header: ResponseHeader::at(rows::revision(state)?),
+        id,
+        ttl: new.ttl_seconds,
+    })
 }
 
 fn attached_keys<'s>(
     state: &'s State<'_>,
     id: i64,
 ) -> Result<impl Iterator<Item = Result<&'s [u8], Fault>> + use<'s>, Fault> {
-    let start = row_key(ATTACHED, &[&id.to_be_bytes()]);
-    let rows = state.range(&start, &[ATTACHED + 1])?;
+    let start = row_key(LEASE_ATTACHMENT_PREFIX, &[&id.to_be_bytes()]);
+    let rows = state.range(&start, &[LEASE_ATTACHMENT_PREFIX + 1])?;
     Ok(rows.map_while(move |it| it.map(|(key, _)| key.strip_prefix(&start[..])).transpose()))
 }
 
 fn expiry_row_key(id: i64, lease: Lease) -> Vec<u8> {
-    row_key(EXPIRIES, &[&lease.expires_ms.to_be_bytes(), &id.to_be_bytes()])
+    row_key(LEASE_EXPIRY_PREFIX, &[&lease.expires_ms.to_be_bytes(), &id.to_be_bytes()])
 }
 
 fn decode_u64(bytes: &[u8]) -> Result<u64, Fault> {

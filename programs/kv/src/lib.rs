@@ -28,4 +28,4 @@ pub use lease::next_expiries;
 pub use query::{Reader, query};
 pub use refusal::{Code, Refusal};
 pub use store::{Store, appended_key};
-pub use timers::{LeaseAction, Timers};
+pub use timers::{LeaseAction, LeaseTimers};

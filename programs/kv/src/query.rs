@@ -6,22 +6,22 @@ use hypernode_runner::{Fault, State};
 
 use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget};
 use crate::check::is_read_only;
-use crate::counts::CountCache;
+use crate::counts::KeyCountCache;
 use crate::lease::Lease;
 use crate::messages::{Found, Query, WatchCreateRequest, WatchResponse};
 use crate::refusal::{self, require};
-use crate::timers::Timers;
+use crate::timers::LeaseTimers;
 use crate::{lease, rows, txn, watch};
 
 /// A query serves no further watch once it has collected this many bytes of events.
-const EVENT_BYTES_MAX: usize = 1024 * 1024;
-const HISTORY_BYTES_MAX: usize = 8 * 1024 * 1024;
+const EVENT_BYTES_PER_QUERY_MAX: usize = 1024 * 1024;
+const HISTORY_BYTES_PER_QUERY_MAX: usize = 8 * 1024 * 1024;
 
 /// Answers queries with the server's cached counts and lease timers. Threads can share it.
 #[derive(Default)]
 pub struct Reader {
-    counts: Mutex<CountCache>,
-    timers: Mutex<Timers>,
+    counts: Mutex<KeyCountCache>,
+    lease_timers: Mutex<LeaseTimers>,
 }
 
 /// Answers a query. Returns `None` if it has watches and all of them are up to date.
@@ -32,8 +32,8 @@ pub fn query(state: &mut State<'_>, query: &Query, now_ms: u64) -> Result<Option
 }
 
 impl Reader {
-    pub fn new(timers: Timers) -> Reader {
-        Reader { counts: Mutex::default(), timers: Mutex::new(timers) }
+    pub fn new(timers: LeaseTimers) -> Reader {
+        Reader { counts: Mutex::default(), lease_timers: Mutex::new(timers) }
     }
 
     /// Like [`query`], with `now` on the timers' clock. Refuses answers above `bytes_max` of
@@ -51,8 +51,8 @@ impl Reader {
     }
 
     /// Runs `work` while holding the lock on the lease timers.
-    pub fn with_timers<T>(&self, work: impl FnOnce(&mut Timers) -> T) -> T {
-        work(&mut self.timers.lock().unwrap_or_else(PoisonError::into_inner))
+    pub fn with_timers<T>(&self, work: impl FnOnce(&mut LeaseTimers) -> T) -> T {
+        work(&mut self.lease_timers.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -60,7 +60,7 @@ fn answer(
     state: &mut State<'_>,
     query: &Query,
     bytes_max: usize,
-    counts: Option<&mut CountCache>,
+    counts: Option<&mut KeyCountCache>,
     left_ms: impl Fn(i64, Lease) -> u64,
 ) -> Result<Option<Found>, Fault> {
     let mut found =
@@ -73,7 +73,7 @@ fn answer(
     if let Some(request) = &query.time_to_live {
         found.time_to_live = Some(lease::time_to_live(state, request, &mut budget, left_ms)?);
     }
-    found.leases = query.leases.then(|| lease::leases(state, &mut budget)).transpose()?;
+    found.leases = query.leases.then(|| lease::list_leases(state, &mut budget)).transpose()?;
     poll_watches(state, &query.watches, bytes_max.min(ANSWER_BYTES_MAX), &mut found)?;
     Ok((query.watches.is_empty() || !found.news.is_empty()).then_some(found))
 }
@@ -90,13 +90,15 @@ fn poll_watches(
     behind.sort_by_key(|watch| watch.start_revision);
     let (mut bytes, mut read_bytes) = (0, 0);
     for watch in behind {
-        let compacted = rows::compacted(state)?;
+        let compacted = rows::compacted_revision(state)?;
         let mut news = WatchResponse { watch_id: watch.watch_id, ..WatchResponse::default() };
         let mut next = 0;
         if watch.start_revision < compacted {
             (news.canceled, news.compact_revision) = (true, compacted);
-        } else if bytes < bytes_max.min(EVENT_BYTES_MAX) && read_bytes < HISTORY_BYTES_MAX {
-            let changes = watch::changes(state, watch, bytes_max)?;
+        } else if bytes < bytes_max.min(EVENT_BYTES_PER_QUERY_MAX)
+            && read_bytes < HISTORY_BYTES_PER_QUERY_MAX
+        {
+            let changes = watch::read_changes(state, watch, bytes_max)?;
             if changes.is_too_large {
                 require(bytes_max == ANSWER_BYTES_MAX, refusal::ANSWER_TOO_LARGE)?;
                 // A revision is sent whole or not at all. We report a compaction, because clients
@@ -105,7 +107,7 @@ fn poll_watches(
                 news.cancel_reason =
                     format!("revision {} has too many changes for a watch", changes.next);
             }
-            (bytes, read_bytes) = (bytes + changes.bytes, read_bytes + changes.read_bytes);
+            (bytes, read_bytes) = (bytes + changes.bytes, read_bytes + changes.history_bytes_read);
             (news.events, next) = (changes.events, changes.next);
         } else {
             break;

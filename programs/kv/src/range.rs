@@ -8,21 +8,21 @@ use hypernode_runner::{Fault, State};
 use prost::Message;
 
 use crate::answer::AnswerBudget;
-use crate::counts::CountCache;
+use crate::counts::KeyCountCache;
 use crate::messages::{
     KeyValue, RangeRequest, RangeResponse, ResponseHeader, SortOrder, SortTarget,
 };
-use crate::rows::{KeyRange, VERSION_FUEL};
+use crate::rows::{DECODE_VERSION_FUEL, KeyRange};
 use crate::versions;
 
 /// Collects the keys for an answer. It holds one more than the limit, to show that there are more.
-struct Selection<'a> {
+struct KeyCollector<'a> {
     request: &'a RangeRequest,
-    max: usize,
-    keys: Keys<'a>,
+    keys_max: usize,
+    keys: CollectedKeys<'a>,
 }
 
-enum Keys<'a> {
+enum CollectedKeys<'a> {
     /// The first keys in key order.
     First(Vec<KeyValue>),
     /// The keys that come first in the requested sort order, with the last of them on top.
@@ -39,18 +39,22 @@ pub(crate) fn range(
     request: &RangeRequest,
     revision: i64,
     budget: &mut AnswerBudget,
-    mut counts: Option<&mut CountCache>,
+    mut counts: Option<&mut KeyCountCache>,
 ) -> Result<RangeResponse, Fault> {
     let limit =
         usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let span = KeyRange { key: &request.key, end: &request.range_end };
     let read_at = if request.revision > 0 { request.revision } else { revision };
-    let known = counts.as_mut().map(|it| it.advance(state, span, read_at)).transpose()?.flatten();
-    let (mut selection, mut count) = (Selection::new(request, limit, state), 0);
+    let known = counts
+        .as_mut()
+        .map(|it| it.count_from_earlier_page(state, span, read_at))
+        .transpose()?
+        .flatten();
+    let (mut selection, mut count) = (KeyCollector::new(request, limit, state), 0);
     versions::visit(state, span, request.revision, |version| {
         count += 1;
         if selection.wants_more() {
-            state.spend_fuel(VERSION_FUEL)?;
+            state.spend_fuel(DECODE_VERSION_FUEL)?;
             selection.offer(version.decode()?, budget)?;
         } else if known.is_some() {
             return Ok(ControlFlow::Break(()));
@@ -67,8 +71,8 @@ pub(crate) fn range(
     Ok(RangeResponse { header: ResponseHeader::at(revision), kvs, more, count })
 }
 
-impl<'a> Selection<'a> {
-    fn new(request: &'a RangeRequest, limit: usize, state: &State<'_>) -> Selection<'a> {
+impl<'a> KeyCollector<'a> {
+    fn new(request: &'a RangeRequest, limit: usize, state: &State<'_>) -> KeyCollector<'a> {
         let bounds = [
             request.min_mod_revision,
             request.max_mod_revision,
@@ -79,19 +83,24 @@ impl<'a> Selection<'a> {
         let sorts_all = request.sort_order != SortOrder::None as i32 || bounds != [0; 4];
         let is_by_key = request.sort_order != SortOrder::Descend as i32
             && sort_target(request) == SortTarget::Key;
-        let (max, first) = (limit.saturating_add(1), Keys::First(Vec::new()));
+        let (max, first) = (limit.saturating_add(1), CollectedKeys::First(Vec::new()));
         match sorts_all {
             // Before the switch, the call must be refused unless all its keys fit into an answer.
-            true if state.is_before_switch() => Selection { request, max: usize::MAX, keys: first },
-            true if !is_by_key && limit < usize::MAX => {
-                Selection { request, max, keys: Keys::Sorted(BinaryHeap::new()) }
+            true if state.is_before_rules_switch() => {
+                KeyCollector { request, keys_max: usize::MAX, keys: first }
             }
-            true | false => Selection { request, max, keys: first },
+            true if !is_by_key && limit < usize::MAX => KeyCollector {
+                request,
+                keys_max: max,
+                keys: CollectedKeys::Sorted(BinaryHeap::new()),
+            },
+            true | false => KeyCollector { request, keys_max: max, keys: first },
         }
     }
 
     fn wants_more(&self) -> bool {
-        let is_full = matches!(&self.keys, Keys::First(keys) if keys.len() >= self.max);
+        let is_full =
+            matches!(&self.keys, CollectedKeys::First(keys) if keys.len() >= self.keys_max);
         !self.request.count_only && !is_full
     }
 
@@ -104,11 +113,11 @@ impl<'a> Selection<'a> {
         }
         budget.spend(kv.encoded_len())?;
         match &mut self.keys {
-            Keys::First(keys) => keys.push(kv),
-            Keys::Sorted(keys) => {
+            CollectedKeys::First(keys) => keys.push(kv),
+            CollectedKeys::Sorted(keys) => {
                 keys.push(SortKey(self.request, kv));
-                if keys.len() > self.max {
-                    keys.pop().iter().for_each(|last| budget.free(last.1.encoded_len()));
+                if keys.len() > self.keys_max {
+                    keys.pop().iter().for_each(|last| budget.refund(last.1.encoded_len()));
                 }
             }
         }
@@ -117,8 +126,8 @@ impl<'a> Selection<'a> {
 
     fn into_sorted(self) -> Vec<KeyValue> {
         let mut keys = match self.keys {
-            Keys::First(keys) => keys,
-            Keys::Sorted(keys) => keys.into_iter().map(|it| it.1).collect(),
+            CollectedKeys::First(keys) => keys,
+            CollectedKeys::Sorted(keys) => keys.into_iter().map(|it| it.1).collect(),
         };
         keys.sort_unstable_by(|one, other| compare_keys(self.request, one, other));
         keys

@@ -61,7 +61,7 @@ impl Refusal {
     }
 
     /// A refusal whose message begins with `etcdserver: `, as clients of etcd expect.
-    pub fn etcd(code: Code, message: &'static str) -> Refusal {
+    pub fn with_etcd_prefix(code: Code, message: &'static str) -> Refusal {
         Refusal::of_etcd((code as u8, message))
     }
 
@@ -97,7 +97,7 @@ pub(crate) fn fault(refusal: EtcdError) -> Fault {
 
 impl From<EtcdError> for Refusal {
     fn from((code, message): EtcdError) -> Refusal {
-        Refusal::etcd(code, message)
+        Refusal::with_etcd_prefix(code, message)
     }
 }
 

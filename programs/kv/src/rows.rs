@@ -11,27 +11,27 @@ use crate::messages::{Event, EventType, KeyValue};
 use crate::refusal::{self, require};
 
 /// The prefix of the empty rows `lease id ‖ key`, which list the keys attached to each lease.
-pub(crate) const ATTACHED: u8 = b'a';
+pub(crate) const LEASE_ATTACHMENT_PREFIX: u8 = b'a';
 /// The key of the row that holds the revision of the last compaction.
-pub(crate) const COMPACTED: u8 = b'c';
+pub(crate) const COMPACTED_REVISION_KEY: u8 = b'c';
 /// The prefix of the empty rows `expiry time ‖ lease id`, which order the leases by expiry.
-pub(crate) const EXPIRIES: u8 = b'e';
+pub(crate) const LEASE_EXPIRY_PREFIX: u8 = b'e';
 /// The prefix of the rows that map `revision ‖ index of the change` to an `Event`.
-pub(crate) const HISTORY: u8 = b'h';
+pub(crate) const HISTORY_PREFIX: u8 = b'h';
 /// The prefix of the rows that map a key to its current `KeyValue`.
-pub(crate) const KEYS: u8 = b'k';
+pub(crate) const KEY_VALUE_PREFIX: u8 = b'k';
 /// The prefix of the rows that map a lease id to its time to live and its expiry time.
-pub(crate) const LEASES: u8 = b'l';
+pub(crate) const LEASE_PREFIX: u8 = b'l';
 /// The key of the row that holds the current revision.
-pub(crate) const REVISION: u8 = b'r';
+pub(crate) const REVISION_KEY: u8 = b'r';
 
 /// The size of the store, history included, at which puts are refused. Deletes still work.
-pub(crate) const PUT_BYTES_MAX: u64 = 256 * 1024 * 1024;
+pub(crate) const STORE_QUOTA_BYTES: u64 = 256 * 1024 * 1024;
 /// Extra space in a full store, for members that have stored little.
-const RESERVE_BYTES: u64 = 32 * 1024 * 1024;
+const LIGHT_USER_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The fuel for decoding one version of a key, which takes longer than finding its row.
-pub(crate) const VERSION_FUEL: u64 = 3;
+pub(crate) const DECODE_VERSION_FUEL: u64 = 3;
 pub(crate) const CHANGE_FUEL: u64 = 6;
 
 /// A key, or a range of keys, as etcd names it.
@@ -56,7 +56,9 @@ impl KeyRange<'_> {
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<KeyValue, Fault>> + use<'s>, Fault> {
-        Ok(self.rows(state)?.map(|it| state.spend_fuel(VERSION_FUEL).and_then(|()| decode(it?.1))))
+        Ok(self
+            .rows(state)?
+            .map(|it| state.spend_fuel(DECODE_VERSION_FUEL).and_then(|()| decode(it?.1))))
     }
 
     /// Iterates over the keys in this range, each with its current version still encoded.
@@ -65,12 +67,12 @@ impl KeyRange<'_> {
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
         let below = match self.end {
-            [] => row_key(KEYS, &[self.key, &[0]]),
-            [0] => vec![KEYS + 1],
-            end => row_key(KEYS, &[end]),
+            [] => row_key(KEY_VALUE_PREFIX, &[self.key, &[0]]),
+            [0] => vec![KEY_VALUE_PREFIX + 1],
+            end => row_key(KEY_VALUE_PREFIX, &[end]),
         };
         Ok(state
-            .range(&row_key(KEYS, &[self.key]), &below)?
+            .range(&row_key(KEY_VALUE_PREFIX, &[self.key]), &below)?
             .map(|it| it.map(|(key, kv)| (&key[1..], kv))))
     }
 }
@@ -91,17 +93,17 @@ pub(crate) fn decode_i64(bytes: &[u8]) -> Result<i64, Fault> {
 
 /// Refuses a call that would add to a full store.
 pub(crate) fn require_free_space(state: &State<'_>) -> Result<(), Fault> {
-    require(state.has_room(PUT_BYTES_MAX, RESERVE_BYTES), refusal::NO_SPACE)
+    require(state.has_room(STORE_QUOTA_BYTES, LIGHT_USER_RESERVE_BYTES), refusal::NO_SPACE)
 }
 
 /// The present revision. An empty store has 1.
 pub(crate) fn revision(state: &State<'_>) -> Result<i64, Fault> {
-    state.get(&[REVISION])?.map_or(Ok(1), decode_i64)
+    state.get(&[REVISION_KEY])?.map_or(Ok(1), decode_i64)
 }
 
 /// The oldest revision that can be read; -1 before the first compaction.
-pub(crate) fn compacted(state: &State<'_>) -> Result<i64, Fault> {
-    state.get(&[COMPACTED])?.map_or(Ok(-1), decode_i64)
+pub(crate) fn compacted_revision(state: &State<'_>) -> Result<i64, Fault> {
+    state.get(&[COMPACTED_REVISION_KEY])?.map_or(Ok(-1), decode_i64)
 }
 
 /// The encoded changes from a revision on, each with its revision.
@@ -109,7 +111,8 @@ pub(crate) fn history<'s>(
     state: &'s State<'_>,
     from: i64,
 ) -> Result<impl Iterator<Item = Result<(i64, &'s [u8]), Fault>> + use<'s>, Fault> {
-    let rows = state.range(&row_key(HISTORY, &[&from.max(0).to_be_bytes()]), &[HISTORY + 1])?;
+    let rows = state
+        .range(&row_key(HISTORY_PREFIX, &[&from.max(0).to_be_bytes()]), &[HISTORY_PREFIX + 1])?;
     Ok(rows.map(|it| it.and_then(|(key, value)| Ok((decode_i64(&key[1..])?, value)))))
 }
 
@@ -117,17 +120,17 @@ pub(crate) fn history<'s>(
 pub(crate) struct RevisionWriter {
     /// The store's revision before these changes.
     pub base_revision: i64,
-    changes: u32,
+    change_count: u32,
 }
 
 impl RevisionWriter {
     pub(crate) fn new(state: &State<'_>) -> Result<RevisionWriter, Fault> {
-        Ok(RevisionWriter { base_revision: revision(state)?, changes: 0 })
+        Ok(RevisionWriter { base_revision: revision(state)?, change_count: 0 })
     }
 
     /// The store's revision now: one above the base as soon as anything has changed.
     pub(crate) fn revision(&self) -> i64 {
-        self.base_revision + i64::from(self.changes > 0)
+        self.base_revision + i64::from(self.change_count > 0)
     }
 
     /// Stores a new version of a key. Its revisions and version number are filled in here.
@@ -142,9 +145,12 @@ impl RevisionWriter {
             old.as_ref().map_or((mod_revision, 1), |it| (it.create_revision, it.version + 1));
         let new = KeyValue { create_revision, mod_revision, version, ..new };
         old.iter().try_for_each(|old| detach_lease(state, old))?;
-        state.put(&row_key(KEYS, &[&new.key]), &new.encode_to_vec())?;
+        state.put(&row_key(KEY_VALUE_PREFIX, &[&new.key]), &new.encode_to_vec())?;
         if new.lease != 0 {
-            state.put(&row_key(ATTACHED, &[&new.lease.to_be_bytes(), &new.key]), &[])?;
+            state.put(
+                &row_key(LEASE_ATTACHMENT_PREFIX, &[&new.lease.to_be_bytes(), &new.key]),
+                &[],
+            )?;
         }
         let event = Event { kind: EventType::Put as i32, kv: Some(new), prev_kv: old };
         self.append_history(state, &event)
@@ -152,7 +158,7 @@ impl RevisionWriter {
 
     pub(crate) fn delete(&mut self, state: &mut State<'_>, old: KeyValue) -> Result<(), Fault> {
         detach_lease(state, &old)?;
-        state.delete(&row_key(KEYS, &[&old.key]))?;
+        state.delete(&row_key(KEY_VALUE_PREFIX, &[&old.key]))?;
         let tombstone = KeyValue {
             key: old.key.clone(),
             mod_revision: self.base_revision + 1,
@@ -164,16 +170,16 @@ impl RevisionWriter {
 
     fn append_history(&mut self, state: &mut State<'_>, event: &Event) -> Result<(), Fault> {
         let revision = (self.base_revision + 1).to_be_bytes();
-        let key = row_key(HISTORY, &[&revision, &self.changes.to_be_bytes()]);
+        let key = row_key(HISTORY_PREFIX, &[&revision, &self.change_count.to_be_bytes()]);
         state.put(&key, &event.encode_to_vec())?;
-        self.changes += 1;
-        if self.changes == 1 { state.put(&[REVISION], &revision) } else { Ok(()) }
+        self.change_count += 1;
+        if self.change_count == 1 { state.put(&[REVISION_KEY], &revision) } else { Ok(()) }
     }
 }
 
 fn detach_lease(state: &mut State<'_>, old: &KeyValue) -> Result<(), Fault> {
     match old.lease {
         0 => Ok(()),
-        lease => state.delete(&row_key(ATTACHED, &[&lease.to_be_bytes(), &old.key])),
+        lease => state.delete(&row_key(LEASE_ATTACHMENT_PREFIX, &[&lease.to_be_bytes(), &old.key])),
     }
 }

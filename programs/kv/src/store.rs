@@ -6,7 +6,7 @@ use prost::Message;
 use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget};
 use crate::messages::{Command, HeaderResponse, PutRequest, ResponseHeader};
 use crate::refusal::{self, require};
-use crate::rows::{self, COMPACTED, HISTORY, PUT_BYTES_MAX, row_key};
+use crate::rows::{self, COMPACTED_REVISION_KEY, HISTORY_PREFIX, STORE_QUOTA_BYTES, row_key};
 use crate::{lease, txn};
 
 /// The key-value store.
@@ -16,7 +16,7 @@ pub struct Store;
 impl Program for Store {
     const NAME: &'static str = "kv1";
     // A full store must have room to delete all its keys, which adds to the history.
-    const BYTES_MAX: u64 = 2 * PUT_BYTES_MAX;
+    const BYTES_MAX: u64 = 2 * STORE_QUOTA_BYTES;
     const HAS_PRICES: bool = true;
     // The first byte is `Code::ResourceExhausted`.
     const TOO_COSTLY: &'static [u8] =
@@ -26,7 +26,7 @@ impl Program for Store {
         let command =
             Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::UNKNOWN_COMMAND))?;
         // The sender can choose `time_ms`, so after the switch only the block's time is used.
-        let now_ms = if state.is_before_switch() { call.time_ms } else { call.block_time_ms };
+        let now_ms = if state.is_before_rules_switch() { call.time_ms } else { call.block_time_ms };
         run(state, &command, now_ms)
     }
 }
@@ -56,7 +56,7 @@ fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>,
         Command { revoke: Some(request), .. } => lease::revoke(state, request.id)?,
         Command { expire: Some(expiry), .. } => lease::expire(state, expiry, now_ms)?,
         Command { compact: Some(request), .. } => {
-            state.prepaid(|state| compact(state, request.revision))?
+            state.run_prepaid(|state| compact(state, request.revision))?
         }
         Command { .. } => return Err(refusal::fault(refusal::UNKNOWN_COMMAND)),
     }
@@ -70,15 +70,16 @@ pub fn appended_key(prefix: &[u8], revision: i64) -> Vec<u8> {
 
 /// Deletes the history before `revision`. Its own changes stay, since a watch may begin there.
 fn compact(state: &mut State<'_>, revision: i64) -> Result<(), Fault> {
-    require(revision > rows::compacted(state)?, refusal::COMPACTED)?;
+    require(revision > rows::compacted_revision(state)?, refusal::COMPACTED)?;
     require(revision <= rows::revision(state)?, refusal::FUTURE_REVISION)?;
-    let end = row_key(HISTORY, &[&revision.to_be_bytes()]);
+    let end = row_key(HISTORY_PREFIX, &[&revision.to_be_bytes()]);
     loop {
-        let Some(key) = state.range(&[HISTORY], &end)?.next().transpose()?.map(|it| it.0.to_vec())
+        let Some(key) =
+            state.range(&[HISTORY_PREFIX], &end)?.next().transpose()?.map(|it| it.0.to_vec())
         else {
             break;
         };
         state.delete(&key)?;
     }
-    state.put(&[COMPACTED], &revision.to_be_bytes())
+    state.put(&[COMPACTED_REVISION_KEY], &revision.to_be_bytes())
 }

@@ -24,10 +24,10 @@ use crate::messages::{Command, Expiry};
 /// The most timers. Beyond that, the leases that expire last get theirs when others have ended.
 const TIMERS_MAX: usize = 100_000;
 /// How many leases one scan reads.
-const PAGE_LEASES: usize = 2_048;
-const EXPIRIES_MAX: usize = 256;
+const LEASES_PER_SCAN: usize = 2_048;
+const EXPIRIES_PER_BATCH_MAX: usize = 256;
 /// A longer gap between two scans of the leases means that this process was stalled.
-const STALL_MS: u64 = 3_000;
+const STALL_THRESHOLD_MS: u64 = 3_000;
 /// The barrier is written a quarter of the lease's TTL before expiry, but at most this early.
 const BARRIER_LEAD_MS_MAX: u64 = 2_000;
 /// Each server delays expiry by a random time up to this, so that usually only one writes it.
@@ -36,21 +36,21 @@ const JITTER_MS_MAX: u64 = 500;
 const SLOW_BARRIER_MS: u64 = 2_000;
 const GRACE_MS_MAX: u64 = 30_000;
 /// The shortest pause between two checks that the voters have a quorum.
-const QUORUM_CHECK_MS_MIN: u64 = 1_000;
+const QUORUM_CHECK_PAUSE_MS_MIN: u64 = 1_000;
 
 /// The lease timers of one server. Times are milliseconds of its monotonic clock.
 #[derive(Default)]
-pub struct Timers {
+pub struct LeaseTimers {
     /// The timers by big-endian lease id, which is the order of the lease rows.
     timers: BTreeMap<[u8; 8], Timer>,
     /// The timers that still need a barrier, by due time. Afterwards they move to `to_expire`.
-    /// Invariant: each timer is in exactly one of the two sets, under its `due_at`.
-    to_confirm: BTreeSet<(u64, [u8; 8])>,
+    /// Invariant: each timer is in exactly one of the two sets, under its `next_action_at`.
+    awaiting_barrier: BTreeSet<(u64, [u8; 8])>,
     to_expire: BTreeSet<(u64, [u8; 8])>,
-    phase: Phase,
+    phase: ExpiryPhase,
     jitter_ms: u64,
     /// The lease id at which the next scan continues.
-    next_page: Option<[u8; 8]>,
+    scan_cursor: Option<[u8; 8]>,
     scanned_at: Option<u64>,
     quorum_checked_at: u64,
 }
@@ -58,12 +58,12 @@ pub struct Timers {
 #[derive(Clone, Copy)]
 struct Timer {
     lease: Lease,
-    ends_at: u64,
-    due_at: u64,
+    lease_ends_at: u64,
+    next_action_at: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Phase {
+enum ExpiryPhase {
     #[default]
     Running,
     NoQuorum,
@@ -83,32 +83,32 @@ pub enum LeaseAction {
     Expire(Vec<Vec<u8>>),
 }
 
-impl Timers {
+impl LeaseTimers {
     /// Creates an empty set of timers. `random` selects this server's jitter.
-    pub fn new(random: u64) -> Timers {
-        Timers { jitter_ms: random % JITTER_MS_MAX, ..Timers::default() }
+    pub fn new(random: u64) -> LeaseTimers {
+        LeaseTimers { jitter_ms: random % JITTER_MS_MAX, ..LeaseTimers::default() }
     }
 
     /// Updates the timers from the next page of leases. Call it a few times a second, each time
     /// followed by [`Timers::next_action`].
     pub fn scan(&mut self, state: &State<'_>, now: u64) -> Result<(), Fault> {
         let pause_ms = self.scanned_at.replace(now).map_or(0, |at| now - at);
-        if pause_ms > STALL_MS {
+        if pause_ms > STALL_THRESHOLD_MS {
             // If the timers restarted fully, an hourly stall would keep a one-day lease for ever.
-            self.extend_all(now, |timer| (timer.ends_at + pause_ms).max(now + GRACE_MS_MAX));
+            self.extend_all(now, |timer| (timer.lease_ends_at + pause_ms).max(now + GRACE_MS_MAX));
         }
-        let from = self.next_page.take().unwrap_or_default();
-        let mut page = lease::page(state, from, PAGE_LEASES + 1)?;
-        self.next_page = page.keys().nth(PAGE_LEASES).copied();
-        page.retain(|id, _| Some(*id) != self.next_page);
+        let from = self.scan_cursor.take().unwrap_or_default();
+        let mut page = lease::read_page(state, from, LEASES_PER_SCAN + 1)?;
+        self.scan_cursor = page.keys().nth(LEASES_PER_SCAN).copied();
+        page.retain(|id, _| Some(*id) != self.scan_cursor);
         let known = self.timers.range(from..).map(|(id, _)| *id);
-        let known = known.take_while(|id| self.next_page.is_none_or(|next| *id < next));
+        let known = known.take_while(|id| self.scan_cursor.is_none_or(|next| *id < next));
         for ended in known.filter(|id| !page.contains_key(id)).collect::<Vec<_>>() {
             self.stop(ended);
         }
         // However many leases there are, each scan sees those that expire soon.
-        if self.next_page.is_some() || from != [0; 8] {
-            for Expiry { id, .. } in lease::next_expiries(state, PAGE_LEASES)? {
+        if self.scan_cursor.is_some() || from != [0; 8] {
+            for Expiry { id, .. } in lease::next_expiries(state, LEASES_PER_SCAN)? {
                 page.extend(lease::find(state, id)?.map(|lease| (id.to_be_bytes(), lease)));
             }
         }
@@ -122,11 +122,12 @@ impl Timers {
 
     /// Returns the expiry calls or the barrier that the server must write now, if any.
     pub fn next_action(&mut self, now: u64) -> Option<LeaseAction> {
-        debug_assert_eq!(self.timers.len(), self.to_confirm.len() + self.to_expire.len());
-        if self.phase == Phase::NoQuorum {
+        debug_assert_eq!(self.timers.len(), self.awaiting_barrier.len() + self.to_expire.len());
+        if self.phase == ExpiryPhase::NoQuorum {
             return None;
         }
-        let due = self.to_expire.iter().take_while(|(at, _)| *at <= now).take(EXPIRIES_MAX);
+        let due =
+            self.to_expire.iter().take_while(|(at, _)| *at <= now).take(EXPIRIES_PER_BATCH_MAX);
         let due: Vec<_> = due.map(|(_, id)| (*id, self.timers[id].lease)).collect();
         if !due.is_empty() {
             // An expiry call can get lost, so the timer restarts and will write it again.
@@ -137,15 +138,15 @@ impl Timers {
             };
             return Some(LeaseAction::Expire(due.into_iter().map(end).collect()));
         }
-        (self.phase == Phase::Running && self.to_confirm.first()?.0 <= now).then(|| {
-            self.phase = Phase::AwaitingBarrier { since: now };
+        (self.phase == ExpiryPhase::Running && self.awaiting_barrier.first()?.0 <= now).then(|| {
+            self.phase = ExpiryPhase::AwaitingBarrier { since: now };
             LeaseAction::Barrier(now)
         })
     }
 
     /// Whether the timers still wait for the barrier that was requested at `since`.
     pub fn awaits_barrier(&self, since: u64) -> bool {
-        self.phase == Phase::AwaitingBarrier { since }
+        self.phase == ExpiryPhase::AwaitingBarrier { since }
     }
 
     /// Schedules the expiry of the leases that waited for the barrier requested at `since`.
@@ -153,14 +154,14 @@ impl Timers {
         if !self.awaits_barrier(since) {
             return;
         }
-        self.phase = Phase::Running;
+        self.phase = ExpiryPhase::Running;
         let grace =
             (now - since).saturating_sub(SLOW_BARRIER_MS).min(GRACE_MS_MAX) + self.jitter_ms;
-        let later = self.to_confirm.split_off(&(since + 1, [0; 8]));
-        for (_, id) in std::mem::replace(&mut self.to_confirm, later) {
+        let later = self.awaiting_barrier.split_off(&(since + 1, [0; 8]));
+        for (_, id) in std::mem::replace(&mut self.awaiting_barrier, later) {
             let timer = self.timers.get_mut(&id).expect("the sets name only timers that run");
-            timer.due_at = now + barrier_lead_ms(timer.lease) + grace;
-            self.to_expire.insert((timer.due_at, id));
+            timer.next_action_at = now + barrier_lead_ms(timer.lease) + grace;
+            self.to_expire.insert((timer.next_action_at, id));
         }
     }
 
@@ -168,9 +169,9 @@ impl Timers {
     /// restart.
     pub fn on_quorum_check(&mut self, has_answered: bool, now: u64) {
         if !has_answered {
-            self.phase = Phase::NoQuorum;
-        } else if self.phase == Phase::NoQuorum {
-            self.phase = Phase::Running;
+            self.phase = ExpiryPhase::NoQuorum;
+        } else if self.phase == ExpiryPhase::NoQuorum {
+            self.phase = ExpiryPhase::Running;
             self.extend_all(now, |_| u64::MAX);
         }
     }
@@ -178,12 +179,12 @@ impl Timers {
     /// Whether the server must check for a quorum now, which then counts as done. That happens four
     /// times during the life of the next lease to expire.
     pub fn poll_quorum_check(&mut self, now: u64) -> bool {
-        let pause = match self.to_confirm.first() {
-            _ if self.phase != Phase::Running || !self.to_expire.is_empty() => 0,
+        let pause = match self.awaiting_barrier.first() {
+            _ if self.phase != ExpiryPhase::Running || !self.to_expire.is_empty() => 0,
             Some((_, id)) => self.timers[id].lease.ttl_ms() / 4,
             None => return false,
         };
-        let is_due = now >= self.quorum_checked_at + pause.max(QUORUM_CHECK_MS_MIN);
+        let is_due = now >= self.quorum_checked_at + pause.max(QUORUM_CHECK_PAUSE_MS_MIN);
         if is_due {
             self.quorum_checked_at = now;
         }
@@ -197,10 +198,10 @@ impl Timers {
     /// How long a lease has left.
     pub(crate) fn left_ms(&self, id: i64, lease: Lease, now: u64) -> u64 {
         let timer = self.timers.get(&id.to_be_bytes());
-        let timer = timer.filter(|it| it.lease == lease && self.phase != Phase::NoQuorum);
+        let timer = timer.filter(|it| it.lease == lease && self.phase != ExpiryPhase::NoQuorum);
         // A lease of ten seconds that was just granted has nine whole ones left, as in etcd.
         timer
-            .map_or(u64::MAX, |it| it.ends_at.saturating_sub(now))
+            .map_or(u64::MAX, |it| it.lease_ends_at.saturating_sub(now))
             .min(lease.ttl_ms().saturating_sub(1))
     }
 
@@ -209,17 +210,18 @@ impl Timers {
         for (id, timer) in self.timers.clone() {
             self.start(id, timer.lease, ends_at(&timer).min(now + timer.lease.ttl_ms()));
         }
-        if self.phase != Phase::NoQuorum {
-            self.phase = Phase::Running;
+        if self.phase != ExpiryPhase::NoQuorum {
+            self.phase = ExpiryPhase::Running;
         }
     }
 
-    fn start(&mut self, id: [u8; 8], lease: Lease, ends_at: u64) {
+    fn start(&mut self, id: [u8; 8], lease: Lease, lease_ends_at: u64) {
         self.stop(id);
-        let due_at = ends_at - barrier_lead_ms(lease);
-        self.timers.insert(id, Timer { lease, ends_at, due_at });
-        self.to_confirm.insert((due_at, id));
-        if let Some(&(_, last)) = self.to_confirm.last().filter(|_| self.timers.len() > TIMERS_MAX)
+        let next_action_at = lease_ends_at - barrier_lead_ms(lease);
+        self.timers.insert(id, Timer { lease, lease_ends_at, next_action_at });
+        self.awaiting_barrier.insert((next_action_at, id));
+        if let Some(&(_, last)) =
+            self.awaiting_barrier.last().filter(|_| self.timers.len() > TIMERS_MAX)
         {
             self.stop(last);
         }
@@ -227,8 +229,8 @@ impl Timers {
 
     fn stop(&mut self, id: [u8; 8]) {
         if let Some(timer) = self.timers.remove(&id) {
-            self.to_confirm.remove(&(timer.due_at, id));
-            self.to_expire.remove(&(timer.due_at, id));
+            self.awaiting_barrier.remove(&(timer.next_action_at, id));
+            self.to_expire.remove(&(timer.next_action_at, id));
         }
     }
 }

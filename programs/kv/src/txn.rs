@@ -8,7 +8,7 @@ use prost::Message;
 
 use crate::answer::AnswerBudget;
 use crate::check::{self, check};
-use crate::counts::CountCache;
+use crate::counts::KeyCountCache;
 use crate::lease;
 use crate::messages::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
@@ -19,9 +19,9 @@ use crate::refusal::{self, require};
 use crate::rows::{self, KeyRange, RevisionWriter};
 
 /// The branch that a transaction takes, with the branches of the transactions nested in it.
-struct Branch<'a> {
+struct ChosenBranch<'a> {
     succeeded: bool,
-    steps: Vec<(&'a RequestOp, Option<Branch<'a>>)>,
+    steps: Vec<(&'a RequestOp, Option<ChosenBranch<'a>>)>,
 }
 
 /// Checks and runs a transaction. Only reads may pass `counts`, which differ between members.
@@ -29,11 +29,11 @@ pub(crate) fn run(
     state: &mut State<'_>,
     txn: &TxnRequest,
     budget: &mut AnswerBudget,
-    mut counts: Option<&mut CountCache>,
+    mut counts: Option<&mut KeyCountCache>,
 ) -> Result<TxnResponse, Fault> {
-    state.spend_fuel(check::price(txn))?;
+    state.spend_fuel(check::validation_fuel(txn))?;
     check(txn)?;
-    let (path, mut writer) = (Branch::choose(state, txn)?, RevisionWriter::new(state)?);
+    let (path, mut writer) = (ChosenBranch::choose(state, txn)?, RevisionWriter::new(state)?);
     path.visit(&mut |step| step.request_put.iter().try_for_each(|put| check_put(state, put)))?;
     path.visit(&mut |step| {
         step.request_range.iter().try_for_each(|it| check_revision(state, it.revision))
@@ -59,17 +59,23 @@ pub(crate) fn run_single_put(
     put(state, &mut writer, request)
 }
 
-impl<'a> Branch<'a> {
-    fn choose(state: &State<'_>, txn: &'a TxnRequest) -> Result<Branch<'a>, Fault> {
+impl<'a> ChosenBranch<'a> {
+    fn choose(state: &State<'_>, txn: &'a TxnRequest) -> Result<ChosenBranch<'a>, Fault> {
         let succeeded = txn
             .compare
             .iter()
             .try_fold(true, |all, it| Ok::<_, Fault>(all && comparison_holds(state, it)?))?;
         let with_path = |step: &'a RequestOp| {
-            Ok((step, step.request_txn.as_ref().map(|it| Branch::choose(state, it)).transpose()?))
+            Ok((
+                step,
+                step.request_txn.as_ref().map(|it| ChosenBranch::choose(state, it)).transpose()?,
+            ))
         };
         let steps = if succeeded { &txn.success } else { &txn.failure };
-        Ok(Branch { succeeded, steps: steps.iter().map(with_path).collect::<Result<_, Fault>>()? })
+        Ok(ChosenBranch {
+            succeeded,
+            steps: steps.iter().map(with_path).collect::<Result<_, Fault>>()?,
+        })
     }
 
     fn visit(
@@ -89,7 +95,7 @@ impl<'a> Branch<'a> {
         state: &mut State<'_>,
         writer: &mut RevisionWriter,
         budget: &mut AnswerBudget,
-        counts: &mut Option<&mut CountCache>,
+        counts: &mut Option<&mut KeyCountCache>,
         prepaid_from: usize,
     ) -> Result<TxnResponse, Fault> {
         let mut responses = Vec::new();
@@ -105,7 +111,7 @@ impl<'a> Branch<'a> {
             }
             if let Some(request) = &step.request_delete_range {
                 response.response_delete_range = Some(match at >= prepaid_from {
-                    true => state.prepaid(|state| delete(state, writer, request, budget))?,
+                    true => state.run_prepaid(|state| delete(state, writer, request, budget))?,
                     false => delete(state, writer, request, budget)?,
                 });
             }
@@ -158,11 +164,11 @@ fn check_lease(state: &State<'_>, put: &PutRequest) -> Result<(), Fault> {
 
 fn check_revision(state: &State<'_>, revision: i64) -> Result<(), Fault> {
     require(revision <= rows::revision(state)?, refusal::FUTURE_REVISION)?;
-    require(revision <= 0 || revision >= rows::compacted(state)?, refusal::COMPACTED)
+    require(revision <= 0 || revision >= rows::compacted_revision(state)?, refusal::COMPACTED)
 }
 
 fn current_version(state: &State<'_>, key: &[u8]) -> Result<Option<KeyValue>, Fault> {
-    state.get(&rows::row_key(rows::KEYS, &[key]))?.map(rows::decode).transpose()
+    state.get(&rows::row_key(rows::KEY_VALUE_PREFIX, &[key]))?.map(rows::decode).transpose()
 }
 
 fn put(

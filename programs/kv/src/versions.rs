@@ -13,12 +13,12 @@ use crate::messages::{Event, KeyValue};
 use crate::rows::{self, KeyRange};
 
 /// The memory limit for the changed keys that one pass over the history collects.
-const WINDOW_BYTES: usize = 8 * 1024 * 1024;
+const CHANGED_KEYS_BYTES_MAX: usize = 8 * 1024 * 1024;
 const ENTRY_OVERHEAD_BYTES: usize = 80;
 
 /// A version of a key. It is not decoded yet, since most are only counted.
 #[derive(Clone, Copy)]
-pub(crate) enum Version<'a> {
+pub(crate) enum KeyVersion<'a> {
     Current(&'a [u8]),
     /// The encoded history event that replaced this version, and holds it as `prev_kv`.
     Replaced(&'a [u8]),
@@ -26,18 +26,20 @@ pub(crate) enum Version<'a> {
 
 /// The first keys of a span that have changed since a revision.
 #[derive(Default)]
-struct Window<'a> {
+struct ChangedKeysWindow<'a> {
     /// Each changed key with its version at the requested revision, or `None` if it did not exist.
-    earlier: BTreeMap<Vec<u8>, Option<Version<'a>>>,
+    versions_at_revision: BTreeMap<Vec<u8>, Option<KeyVersion<'a>>>,
     /// The key at which the next window begins.
-    next: Option<Vec<u8>>,
+    next_window_start: Option<Vec<u8>>,
 }
 
-impl Version<'_> {
+impl KeyVersion<'_> {
     pub(crate) fn decode(self) -> Result<KeyValue, Fault> {
         match self {
-            Version::Current(row) => rows::decode(row),
-            Version::Replaced(row) => Ok(rows::decode::<Event>(row)?.prev_kv.unwrap_or_default()),
+            KeyVersion::Current(row) => rows::decode(row),
+            KeyVersion::Replaced(row) => {
+                Ok(rows::decode::<Event>(row)?.prev_kv.unwrap_or_default())
+            }
         }
     }
 }
@@ -47,12 +49,12 @@ pub(crate) fn visit<'s>(
     state: &'s State<'_>,
     span: KeyRange<'_>,
     revision: i64,
-    mut visitor: impl FnMut(Version<'s>) -> Result<ControlFlow<()>, Fault>,
+    mut visitor: impl FnMut(KeyVersion<'s>) -> Result<ControlFlow<()>, Fault>,
 ) -> Result<(), Fault> {
     let mut from = span.key.to_vec();
     loop {
-        let Window { mut earlier, next } =
-            Window::read(state, KeyRange { key: &from, ..span }, revision)?;
+        let ChangedKeysWindow { versions_at_revision: mut earlier, next_window_start: next } =
+            ChangedKeysWindow::read(state, KeyRange { key: &from, ..span }, revision)?;
         let mut present =
             KeyRange { key: &from, end: next.as_deref().unwrap_or(span.end) }.rows(state)?;
         let mut row = present.next().transpose()?;
@@ -68,7 +70,7 @@ pub(crate) fn visit<'s>(
                 None => {
                     let Some((_, value)) = row else { break };
                     row = present.next().transpose()?;
-                    Some(Version::Current(value))
+                    Some(KeyVersion::Current(value))
                 }
             };
             if version.map(&mut visitor).transpose()?.is_some_and(|flow| flow.is_break()) {
@@ -90,9 +92,13 @@ pub(crate) fn count(state: &State<'_>, span: KeyRange<'_>, revision: i64) -> Res
     Ok(count)
 }
 
-impl<'s> Window<'s> {
-    fn read(state: &'s State<'_>, span: KeyRange<'_>, revision: i64) -> Result<Window<'s>, Fault> {
-        let (mut window, mut bytes) = (Window::default(), 0);
+impl<'s> ChangedKeysWindow<'s> {
+    fn read(
+        state: &'s State<'_>,
+        span: KeyRange<'_>,
+        revision: i64,
+    ) -> Result<ChangedKeysWindow<'s>, Fault> {
+        let (mut window, mut bytes) = (ChangedKeysWindow::default(), 0);
         if revision <= 0 {
             return Ok(window);
         }
@@ -101,14 +107,17 @@ impl<'s> Window<'s> {
             state.spend_fuel(rows::CHANGE_FUEL)?;
             let Event { kv, prev_kv, .. } = rows::decode(row)?;
             let key = kv.unwrap_or_default().key;
-            let is_inside = span.contains(&key) && window.next.as_ref().is_none_or(|it| key < *it);
-            if is_inside && !window.earlier.contains_key(&key) {
+            let is_inside =
+                span.contains(&key) && window.next_window_start.as_ref().is_none_or(|it| key < *it);
+            if is_inside && !window.versions_at_revision.contains_key(&key) {
                 bytes += key.len() + ENTRY_OVERHEAD_BYTES;
-                window.earlier.insert(key, prev_kv.map(|_| Version::Replaced(row)));
+                window.versions_at_revision.insert(key, prev_kv.map(|_| KeyVersion::Replaced(row)));
             }
-            while bytes > WINDOW_BYTES {
-                window.next = window.earlier.pop_last().map(|(key, _)| key);
-                bytes -= window.next.as_ref().map_or(0, Vec::len) + ENTRY_OVERHEAD_BYTES;
+            while bytes > CHANGED_KEYS_BYTES_MAX {
+                window.next_window_start =
+                    window.versions_at_revision.pop_last().map(|(key, _)| key);
+                bytes -=
+                    window.next_window_start.as_ref().map_or(0, Vec::len) + ENTRY_OVERHEAD_BYTES;
             }
         }
         Ok(window)

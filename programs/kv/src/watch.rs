@@ -8,40 +8,42 @@ use crate::messages::{Event, EventType, FilterType, WatchCreateRequest};
 use crate::rows::{self, KeyRange};
 
 /// After this many bytes of history, a read stops at the end of the current revision.
-const READ_BYTES_MAX: usize = 1024 * 1024;
+const HISTORY_BYTES_PER_READ_MAX: usize = 1024 * 1024;
 
 /// The next changes for a watch, in whole revisions.
 #[derive(Default)]
-pub(crate) struct Changes {
+pub(crate) struct WatchBatch {
     pub events: Vec<Event>,
     /// The revision at which the watch resumes.
     pub next: i64,
     /// Whether the events of revision `next` alone exceed the memory budget.
     pub is_too_large: bool,
-    /// The memory that the events use. `read_bytes` is how much history was read to find them.
+    /// The memory that the events use. `history_bytes_read` is how much history was read to find
+    /// them.
     pub bytes: usize,
-    pub read_bytes: usize,
+    pub history_bytes_read: usize,
 }
 
 /// Reads whole revisions from the watch's start revision on, while their events fit `bytes_max`.
-pub(crate) fn changes(
+pub(crate) fn read_changes(
     state: &State<'_>,
     watch: &WatchCreateRequest,
     bytes_max: usize,
-) -> Result<Changes, Fault> {
+) -> Result<WatchBatch, Fault> {
     let span = KeyRange { key: &watch.key, end: &watch.range_end };
-    let compacted = rows::compacted(state)?;
+    let compacted = rows::compacted_revision(state)?;
     // `whole` counts the events that belong to revisions before `next`.
-    let (mut found, mut whole) = (Changes { next: watch.start_revision, ..Changes::default() }, 0);
+    let (mut found, mut whole) =
+        (WatchBatch { next: watch.start_revision, ..WatchBatch::default() }, 0);
     for change in rows::history(state, watch.start_revision)? {
         let (revision, row) = change?;
         if revision > found.next {
             (found.next, whole) = (revision, found.events.len());
-            if found.read_bytes >= READ_BYTES_MAX {
+            if found.history_bytes_read >= HISTORY_BYTES_PER_READ_MAX {
                 return Ok(found);
             }
         }
-        found.read_bytes += row.len();
+        found.history_bytes_read += row.len();
         let mut event: Event = rows::decode(row)?;
         event.prev_kv.take_if(|_| !watch.prev_kv || revision <= compacted);
         let filter = match event.kind.try_into().unwrap_or_default() {
@@ -57,8 +59,8 @@ pub(crate) fn changes(
         if found.bytes > bytes_max {
             found.events.truncate(whole);
             found.events.shrink_to_fit();
-            return Ok(Changes { is_too_large: whole == 0, ..found });
+            return Ok(WatchBatch { is_too_large: whole == 0, ..found });
         }
     }
-    Ok(Changes { next: watch.start_revision.max(rows::revision(state)? + 1), ..found })
+    Ok(WatchBatch { next: watch.start_revision.max(rows::revision(state)? + 1), ..found })
 }

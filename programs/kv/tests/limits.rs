@@ -7,10 +7,10 @@ use hypernode_kv::messages::{
     Command, DeleteRangeRequest, Found, LeaseGrantRequest, PutRequest, Query, RangeRequest,
     RangeResponse, RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse, WatchCreateRequest,
 };
-use hypernode_kv::{ANSWER_BYTES_MAX, LeaseAction, Reader, Refusal, Store, Timers};
-use hypernode_runner::ranges::{self, CallGroup, GroupResult, RangeKey};
+use hypernode_kv::{ANSWER_BYTES_MAX, LeaseAction, LeaseTimers, Reader, Refusal, Store};
+use hypernode_runner::ranges::{self, CallGroup, GatewaySigningKey, GroupResult};
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
-use hypernode_runner::{Call, Delivery, Error, Fault, News, Program, Sealed, State};
+use hypernode_runner::{Call, ChainStreamItem, Error, Fault, News, Program, Sealed, State};
 use prost::Message;
 
 /// The fuel that a read may use.
@@ -39,7 +39,7 @@ impl<P: Program> Member<P> {
     }
 
     fn switch(&mut self) {
-        self.replica.run(vec![Delivery::Switch(self.height)], &mut Vec::new()).unwrap();
+        self.replica.run(vec![ChainStreamItem::Switch(self.height)], &mut Vec::new()).unwrap();
     }
 
     fn write(&mut self, sender: &str, entries: Vec<Entry>) -> Vec<Reply> {
@@ -49,7 +49,7 @@ impl<P: Program> Member<P> {
         let record =
             Sealed { id, height: self.height, sender, is_own: true, time_ms: self.time_ms, text };
         let mut steps = Vec::new();
-        self.replica.run(vec![Delivery::News(News::Record(record))], &mut steps).unwrap();
+        self.replica.run(vec![ChainStreamItem::News(News::Record(record))], &mut steps).unwrap();
         steps.remove(0).replies
     }
 }
@@ -129,7 +129,7 @@ fn expensive_calls_wait_for_fuel_and_cheap_ones_go_on() {
     member.time_ms += 100;
     assert!(matches!(member.txn("ben", counts(10)), Ok(Ok(_))));
     let wait = member.txn("ben", counts(10)).unwrap_err();
-    assert!(wait.is_expensive);
+    assert!(wait.only_expensive_calls_wait);
     assert!(matches!(member.txn("ben", vec![put_one()]), Ok(Ok(_))));
     assert!(matches!(member.txn("cleo", counts(10)), Ok(Ok(_))));
     member.time_ms += wait.wait_ms;
@@ -142,7 +142,7 @@ fn flood_of_cheap_or_refused_calls_runs_out_of_fuel() {
     member.switch();
     let replies = member.write("ben", vec![Entry::Call(Vec::new()); 70_000]);
     assert!(matches!(replies[0], Ok(Err(Error::Refused(_)))));
-    assert!(replies.last().unwrap().as_ref().is_err_and(|wait| !wait.is_expensive));
+    assert!(replies.last().unwrap().as_ref().is_err_and(|wait| !wait.only_expensive_calls_wait));
     assert!(matches!(member.txn("cleo", vec![put_one()]), Ok(Ok(_))));
 }
 
@@ -260,7 +260,7 @@ fn one_member_cannot_take_all_ranges() {
 
 #[test]
 fn first_signature_takes_back_the_numbers_that_a_member_has_used() {
-    let (mut member, key) = (Member::new(Store), RangeKey::from_seed([1; 32]));
+    let (mut member, key) = (Member::new(Store), GatewaySigningKey::from_seed([1; 32]));
     member.switch();
     let group = |first, call: &str| CallGroup {
         range: 1,
@@ -327,7 +327,7 @@ fn lease_lasts_on_after_a_barrier_that_ends_a_stall() {
         .write("anna", vec![Entry::Call(Command { grant, ..Command::default() }.encode_to_vec())]);
     // Returns when the timers expire the lease, if the barrier runs at `sealed_at`.
     let end_at = |sealed_at: u64| {
-        let (mut timers, mut barrier) = (Timers::new(0), None);
+        let (mut timers, mut barrier) = (LeaseTimers::new(0), None);
         (0..60_000).step_by(250).find(|&now| {
             member.replica.read(|state| timers.scan(state, now)).unwrap().unwrap();
             barrier

@@ -5,7 +5,7 @@ use crate::batch::{Batch, Entry};
 /// Whether the text of a record speaks for its member about the state of a program, as marks and
 /// roots do. Only the member's own runner may write those. Calls are data, and a text that is no
 /// batch is skipped by all. A part could hide a root.
-pub fn speaks_for_member(text: &str) -> bool {
+pub fn is_runner_only_record(text: &str) -> bool {
     let is_data = |it: &Entry| {
         matches!(it, Entry::Call(_) | Entry::Numbered(_) | Entry::Signed(..) | Entry::Barrier)
     };
@@ -18,8 +18,9 @@ mod tests {
 
     #[test]
     fn marks_and_roots_speak_for_a_member_and_calls_do_not() {
-        let speaks = |entry| speaks_for_member(&Batch::new(vec![Entry::Barrier, entry]).to_text());
+        let speaks =
+            |entry| is_runner_only_record(&Batch::new(vec![Entry::Barrier, entry]).to_text());
         assert!(speaks(Entry::Mark) && speaks(Entry::Root(1, Default::default())));
-        assert!(!speaks(Entry::Call(vec![3])) && !speaks_for_member("hello"));
+        assert!(!speaks(Entry::Call(vec![3])) && !is_runner_only_record("hello"));
     }
 }

@@ -5,21 +5,21 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::CALL_BYTES_MAX;
-use crate::batch::{PART_BYTES, Part};
+use crate::batch::{PART_PAYLOAD_BYTES, Part};
 use crate::database::Table;
 use crate::encoding::{decode, encode};
 use crate::error::Fault;
-use crate::fuel::Budget;
+use crate::fuel::FuelBudget;
 use crate::state::State;
 
 /// The first byte of the rows that map a member to its [`Account`].
 const ACCOUNT_PREFIX: u8 = b'a';
 /// The first byte of the rows that map a member to the bytes of ranges that it is charged for.
-pub(crate) const RANGE_BYTES_PREFIX: u8 = b'b';
+pub(crate) const RANGE_USAGE_PREFIX: u8 = b'b';
 /// The first byte of the rows that map a gateway's range to its payer and its public key.
-pub(crate) const CLAIM_PREFIX: u8 = b'c';
-/// The first byte of the rows that map a member to its [`Unfinished`] entry.
-const UNFINISHED_PREFIX: u8 = b'u';
+pub(crate) const RANGE_OWNERSHIP_PREFIX: u8 = b'c';
+/// The first byte of the rows that map a member to its [`PartialEntry`] entry.
+const PARTIAL_ENTRY_PREFIX: u8 = b'u';
 
 /// The longest entry that can be sent in parts: the longest call, plus a gateway's signature.
 const SPLIT_ENTRY_BYTES_MAX: usize = CALL_BYTES_MAX + 256;
@@ -27,7 +27,7 @@ const SPLIT_ENTRY_BYTES_MAX: usize = CALL_BYTES_MAX + 256;
 /// The fuel that a member has left, and the storage that it uses.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Account {
-    pub budget: Budget,
+    pub budget: FuelBudget,
     /// The bytes of state that are charged to this member. Invariant: the sum over all members is
     /// at most the size of the state. The rest was stored before the switch.
     pub stored: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Account {
 
 /// The parts of a split entry that have arrived so far.
 #[derive(Default, Serialize, Deserialize)]
-struct Unfinished {
+struct PartialEntry {
     id: u64,
     next: u16,
     bytes: Vec<u8>,
@@ -55,7 +55,7 @@ pub(crate) fn put(
     key: &[u8],
     value: &impl Serialize,
 ) -> Result<(), Fault> {
-    state.change_in(Table::Accounts, &[&[kind], key].concat(), Some(&encode(value)))
+    state.set_or_delete_in(Table::Accounts, &[&[kind], key].concat(), Some(&encode(value)))
 }
 
 impl Account {
@@ -106,13 +106,17 @@ pub(crate) fn add_part(
     member: &str,
     part: &Part,
 ) -> Result<Option<Vec<u8>>, Fault> {
-    let stored = get::<Unfinished>(state, UNFINISHED_PREFIX, member.as_bytes())?;
-    state.change_in(Table::Accounts, &[&[UNFINISHED_PREFIX], member.as_bytes()].concat(), None)?;
+    let stored = get::<PartialEntry>(state, PARTIAL_ENTRY_PREFIX, member.as_bytes())?;
+    state.set_or_delete_in(
+        Table::Accounts,
+        &[&[PARTIAL_ENTRY_PREFIX], member.as_bytes()].concat(),
+        None,
+    )?;
     let begun = match part.number {
-        0 => Some(Unfinished { id: part.id, ..Unfinished::default() }),
+        0 => Some(PartialEntry { id: part.id, ..PartialEntry::default() }),
         number => stored.filter(|it| (it.id, it.next) == (part.id, number)),
     };
-    let begun = begun.filter(|_| part.is_last || part.bytes.len() == PART_BYTES);
+    let begun = begun.filter(|_| part.is_last || part.bytes.len() == PART_PAYLOAD_BYTES);
     let Some(mut entry) =
         begun.filter(|it| it.bytes.len() + part.bytes.len() <= SPLIT_ENTRY_BYTES_MAX)
     else {
@@ -123,5 +127,5 @@ pub(crate) fn add_part(
     if part.is_last {
         return Ok(Some(entry.bytes));
     }
-    put(state, UNFINISHED_PREFIX, member.as_bytes(), &entry).map(|()| None)
+    put(state, PARTIAL_ENTRY_PREFIX, member.as_bytes(), &entry).map(|()| None)
 }

@@ -6,12 +6,12 @@ use ct_codecs::{Base64, Decoder, Encoder};
 use serde::{Deserialize, Serialize};
 
 use crate::CALL_BYTES_MAX;
-use crate::encoding::{Root, encode};
+use crate::encoding::{StateRoot, encode};
 use crate::group::{CallGroup, Signature};
 
 /// The most bytes that an encoded [`Part`] needs in addition to its payload.
 const PART_OVERHEAD_BYTES: usize = 20;
-pub(crate) const PART_BYTES: usize = CALL_BYTES_MAX - PART_OVERHEAD_BYTES;
+pub(crate) const PART_PAYLOAD_BYTES: usize = CALL_BYTES_MAX - PART_OVERHEAD_BYTES;
 
 /// A random id that distinguishes a batch from the other batches of its sender.
 pub(crate) type Nonce = [u8; 16];
@@ -37,7 +37,7 @@ pub enum Entry {
     /// Each member computes the root of its state after this record, if the state has changed.
     Mark,
     /// The state root that the sender computed for the mark at this height.
-    Root(u64, Root),
+    Root(u64, StateRoot),
     /// A signed group of calls from a gateway. Only valid after the switch.
     Signed(CallGroup, Signature),
     /// A piece of an entry that does not fit into one record. Only valid after the switch.
@@ -57,22 +57,22 @@ pub struct Part {
 impl Entry {
     /// Whether release 0.2.0 cannot decode this entry. Before the switch we skip a record with such
     /// an entry, as that release does.
-    pub(crate) fn needs_switch(&self) -> bool {
+    pub(crate) fn needs_rules_switch(&self) -> bool {
         matches!(self, Entry::Signed(..) | Entry::Part(_))
     }
 
     /// The entry itself if it fits a record, and otherwise its parts.
     pub fn split(self, id: u64) -> Vec<Entry> {
-        if !self.needs_switch() || self.bytes() <= CALL_BYTES_MAX {
+        if !self.needs_rules_switch() || self.bytes() <= CALL_BYTES_MAX {
             return vec![self];
         }
         let whole = encode(&self);
-        let last = (whole.len() - 1) / PART_BYTES;
+        let last = (whole.len() - 1) / PART_PAYLOAD_BYTES;
         let part = |(bytes, number): (&[u8], u16)| {
             let is_last = usize::from(number) == last;
             Entry::Part(Part { id, number, is_last, bytes: bytes.to_vec() })
         };
-        whole.chunks(PART_BYTES).zip(0..).map(part).collect()
+        whole.chunks(PART_PAYLOAD_BYTES).zip(0..).map(part).collect()
     }
 
     /// An upper bound on the encoded size. Entries that add up to `CALL_BYTES_MAX` fit one record.

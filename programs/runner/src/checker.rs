@@ -14,31 +14,31 @@ use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 
 use crate::batch::Entry;
-use crate::encoding::Root;
-use crate::executor::{Input, ReplySender};
+use crate::encoding::StateRoot;
+use crate::executor::{ExecutorInput, ReplySender};
 use crate::http::unavailable;
 use crate::log::{Log, Outlook, Phase, Snapshot};
-use crate::machine::MARK_INTERVAL_MS_MIN;
-use crate::progress::{Comparison, Progress, SharedProgress};
+use crate::machine::ROOT_REQUEST_GAP_MS_MIN;
+use crate::progress::{Progress, RootComparison, SharedProgress};
 use crate::{database, snapshot};
 
 const TICK_MS: u64 = 250;
 /// The most ticks between two status reports to the node.
-const REPORT_TICKS: u64 = 20;
+const TICKS_BETWEEN_REPORTS_MAX: u64 = 20;
 
 /// The background tasks of a key space that write marks, compare roots and report to the node.
 pub(crate) struct StateChecker<'a, L> {
     pub log: &'a L,
     pub dir: &'a Path,
     pub calls: &'a Sender<(Entry, ReplySender)>,
-    pub inputs: &'a Sender<Input>,
+    pub executor_inputs: &'a Sender<ExecutorInput>,
     pub shared: &'a SharedProgress,
-    pub outlook: RefCell<Outlook>,
+    pub network_info: RefCell<Outlook>,
 }
 
 impl<L: Log> StateChecker<'_, L> {
     pub(crate) async fn run(self) {
-        self.report_status().or(self.write_marks()).or(self.compare_roots()).await;
+        self.report_status().or(self.request_state_roots()).or(self.compare_roots()).await;
     }
 
     async fn report_status(&self) {
@@ -46,27 +46,27 @@ impl<L: Log> StateChecker<'_, L> {
         for tick in 0_u64.. {
             let report = self.shared.with(|it| it.report());
             let status = Some((report.phase, report.agreement.clone()));
-            if tick % REPORT_TICKS == 0 || status != reported {
+            if tick % TICKS_BETWEEN_REPORTS_MAX == 0 || status != reported {
                 if let Ok(outlook) = self.log.report(&report).await {
                     let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
                     // A snapshot that cannot be deleted only wastes disk space.
                     let _ = snapshot::delete_old(self.dir, &agreed);
                     reported = status;
-                    self.outlook.replace(outlook);
+                    self.network_info.replace(outlook);
                 }
             }
             sleep(TICK_MS).await;
         }
     }
 
-    async fn write_marks(&self) {
+    async fn request_state_roots(&self) {
         // Members wait for different times, so that usually only one of them writes the mark.
         let jitter = u64::from(getrandom::u32().unwrap_or_default() % 256);
         let (mut waited_ms, mut marked) = (0, None);
         loop {
             sleep(TICK_MS).await;
             let (is_due, last) = self.shared.with(|it| {
-                let is_due = it.has_changed && it.report.phase == Phase::Running;
+                let is_due = it.has_calls_since_mark && it.report.phase == Phase::Running;
                 (is_due, it.comparisons.back().map(|it| it.height))
             });
             waited_ms = if is_due && last == std::mem::replace(&mut marked, last) {
@@ -74,9 +74,9 @@ impl<L: Log> StateChecker<'_, L> {
             } else {
                 0
             };
-            let beat_ms = self.outlook.borrow().beat_ms.max(MARK_INTERVAL_MS_MIN);
+            let beat_ms = self.network_info.borrow().beat_ms.max(ROOT_REQUEST_GAP_MS_MIN);
             if waited_ms > beat_ms + beat_ms * jitter / 1024
-                && !self.outlook.borrow().voters.is_empty()
+                && !self.network_info.borrow().voters.is_empty()
             {
                 self.write(Entry::Mark).await;
                 waited_ms = 0;
@@ -88,13 +88,14 @@ impl<L: Log> StateChecker<'_, L> {
         loop {
             sleep(TICK_MS).await;
             let unwritten = self.shared.with(|it| {
-                let mut pending = it.comparisons.iter().filter(|it| !it.is_root_written);
+                let mut pending = it.comparisons.iter().filter(|it| !it.is_own_root_published);
                 pending.find_map(|it| Some((it.height, it.own_root?)))
             });
             if let Some((height, root)) = unwritten {
                 // The write fails on a node that is not a member, which still compares the roots.
                 self.write(Entry::Root(height, root)).await;
-                self.shared.with(|it| it.comparison_at(height).map(|it| it.is_root_written = true));
+                self.shared
+                    .with(|it| it.comparison_at(height).map(|it| it.is_own_root_published = true));
             }
             if let Some(height) = self.shared.with(|it| self.divergence_height(it)) {
                 let noted = database::mark_diverged(self.dir, height)
@@ -103,7 +104,7 @@ impl<L: Log> StateChecker<'_, L> {
                     "its state at block {height} differs from that of the other members{noted}"
                 );
                 // The executor may have ended already.
-                let _ = self.inputs.send(Input::Stop(why)).await;
+                let _ = self.executor_inputs.send(ExecutorInput::Stop(why)).await;
             }
             if let Some(snapshot) = self.shared.with(|it| self.take_confirmed_snapshot(it)) {
                 let announced = match snapshot::confirm(self.dir, snapshot.height) {
@@ -120,20 +121,21 @@ impl<L: Log> StateChecker<'_, L> {
 
     /// The height of a mark at which more than a third of the weight agrees on another root.
     fn divergence_height(&self, progress: &Progress) -> Option<u64> {
-        let voters = &self.outlook.borrow().voters;
+        let voters = &self.network_info.borrow().voters;
         let total: u64 = voters.values().sum();
-        let outvotes = |it: &Comparison, root: &Root| {
+        let outvotes = |it: &RootComparison, root: &StateRoot| {
             it.own_root.is_some_and(|own| own != *root) && 3 * it.weight_of(root, voters) > total
         };
-        let diverges = |it: &&Comparison| it.roots.values().any(|root| outvotes(it, root));
+        let diverges =
+            |it: &&RootComparison| it.roots_by_member.values().any(|root| outvotes(it, root));
         progress.comparisons.iter().find(diverges).map(|it| it.height)
     }
 
     /// Removes and returns a snapshot of ours whose root over two thirds of the weight share.
     fn take_confirmed_snapshot(&self, progress: &mut Progress) -> Option<Snapshot> {
-        let outlook = self.outlook.borrow();
+        let outlook = self.network_info.borrow();
         let total = outlook.members_weight?;
-        let is_shared = |it: &&mut Comparison| {
+        let is_shared = |it: &&mut RootComparison| {
             it.own_root.is_some_and(|own| 3 * it.weight_of(&own, &outlook.voters) > 2 * total)
         };
         progress.comparisons.iter_mut().filter(is_shared).find_map(|it| it.snapshot.take())
@@ -143,7 +145,7 @@ impl<L: Log> StateChecker<'_, L> {
     async fn write(&self, entry: Entry) {
         let (answer, answered) = channel::bounded(1);
         if self.calls.send((entry, answer)).await.is_ok() {
-            async { _ = answered.recv().await }.or(sleep(MARK_INTERVAL_MS_MIN * 12)).await;
+            async { _ = answered.recv().await }.or(sleep(ROOT_REQUEST_GAP_MS_MIN * 12)).await;
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::encoding::{decode, encode};
 use crate::error::Fault;
 
 /// The limit for the rows of all gateways' ranges together. Above it, new ranges are refused.
-pub(crate) const RANGES_BYTES_MAX: u64 = 64 * 1024 * 1024;
+pub(crate) const GATEWAY_RANGES_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Map size divided by maximum state size. Pages are partly empty, and a transaction copies them.
 const MAP_SIZE_FACTOR: u64 = 4;
 /// The largest memory map. A 32-bit process can spare only 1 GiB of address space.
@@ -27,7 +27,7 @@ const HEAD_KEY: &[u8] = b"head";
 /// The key of the bare cursor, which release 0.2.0 uses in place of the head. After the switch its
 /// value is empty, so 0.2.0 refuses the state. Before the switch it is deleted while a transaction
 /// is unfinished, so 0.2.0 rebuilds the state.
-const CURSOR_KEY: &[u8] = b"cursor";
+const LEGACY_CURSOR_KEY: &[u8] = b"cursor";
 /// A marker file with the height at which our state differed from the other members'. It is renamed
 /// to `RECOVERED_FILE` once that state is dropped.
 const DIVERGED_FILE: &str = "differs";
@@ -77,11 +77,11 @@ pub(crate) enum Table {
 
 /// Settings that only simulations change. The results of calls do not depend on them.
 #[derive(Clone)]
-pub(crate) struct Tuning {
+pub(crate) struct SimulationSettings {
     /// The number of changes at which an open transaction is spilled to disk.
-    pub changes_max: usize,
+    pub changes_before_spill: usize,
     /// In a simulation, the commits left until a power cut. If it is set, nothing is flushed.
-    pub commits_left: Option<Arc<AtomicU64>>,
+    pub commits_until_power_cut: Option<Arc<AtomicU64>>,
 }
 
 /// The open database of a key space. Clones refer to the same database.
@@ -93,24 +93,27 @@ pub(crate) struct Database {
     /// The old values of an unfinished transaction (`state.rs`).
     pub undo: RawTable,
     meta: RawTable,
-    pub tuning: Tuning,
+    pub tuning: SimulationSettings,
 }
 
-impl Default for Tuning {
-    fn default() -> Tuning {
-        Tuning { changes_max: 8_192, commits_left: None }
+impl Default for SimulationSettings {
+    fn default() -> SimulationSettings {
+        SimulationSettings { changes_before_spill: 8_192, commits_until_power_cut: None }
     }
 }
 
-impl Tuning {
-    pub(crate) fn simulated(changes_max: usize) -> Tuning {
-        Tuning { changes_max, commits_left: Some(Arc::new(AtomicU64::new(u64::MAX))) }
+impl SimulationSettings {
+    pub(crate) fn simulated(changes_before_spill: usize) -> SimulationSettings {
+        SimulationSettings {
+            changes_before_spill,
+            commits_until_power_cut: Some(Arc::new(AtomicU64::new(u64::MAX))),
+        }
     }
 }
 
 impl Head {
     /// The tables that the state root covers, in the order in which they are hashed.
-    pub(crate) fn tables(&self) -> &'static [Table] {
+    pub(crate) fn hashed_tables(&self) -> &'static [Table] {
         match self.is_switched {
             true => &[Table::Ranges, Table::Rows, Table::Accounts],
             false => &[Table::Ranges, Table::Rows],
@@ -125,16 +128,16 @@ impl Database {
         dir: &Path,
         topic: &str,
         bytes_max: u64,
-        tuning: Tuning,
+        tuning: SimulationSettings,
     ) -> Result<(Database, Head), Fault> {
         drop_state_if_marked(dir)?;
-        let content_bytes = bytes_max.saturating_add(RANGES_BYTES_MAX);
+        let content_bytes = bytes_max.saturating_add(GATEWAY_RANGES_BYTES_MAX);
         let bytes = content_bytes.saturating_mul(MAP_SIZE_FACTOR).min(MAP_BYTES_MAX);
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         options
             .max_dbs(5)
             .map_size(usize::try_from(bytes.next_multiple_of(1 << 20)).expect("it is bounded"));
-        if tuning.commits_left.is_some() {
+        if tuning.commits_until_power_cut.is_some() {
             // SAFETY: without flushes only a real power cut can damage the file, and a simulation
             // keeps nothing.
             unsafe { options.flags(EnvFlags::NO_SYNC) };
@@ -160,7 +163,7 @@ impl Database {
                 Head { cursor, ..Head::default() }
             }
         };
-        if meta.get(&txn, CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
+        if meta.get(&txn, LEGACY_CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
             // Release 0.2.0 may have built the state anew, and has left these tables as they were.
             undo.clear(&mut txn)?;
             database.table(Table::Accounts).clear(&mut txn)?;
@@ -173,7 +176,8 @@ impl Database {
     /// The head of the last finished transaction.
     fn head(&self, txn: &RoTxn<'_>) -> Result<Option<Head>, Fault> {
         let head: Option<Head> = self.meta.get(txn, HEAD_KEY)?.map(decode).transpose()?;
-        let Some(cursor) = self.meta.get(txn, CURSOR_KEY)?.filter(|it| !it.is_empty()) else {
+        let Some(cursor) = self.meta.get(txn, LEGACY_CURSOR_KEY)?.filter(|it| !it.is_empty())
+        else {
             return Ok(head);
         };
         // Release 0.2.0 may have moved the cursor since we wrote the head.
@@ -191,23 +195,23 @@ impl Database {
     }
 
     /// Commits a transaction together with the head that it leads to.
-    pub(crate) fn finish(&self, mut txn: RwTxn<'_>, head: &Head) -> Result<(), Fault> {
+    pub(crate) fn commit_with_head(&self, mut txn: RwTxn<'_>, head: &Head) -> Result<(), Fault> {
         let cursor = if head.is_switched { Vec::new() } else { encode(&head.cursor) };
-        self.meta.put(&mut txn, CURSOR_KEY, &cursor)?;
+        self.meta.put(&mut txn, LEGACY_CURSOR_KEY, &cursor)?;
         self.meta.put(&mut txn, HEAD_KEY, &encode(head))?;
         self.commit(txn)
     }
 
     /// Stores changes that the head does not cover yet. Their old values must be in `undo`.
     pub(crate) fn commit_unfinished(&self, mut txn: RwTxn<'_>) -> Result<(), Fault> {
-        if self.meta.get(&txn, CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
-            self.meta.delete(&mut txn, CURSOR_KEY)?;
+        if self.meta.get(&txn, LEGACY_CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
+            self.meta.delete(&mut txn, LEGACY_CURSOR_KEY)?;
         }
         self.commit(txn)
     }
 
     pub(crate) fn commit(&self, txn: RwTxn<'_>) -> Result<(), Fault> {
-        if let Some(left) = &self.tuning.commits_left {
+        if let Some(left) = &self.tuning.commits_until_power_cut {
             left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
                 .map_err(|_| Fault::Broken("the power has gone".to_owned()))?;
         }
@@ -217,7 +221,7 @@ impl Database {
 
 fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {
     if let Some(height) = read_marker_height(dir, DIVERGED_FILE) {
-        if recovered_at(dir) == Some(height) {
+        if last_divergence_height(dir) == Some(height) {
             let why = format!(
                 "its state differs again at block {height}; this program may have a bug, or this machine a fault"
             );
@@ -261,7 +265,7 @@ pub(crate) fn mark_other_chain(dir: &Path) -> io::Result<()> {
 }
 
 /// The height at which the state last diverged from the other members' and was then dropped.
-pub(crate) fn recovered_at(dir: &Path) -> Option<u64> {
+pub(crate) fn last_divergence_height(dir: &Path) -> Option<u64> {
     read_marker_height(dir, RECOVERED_FILE)
 }
 

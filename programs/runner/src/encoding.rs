@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::Fault;
 
 /// The BLAKE2b-256 hash of a serialised state.
-pub(crate) type Root = [u8; 32];
+pub(crate) type StateRoot = [u8; 32];
 pub(crate) type Hasher = Blake2b<U32>;
 
 /// Encodes a value with postcard, for the disk or the wire.
@@ -27,6 +27,6 @@ pub fn digest<const BYTES: usize>(bytes: &[u8]) -> [u8; BYTES] {
     *Hasher::digest(bytes).first_chunk().expect("it is at most as long as the hash")
 }
 
-pub(crate) fn hex(root: &Root) -> String {
+pub(crate) fn hex(root: &StateRoot) -> String {
     Hex::encode_to_string(root).expect("it is short")
 }

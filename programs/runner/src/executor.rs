@@ -15,8 +15,8 @@ use smol::future::FutureExt;
 use crate::batch::{Nonce, now_ms};
 use crate::database::{self, Cursor, Database, Head};
 use crate::error::Fault;
-use crate::log::{Delivery, News, Phase, Sealed};
-use crate::machine::{Machine, Mark, Reply};
+use crate::log::{ChainStreamItem, News, Phase, Sealed};
+use crate::machine::{Reply, StateMachine, StateRootRequest};
 use crate::program::Program;
 use crate::progress::SharedProgress;
 use crate::snapshot;
@@ -25,9 +25,9 @@ use crate::state::State;
 /// How long a transaction stays open at most.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How many reads may wait for the voters, or for the state to catch up.
-pub(crate) const READS_MAX: usize = 4_096;
+pub(crate) const PENDING_READS_MAX: usize = 4_096;
 /// We compute no root for a mark older than this: we are catching up, and nobody waits for it.
-const MARK_AGE_MS_MAX: u64 = 600_000;
+const ROOT_REQUEST_AGE_MS_MAX: u64 = 600_000;
 
 pub(crate) type ReplySender = Sender<Reply>;
 /// Reads the state, and returns true if it need not be called again. Its second argument is the
@@ -36,8 +36,8 @@ pub(crate) type PendingRead =
     Box<dyn FnMut(&mut State<'_>, Option<u64>) -> Result<bool, Fault> + Send>;
 
 /// A message to the executor's thread.
-pub(crate) enum Input {
-    Delivery(Delivery),
+pub(crate) enum ExecutorInput {
+    Delivery(ChainStreamItem),
     /// The node's chain is shorter than the state's. Reads wait until the node has caught up.
     NodeIsBehind,
     /// The follower is opening a new stream of records from the node.
@@ -54,17 +54,17 @@ pub(crate) enum Input {
 
 /// Work that must wait until the open transaction is committed.
 enum AfterCommit {
-    HashState(Mark),
+    HashState(StateRootRequest),
     LoadSnapshot(u64, Sender<Option<String>>),
 }
 
 /// Runs a program on its database, one input at a time.
 pub(crate) struct Executor<P> {
-    machine: Machine<P>,
+    machine: StateMachine<P>,
     database: Database,
     shared: SharedProgress,
     reply_senders: BTreeMap<Nonce, Vec<ReplySender>>,
-    readers: Vec<PendingRead>,
+    pending_reads: Vec<PendingRead>,
     /// Whether we have reached the node's newest block. Reads wait until we have.
     has_caught_up: bool,
     /// The height of the last complete block, unless a record of a later block has run since.
@@ -80,11 +80,11 @@ impl<P: Program> Executor<P> {
         shared: SharedProgress,
     ) -> Executor<P> {
         Executor {
-            machine: Machine::new(program, head),
+            machine: StateMachine::new(program, head),
             database,
             shared,
             reply_senders: BTreeMap::new(),
-            readers: Vec::new(),
+            pending_reads: Vec::new(),
             has_caught_up: false,
             completed_height: None,
             hash_thread: None,
@@ -92,7 +92,7 @@ impl<P: Program> Executor<P> {
     }
 
     /// Handles inputs until the channel closes, or a fault stops the key space.
-    pub(crate) fn run(&mut self, inputs: &Receiver<Input>) -> Result<(), Fault> {
+    pub(crate) fn run(&mut self, inputs: &Receiver<ExecutorInput>) -> Result<(), Fault> {
         let database = self.database.clone();
         self.publish_progress();
         while let Ok(first) = inputs.recv_blocking() {
@@ -111,7 +111,7 @@ impl<P: Program> Executor<P> {
             }
             self.machine.commit(state)?;
             match after_commit {
-                Some(AfterCommit::HashState(Mark { makes_snapshot })) => {
+                Some(AfterCommit::HashState(StateRootRequest { makes_snapshot })) => {
                     self.start_hashing(makes_snapshot)?
                 }
                 Some(AfterCommit::LoadSnapshot(height, loaded)) => {
@@ -129,48 +129,52 @@ impl<P: Program> Executor<P> {
     fn handle_input(
         &mut self,
         state: &mut State<'_>,
-        input: Input,
+        input: ExecutorInput,
     ) -> Result<Option<AfterCommit>, Fault> {
         let (mut after_commit, mut first_to_try) = (None, 0);
         match input {
-            Input::Stop(why) => return Err(Fault::Broken(why)),
-            Input::LoadSnapshot(height, loaded) => {
+            ExecutorInput::Stop(why) => return Err(Fault::Broken(why)),
+            ExecutorInput::LoadSnapshot(height, loaded) => {
                 self.completed_height = None;
                 return Ok(Some(AfterCommit::LoadSnapshot(height, loaded)));
             }
-            Input::ExpectBatch(nonce, answers) => {
+            ExecutorInput::ExpectBatch(nonce, answers) => {
                 self.reply_senders.retain(|_, answers| !answers.iter().all(Sender::is_closed));
                 self.reply_senders.insert(nonce, answers);
                 return Ok(None);
             }
-            Input::Read(reader) => {
-                first_to_try = self.readers.len();
-                self.readers.push(reader);
+            ExecutorInput::Read(reader) => {
+                first_to_try = self.pending_reads.len();
+                self.pending_reads.push(reader);
             }
-            Input::NewStream => self.machine.begin_stream(),
-            Input::NodeIsBehind => (self.has_caught_up, self.completed_height) = (false, None),
-            Input::Delivery(Delivery::Switch(height)) => self.set_switch_height(height)?,
-            Input::Delivery(Delivery::Block { height, hash }) => {
+            ExecutorInput::NewStream => self.machine.reset_for_new_stream(),
+            ExecutorInput::NodeIsBehind => {
+                (self.has_caught_up, self.completed_height) = (false, None)
+            }
+            ExecutorInput::Delivery(ChainStreamItem::Switch(height)) => {
+                self.set_switch_height(height)?
+            }
+            ExecutorInput::Delivery(ChainStreamItem::Block { height, hash }) => {
                 self.machine.set_next_block(height, hash);
                 return Ok(None);
             }
-            Input::Delivery(Delivery::News(News::Record(record))) => {
+            ExecutorInput::Delivery(ChainStreamItem::News(News::Record(record))) => {
                 after_commit = self.run_record(state, &record)?
             }
-            Input::Delivery(Delivery::News(News::Through(height))) => {
+            ExecutorInput::Delivery(ChainStreamItem::News(News::Through(height))) => {
                 (self.has_caught_up, self.completed_height) = (true, Some(height));
                 self.publish_log_status(Some(height));
             }
         }
         if self.has_caught_up {
-            for mut reader in self.readers.split_off(first_to_try) {
+            for mut reader in self.pending_reads.split_off(first_to_try) {
                 let is_done =
-                    Machine::<P>::read(state, |state| reader(state, self.completed_height))??;
-                self.readers.extend((!is_done).then_some(reader));
+                    StateMachine::<P>::read(state, |state| reader(state, self.completed_height))??;
+                self.pending_reads.extend((!is_done).then_some(reader));
             }
-        } else if self.readers.len() > READS_MAX {
+        } else if self.pending_reads.len() > PENDING_READS_MAX {
             // Drop the oldest read. Its caller gets an error and can try again.
-            drop(self.readers.remove(0));
+            drop(self.pending_reads.remove(0));
         }
         Ok(after_commit)
     }
@@ -200,16 +204,16 @@ impl<P: Program> Executor<P> {
             // The caller may have gone.
             let _ = answer.try_send(reply);
         }
-        for (height, root) in result.roots {
+        for (height, root) in result.announced_roots {
             self.shared.with(|it| {
                 it.comparison_at(height)
-                    .map(|it| *it.roots.entry(record.sender.clone()).or_insert(root))
+                    .map(|it| *it.roots_by_member.entry(record.sender.clone()).or_insert(root))
             });
         }
         self.completed_height = None;
         self.publish_progress();
-        let is_recent = now_ms() < record.time_ms + MARK_AGE_MS_MAX;
-        Ok(result.mark.filter(|_| is_recent).map(AfterCommit::HashState))
+        let is_recent = now_ms() < record.time_ms + ROOT_REQUEST_AGE_MS_MAX;
+        Ok(result.root_request.filter(|_| is_recent).map(AfterCommit::HashState))
     }
 
     /// Starts to hash the committed state on another thread, while calls continue.
@@ -248,9 +252,9 @@ impl<P: Program> Executor<P> {
     /// caught up. A new stream has not said so yet, so the last answer stands while we reconnect.
     fn publish_log_status(&self, through: Option<u64>) {
         self.shared.with(|it| {
-            it.knows_switch = self.machine.knows_switch();
+            it.has_switched_rules = self.machine.has_switched_rules();
             if through.is_some() {
-                (it.caught_up_to, it.report.phase, it.report.reason) =
+                (it.caught_up_height, it.report.phase, it.report.reason) =
                     (through, Phase::Running, None);
             }
         });
@@ -259,7 +263,8 @@ impl<P: Program> Executor<P> {
     fn publish_progress(&self) {
         let Cursor { height, bytes, has_changed, .. } = self.machine.head.cursor;
         self.shared.with(|it| {
-            (it.report.height, it.report.bytes, it.has_changed) = (height, bytes, has_changed)
+            (it.report.height, it.report.bytes, it.has_calls_since_mark) =
+                (height, bytes, has_changed)
         });
     }
 }

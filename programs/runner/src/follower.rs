@@ -10,35 +10,35 @@ use smol::Timer;
 use smol::channel::{self, Sender};
 
 use crate::error::Error;
-use crate::executor::Input;
+use crate::executor::ExecutorInput;
 use crate::http::unavailable;
-use crate::log::{Delivery, Log, News, Phase, Snapshot};
-use crate::position::{self, ChainMatch, Position};
+use crate::log::{ChainStreamItem, Log, News, Phase, Snapshot};
+use crate::position::{self, AppliedPosition, ChainMatch};
 use crate::progress::SharedProgress;
 use crate::snapshot::{self, DOWNLOAD_FILE, snapshot_file};
 
 /// The pause before reconnecting to the node.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 /// A shorter part ends the download of a snapshot, or a member could send it byte by byte.
-const PART_BYTES_MIN: usize = 32 * 1024;
+const SNAPSHOT_PART_BYTES_MIN: usize = 32 * 1024;
 /// How many members are asked for a snapshot in one attempt.
-const SOURCES_MAX: usize = 8;
+const SNAPSHOT_SOURCES_MAX: usize = 8;
 
 /// Streams the sealed records of one topic to the executor.
-pub(crate) struct Follower<'a, L> {
+pub(crate) struct LogFollower<'a, L> {
     pub log: &'a L,
     pub dir: &'a Path,
-    pub inputs: &'a Sender<Input>,
+    pub executor_inputs: &'a Sender<ExecutorInput>,
     pub shared: &'a SharedProgress,
     /// The last record that was sent to the executor.
-    pub position: Position,
+    pub position: AppliedPosition,
     /// How many snapshot downloads have failed. It selects the member that is asked next.
     pub failed_downloads: usize,
     /// The pause when no snapshot can be had, or the node is behind. Simulations make none.
     pub retry_pause: Duration,
 }
 
-impl<L: Log> Follower<'_, L> {
+impl<L: Log> LogFollower<'_, L> {
     /// Follows the topic until the future is dropped, and reconnects after each failure.
     pub(crate) async fn run(mut self, topic: &str) {
         let mut last = None;
@@ -61,13 +61,15 @@ impl<L: Log> Follower<'_, L> {
             self.report_waiting(topic, &reason);
             Timer::after(self.retry_pause).await;
         }
-        let error = match self.check_position().await {
+        let error = match self.check_state_matches_chain().await {
             Ok(()) => self.follow(topic, last.is_some()).await,
             Err(error) => error,
         };
         match &error {
             Error::Gone => {}
-            Error::Stopped(why) => _ = self.inputs.send(Input::Stop(why.clone())).await,
+            Error::Stopped(why) => {
+                _ = self.executor_inputs.send(ExecutorInput::Stop(why.clone())).await
+            }
             error => self.report_waiting(topic, &error.to_string()),
         }
         error
@@ -75,28 +77,30 @@ impl<L: Log> Follower<'_, L> {
 
     async fn follow(&mut self, topic: &str, mut has_waited: bool) -> Error {
         // Sending fails only if the executor has ended, and then this task is dropped too.
-        let _ = self.inputs.send(Input::NewStream).await;
+        let _ = self.executor_inputs.send(ExecutorInput::NewStream).await;
         let (from, mut announced) = (self.position.after.clone(), None);
-        let deliver = async |delivery: Delivery| {
+        let deliver = async |delivery: ChainStreamItem| {
             match &delivery {
-                Delivery::Block { height, hash } => announced = Some((*height, hash.clone())),
-                Delivery::News(News::Record(record)) => {
+                ChainStreamItem::Block { height, hash } => {
+                    announced = Some((*height, hash.clone()))
+                }
+                ChainStreamItem::News(News::Record(record)) => {
                     let block = announced.clone().filter(|it| it.0 == record.height).map(|it| it.1);
                     let after = Some(record.id.clone());
-                    self.position = Position { after, height: record.height, block };
+                    self.position = AppliedPosition { after, height: record.height, block };
                 }
-                Delivery::Switch(_) | Delivery::News(News::Through(_)) => {}
+                ChainStreamItem::Switch(_) | ChainStreamItem::News(News::Through(_)) => {}
             }
             if std::mem::take(&mut has_waited) {
                 log::info!("{topic} goes on");
             }
-            let _ = self.inputs.send(Input::Delivery(delivery)).await;
+            let _ = self.executor_inputs.send(ExecutorInput::Delivery(delivery)).await;
         };
         self.log.follow_chain(topic, from.as_deref(), deliver).await
     }
 
     /// Fails unless the state belongs to the chain that the node has now.
-    async fn check_position(&self) -> Result<(), Error> {
+    async fn check_state_matches_chain(&self) -> Result<(), Error> {
         if self.position.after.is_none() {
             return Ok(());
         }
@@ -108,17 +112,20 @@ impl<L: Log> Follower<'_, L> {
         };
         let on_behind = |height| {
             self.shared.with(|it| {
-                (it.waits_for_node, it.caught_up_to) = (Some(why(height)), None);
+                (it.node_behind_reason, it.caught_up_height) = (Some(why(height)), None);
                 (it.report.phase, it.report.reason) = (Phase::Starting, Some(why(height)));
             })
         };
         match self.position.compare_with_chain(self.log, on_behind).await? {
             ChainMatch::SameChain => {
-                self.shared.with(|it| it.waits_for_node = None);
+                self.shared.with(|it| it.node_behind_reason = None);
                 Ok(())
             }
             ChainMatch::NodeIsBehind(height) => {
-                self.inputs.send(Input::NodeIsBehind).await.map_err(unavailable)?;
+                self.executor_inputs
+                    .send(ExecutorInput::NodeIsBehind)
+                    .await
+                    .map_err(unavailable)?;
                 Timer::after(self.retry_pause).await;
                 Err(unavailable(why(height)))
             }
@@ -155,12 +162,12 @@ impl<L: Log> Follower<'_, L> {
                 continue;
             }
             let (loaded, after) = channel::bounded(1);
-            self.inputs
-                .send(Input::LoadSnapshot(snapshot.height, loaded))
+            self.executor_inputs
+                .send(ExecutorInput::LoadSnapshot(snapshot.height, loaded))
                 .await
                 .map_err(unavailable)?;
             let after = after.recv().await.map_err(unavailable)?;
-            self.position = Position { after, height: snapshot.height, block: None };
+            self.position = AppliedPosition { after, height: snapshot.height, block: None };
             log::info!("{} starts from the snapshot of block {}", snapshot.topic, snapshot.height);
             return Ok(());
         }
@@ -171,7 +178,7 @@ impl<L: Log> Follower<'_, L> {
     async fn ensure_downloaded(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
         let file = snapshot_file(self.dir, snapshot.height);
         let mut found = snapshot::is_intact(&file, snapshot).then_some(()).ok_or(Error::Gone);
-        for _ in 0..SOURCES_MAX {
+        for _ in 0..SNAPSHOT_SOURCES_MAX {
             if found.is_err() {
                 let downloaded = self.download(snapshot, &file).await;
                 found = downloaded.inspect_err(|_| self.failed_downloads += 1);
@@ -190,7 +197,7 @@ impl<L: Log> Follower<'_, L> {
             bytes += part.len() as u64;
             let progress = format!("it fetches a snapshot: {bytes} of {} bytes", snapshot.bytes);
             self.shared.with(|it| it.report.reason = Some(progress));
-            if part.len() < PART_BYTES_MIN || bytes >= snapshot.bytes {
+            if part.len() < SNAPSHOT_PART_BYTES_MIN || bytes >= snapshot.bytes {
                 break;
             }
         }

@@ -26,33 +26,33 @@ pub(crate) const ENTRY_FUEL: u64 = 8;
 pub(crate) const SIGNATURE_FUEL: u64 = 400;
 
 /// The capacity of a member's large budget, in milliseconds of refill.
-const LARGE_BUDGET_MS: u64 = 500;
-const SMALL_BUDGET: Refill = Refill { per_ms: 60, capacity: 250_000 };
+const LARGE_BUDGET_REFILL_MS: u64 = 500;
+const SMALL_BUDGET: RefillPolicy = RefillPolicy { per_ms: 60, capacity: 250_000 };
 /// A member whose small budget is this far in debt may begin no call at all.
 const SMALL_BUDGET_DEBT_MAX: i64 = 500_000;
 
-struct Refill {
+struct RefillPolicy {
     per_ms: u64,
     capacity: i64,
 }
 
 /// Counts the work of one call or read.
-pub(crate) struct Meter {
+pub(crate) struct FuelMeter {
     used: Cell<u64>,
     /// The fuel used by prepaid work, which is charged only if the call fails.
-    pub prepaid: u64,
+    pub prepaid_fuel_used: u64,
     pub limit: u64,
     /// Whether prepaid work may exceed the limit.
     pub allows_prepaid: bool,
     has_run_out: Cell<bool>,
     /// The refusal that the caller gets if the fuel runs out.
-    reason: &'static [u8],
+    out_of_fuel_message: &'static [u8],
 }
 
 /// The fuel that one member has left. A call may begin while a balance is positive, and can leave
 /// it negative. A new budget is empty until its first refill, which fills it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Budget {
+pub(crate) struct FuelBudget {
     /// The block time of the last refill.
     at_ms: u64,
     all: i64,
@@ -65,7 +65,7 @@ pub(crate) struct Budget {
 pub struct NoFuel {
     pub wait_ms: u64,
     /// Whether only expensive calls must wait.
-    pub is_expensive: bool,
+    pub only_expensive_calls_wait: bool,
 }
 
 /// The price of reading a row.
@@ -84,18 +84,25 @@ pub(crate) fn record_cost(bytes: usize) -> u64 {
 }
 
 /// The fuel that a call of this size may use without drawing on the member's small budget.
-pub(crate) fn allowance(call_bytes: usize, fuel_per_byte: u64) -> u64 {
+pub(crate) fn call_fuel_allowance(call_bytes: usize, fuel_per_byte: u64) -> u64 {
     CALL_FUEL_MAX.min(32 + fuel_per_byte.saturating_mul(call_bytes as u64))
 }
 
-impl Meter {
-    pub(crate) fn new(limit: u64, reason: &'static [u8]) -> Meter {
+impl FuelMeter {
+    pub(crate) fn new(limit: u64, out_of_fuel_message: &'static [u8]) -> FuelMeter {
         let (used, has_run_out) = Default::default();
-        Meter { used, prepaid: 0, limit, allows_prepaid: false, has_run_out, reason }
+        FuelMeter {
+            used,
+            prepaid_fuel_used: 0,
+            limit,
+            allows_prepaid: false,
+            has_run_out,
+            out_of_fuel_message,
+        }
     }
 
-    pub(crate) fn unlimited() -> Meter {
-        Meter::new(u64::MAX, &[])
+    pub(crate) fn unlimited() -> FuelMeter {
+        FuelMeter::new(u64::MAX, &[])
     }
 
     pub(crate) fn used(&self) -> u64 {
@@ -103,8 +110,8 @@ impl Meter {
     }
 
     /// The refusal for the caller if the fuel ran out, even if the program ignored that error.
-    pub(crate) fn refusal(&self) -> Option<Vec<u8>> {
-        self.has_run_out.get().then(|| self.reason.to_vec())
+    pub(crate) fn out_of_fuel_refusal(&self) -> Option<Vec<u8>> {
+        self.has_run_out.get().then(|| self.out_of_fuel_message.to_vec())
     }
 
     /// Fails, and marks the meter as run out, unless `fuel` is still available.
@@ -112,7 +119,7 @@ impl Meter {
         if self.used().saturating_add(fuel) > self.limit {
             self.has_run_out.set(true);
         }
-        self.refusal().map_or(Ok(()), |reason| Err(Fault::Refused(reason)))
+        self.out_of_fuel_refusal().map_or(Ok(()), |reason| Err(Fault::Refused(reason)))
     }
 
     pub(crate) fn spend(&self, fuel: u64) -> Result<(), Fault> {
@@ -121,19 +128,21 @@ impl Meter {
         self.require(0)
     }
 
-    /// Moves the fuel that was used since the meter read `before` from `used` to `prepaid`.
-    pub(crate) fn make_prepaid(&mut self, before: u64) {
-        self.prepaid += self.used.replace(before) - before;
+    /// Moves the fuel that was used since the meter read `before` from `used` to
+    /// `prepaid_fuel_used`.
+    pub(crate) fn count_as_prepaid_since(&mut self, before: u64) {
+        self.prepaid_fuel_used += self.used.replace(before) - before;
     }
 }
 
-impl Budget {
+impl FuelBudget {
     /// Adds the fuel that has accrued between the last refill and `block_time_ms`.
     pub(crate) fn refill(&mut self, fuel_per_ms: u64, block_time_ms: u64) {
         let passed_ms = block_time_ms.saturating_sub(self.at_ms);
-        for (balance, refill) in
-            [(&mut self.all, Refill::large(fuel_per_ms)), (&mut self.extra, SMALL_BUDGET)]
-        {
+        for (balance, refill) in [
+            (&mut self.all, RefillPolicy::for_large_budget(fuel_per_ms)),
+            (&mut self.extra, SMALL_BUDGET),
+        ] {
             let due = passed_ms.saturating_mul(refill.per_ms);
             *balance = balance.saturating_add_unsigned(due).min(refill.capacity);
         }
@@ -147,25 +156,28 @@ impl Budget {
     }
 
     /// Fails if the member must wait for a refill before any of its calls may begin.
-    pub(crate) fn check(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
+    pub(crate) fn check_may_begin_call(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
         let waits = [
-            Refill::large(fuel_per_ms).wait_ms(self.all),
+            RefillPolicy::for_large_budget(fuel_per_ms).wait_ms(self.all),
             SMALL_BUDGET.wait_ms(self.extra + SMALL_BUDGET_DEBT_MAX),
         ];
         let longest = waits.into_iter().flatten().max();
-        longest.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, is_expensive: false }))
+        longest.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: false }))
     }
 
     /// Fails if the small budget is empty, so that calls may use only their allowance.
-    pub(crate) fn check_extra(&self) -> Result<(), NoFuel> {
+    pub(crate) fn check_may_exceed_allowance(&self) -> Result<(), NoFuel> {
         let wait_ms = SMALL_BUDGET.wait_ms(self.extra);
-        wait_ms.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, is_expensive: true }))
+        wait_ms.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: true }))
     }
 }
 
-impl Refill {
-    fn large(per_ms: u64) -> Refill {
-        Refill { per_ms, capacity: i64::try_from(per_ms * LARGE_BUDGET_MS).unwrap_or(i64::MAX) }
+impl RefillPolicy {
+    fn for_large_budget(per_ms: u64) -> RefillPolicy {
+        RefillPolicy {
+            per_ms,
+            capacity: i64::try_from(per_ms * LARGE_BUDGET_REFILL_MS).unwrap_or(i64::MAX),
+        }
     }
 
     /// The time until `balance` is positive again, or `None` if it is positive now.

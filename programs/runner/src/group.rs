@@ -46,7 +46,7 @@ pub enum Ran {
 
 /// The key with which a gateway signs its groups.
 #[derive(Clone)]
-pub struct RangeKey(KeyPair);
+pub struct GatewaySigningKey(KeyPair);
 
 /// A public key, and its signature of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,10 +92,10 @@ impl Outcome {
     }
 }
 
-impl RangeKey {
+impl GatewaySigningKey {
     /// Derives the key from secret random bytes.
-    pub fn from_seed(seed: [u8; 32]) -> RangeKey {
-        RangeKey(KeyPair::from_seed(Seed::new(seed)))
+    pub fn from_seed(seed: [u8; 32]) -> GatewaySigningKey {
+        GatewaySigningKey(KeyPair::from_seed(Seed::new(seed)))
     }
 
     /// The `owner` for this key's groups. It is a hash of the key, so no other key can claim them.

@@ -25,7 +25,7 @@ use crate::error::Error;
 /// The longest answer that is read whole.
 pub const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The socket on which a program answers, in the directory of its space.
-const SOCKET: &str = "socket";
+const SOCKET_FILE: &str = "socket";
 
 /// The address of an HTTP server.
 #[derive(Clone, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Server {
         Ok(match self {
             Server::Socket(path) => Box::new(UnixStream::connect(path).await?),
             Server::Space(dir) => {
-                Box::new(UnixStream::connect(socket_in(&File::open(dir)?)).await?)
+                Box::new(UnixStream::connect(short_socket_path(&File::open(dir)?)).await?)
             }
             Server::Tcp(host, _) => {
                 let stream = TcpStream::connect(host).await?;
@@ -114,14 +114,14 @@ impl fmt::Debug for Server {
 /// space, whose lock ensures that no other process listens there.
 pub fn listen_in(dir: &Path) -> io::Result<UnixListener> {
     // An earlier run may or may not have left a socket behind.
-    let _ = std::fs::remove_file(dir.join(SOCKET));
-    UnixListener::bind(socket_in(&File::open(dir)?))
+    let _ = std::fs::remove_file(dir.join(SOCKET_FILE));
+    UnixListener::bind(short_socket_path(&File::open(dir)?))
 }
 
 /// A short path to the socket in a directory. The real path could exceed the 107 bytes that a
 /// socket's address allows.
-fn socket_in(dir: &File) -> String {
-    format!("/proc/self/fd/{}/{SOCKET}", dir.as_raw_fd())
+fn short_socket_path(dir: &File) -> String {
+    format!("/proc/self/fd/{}/{SOCKET_FILE}", dir.as_raw_fd())
 }
 
 /// Reads the whole body of a response, up to [`ANSWER_BYTES_MAX`].

@@ -94,7 +94,10 @@ pub use batch::now_ms;
 pub use database::{directory, lock};
 pub use error::{Error, Fault};
 pub use fuel::CALL_FUEL_MAX;
-pub use log::{Agreement, Delivery, Location, Log, News, Outlook, Phase, Report, Sealed, Snapshot};
+pub use log::{
+    Agreement, ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Phase, Report, Sealed,
+    Snapshot,
+};
 pub use node::Node;
 pub use program::{Call, Program};
 pub use snapshot::snapshot_file;

@@ -27,14 +27,14 @@ pub trait Log: Send + 'static {
         &self,
         topic: &str,
         after: Option<&str>,
-        mut deliver: impl AsyncFnMut(Delivery),
+        mut deliver: impl AsyncFnMut(ChainStreamItem),
     ) -> Error {
-        self.follow(topic, after, async |news| deliver(Delivery::News(news)).await).await
+        self.follow(topic, after, async |news| deliver(ChainStreamItem::News(news)).await).await
     }
 
     /// Which block is final at a height.
-    async fn locate(&self, _height: u64) -> Result<Location, Error> {
-        Ok(Location::Unknown)
+    async fn locate(&self, _height: u64) -> Result<FinalBlockLookup, Error> {
+        Ok(FinalBlockLookup::Unknown)
     }
 
     /// Returns a height that covers every block that was final on any member before this call.
@@ -68,7 +68,7 @@ pub enum News {
 /// An item of the stream that [`Log::follow_chain`] delivers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Delivery {
+pub enum ChainStreamItem {
     News(News),
     /// The height above which the rules of 0.3 apply. It comes before any record above it.
     Switch(u64),
@@ -82,7 +82,7 @@ pub enum Delivery {
 /// The answer to the question which block is final at a height.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Location {
+pub enum FinalBlockLookup {
     /// The hash of a final block.
     Block(String),
     /// The node has not reached the height yet. Its newest final block is at this one.

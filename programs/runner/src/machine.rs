@@ -7,22 +7,22 @@
 use crate::accounts::{self, Account};
 use crate::batch::{Batch, Entry, Nonce};
 use crate::database::Head;
-use crate::encoding::Root;
+use crate::encoding::StateRoot;
 use crate::error::{Error, Fault};
-use crate::fuel::{self, CALL_FUEL_MAX, Meter, NoFuel, READ_FUEL_MAX};
+use crate::fuel::{self, CALL_FUEL_MAX, FuelMeter, NoFuel, READ_FUEL_MAX};
 use crate::log::Sealed;
 use crate::program::{Call, Program};
 use crate::ranges::{self, CallGroup, GroupResult, GroupSender, Outcome, Signature};
 use crate::state::{Caller, State};
 
 /// The minimum time between two marks. Closer ones are ignored, since any member can write them.
-pub(crate) const MARK_INTERVAL_MS_MIN: u64 = 5_000;
+pub(crate) const ROOT_REQUEST_GAP_MS_MIN: u64 = 5_000;
 /// Each mark makes all members hash the whole state. So after the switch, the minimum time between
 /// marks grows by a millisecond for this many bytes of state.
-const BYTES_PER_MARK_MS: u64 = 2_048;
+const STATE_BYTES_PER_ROOT_GAP_MS: u64 = 2_048;
 /// A snapshot is due when the records since the last one add up to the state's size divided by
 /// this. That bounds what snapshots write to disk.
-const SNAPSHOT_DIVISOR: u64 = 4;
+const SNAPSHOT_STATE_TO_LOG_RATIO: u64 = 4;
 /// A transaction is committed once it has run this many bytes of records.
 const UNCOMMITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
@@ -30,13 +30,13 @@ const UNCOMMITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub type Reply = Result<Result<Vec<u8>, Error>, NoFuel>;
 
 /// A program, together with the position that its state has reached.
-pub(crate) struct Machine<P> {
+pub(crate) struct StateMachine<P> {
     program: P,
     pub head: Head,
     /// The height of the switch, once the log has delivered it.
     switch_height: Option<u64>,
     /// The height and hash of the block that the log has announced last.
-    block: Option<(u64, String)>,
+    announced_block: Option<(u64, String)>,
     /// The size of the records in the open transaction. Invariant: 0 only if it has run none.
     uncommitted_bytes: usize,
 }
@@ -48,13 +48,13 @@ pub(crate) struct RecordResult {
     /// One reply for each entry if this member wrote the record, otherwise none.
     pub replies: Vec<Reply>,
     /// The state roots that the record announces, each with the height of its mark.
-    pub roots: Vec<(u64, Root)>,
-    pub mark: Option<Mark>,
+    pub announced_roots: Vec<(u64, StateRoot)>,
+    pub root_request: Option<StateRootRequest>,
 }
 
 /// A request to compute the state root after a record.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Mark {
+pub(crate) struct StateRootRequest {
     pub makes_snapshot: bool,
 }
 
@@ -64,12 +64,18 @@ struct BatchRunner<'a, P> {
     record: &'a Sealed,
     time_ms: u64,
     /// The sender's account, or `None` before the switch.
-    account: Option<Account>,
+    sender_account: Option<Account>,
 }
 
-impl<P: Program> Machine<P> {
-    pub(crate) fn new(program: P, head: Head) -> Machine<P> {
-        Machine { program, head, switch_height: None, block: None, uncommitted_bytes: 0 }
+impl<P: Program> StateMachine<P> {
+    pub(crate) fn new(program: P, head: Head) -> StateMachine<P> {
+        StateMachine {
+            program,
+            head,
+            switch_height: None,
+            announced_block: None,
+            uncommitted_bytes: 0,
+        }
     }
 
     /// Sets the height of the switch. Returns false if records above it have run by the old rules.
@@ -79,18 +85,18 @@ impl<P: Program> Machine<P> {
     }
 
     /// Forgets the switch and the announced block, since the node may have been restored since.
-    pub(crate) fn begin_stream(&mut self) {
-        (self.switch_height, self.block) = (None, None);
+    pub(crate) fn reset_for_new_stream(&mut self) {
+        (self.switch_height, self.announced_block) = (None, None);
     }
 
     /// Whether records that are written now will run by the rules of the switch.
-    pub(crate) fn knows_switch(&self) -> bool {
+    pub(crate) fn has_switched_rules(&self) -> bool {
         self.switch_height.is_some()
     }
 
     /// Remembers the hash of the block whose records come next.
     pub(crate) fn set_next_block(&mut self, height: u64, hash: String) {
-        self.block = Some((height, hash));
+        self.announced_block = Some((height, hash));
     }
 
     pub(crate) fn run(
@@ -99,43 +105,47 @@ impl<P: Program> Machine<P> {
         record: &Sealed,
     ) -> Result<RecordResult, Fault> {
         self.head.is_switched |= self.switch_height.is_some_and(|height| record.height > height);
-        let is_known =
-            |batch: &Batch| self.head.is_switched || !batch.entries.iter().any(Entry::needs_switch);
+        let is_known = |batch: &Batch| {
+            self.head.is_switched || !batch.entries.iter().any(Entry::needs_rules_switch)
+        };
         let batch = Batch::parse(&record.text).filter(is_known);
         let mut result = self.run_batch(state, record, batch.as_ref())?;
         let Head { cursor, is_switched, block } = &mut self.head;
         if record.height > cursor.height {
             (cursor.height, cursor.records_below, *block) = (record.height, cursor.records, None);
         }
-        if let Some((_, hash)) = self.block.take_if(|(height, _)| *height == record.height) {
+        if let Some((_, hash)) =
+            self.announced_block.take_if(|(height, _)| *height == record.height)
+        {
             *block = Some(hash);
         }
         (cursor.after, cursor.bytes) = (Some(record.id.clone()), state.bytes());
         self.uncommitted_bytes += 1 + record.text.len();
         cursor.records += 1;
         cursor.since_snapshot += record.text.len() as u64;
-        let pause_ms =
-            MARK_INTERVAL_MS_MIN + u64::from(*is_switched) * cursor.bytes / BYTES_PER_MARK_MS;
+        let pause_ms = ROOT_REQUEST_GAP_MS_MIN
+            + u64::from(*is_switched) * cursor.bytes / STATE_BYTES_PER_ROOT_GAP_MS;
         let is_marked = batch.is_some_and(|it| it.entries.contains(&Entry::Mark));
         if is_marked && cursor.has_changed && record.time_ms >= cursor.marked_ms + pause_ms {
-            let makes_snapshot = cursor.since_snapshot * SNAPSHOT_DIVISOR >= cursor.bytes;
+            let makes_snapshot =
+                cursor.since_snapshot * SNAPSHOT_STATE_TO_LOG_RATIO >= cursor.bytes;
             (cursor.marked_ms, cursor.has_changed) = (record.time_ms, false);
             cursor.since_snapshot *= u64::from(!makes_snapshot);
-            result.mark = Some(Mark { makes_snapshot });
+            result.root_request = Some(StateRootRequest { makes_snapshot });
         }
         Ok(result)
     }
 
     /// Whether the open transaction has grown so large that it must end before the next record.
     pub(crate) fn must_commit(&self, state: &State<'_>) -> bool {
-        self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX || state.is_large()
+        self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX || state.is_txn_large()
     }
 
     /// Ends the open transaction. One that has only served reads is dropped, which saves a flush.
     pub(crate) fn commit(&mut self, state: State<'_>) -> Result<(), Fault> {
         match std::mem::take(&mut self.uncommitted_bytes) {
-            0 if !state.is_large() => Ok(()),
-            _ => state.finish(&self.head),
+            0 if !state.is_txn_large() => Ok(()),
+            _ => state.commit_with_head(&self.head),
         }
     }
 
@@ -145,7 +155,7 @@ impl<P: Program> Machine<P> {
         read: impl FnOnce(&mut State<'_>) -> T,
     ) -> Result<T, Fault> {
         let limit = if P::HAS_PRICES { READ_FUEL_MAX } else { u64::MAX };
-        (state.meter, state.caller) = (Meter::new(limit, P::TOO_COSTLY), Caller::Reader);
+        (state.meter, state.caller) = (FuelMeter::new(limit, P::TOO_COSTLY), Caller::Reader);
         let found = read(state);
         state.roll_back().map(|()| found)
     }
@@ -158,22 +168,32 @@ impl<P: Program> Machine<P> {
     ) -> Result<RecordResult, Fault> {
         let account = self.head.is_switched.then(|| Account::load(state, &record.sender));
         let time_ms = record.time_ms.max(batch.map_or(0, |it| it.time_ms));
-        let mut runner =
-            BatchRunner { program: &self.program, record, time_ms, account: account.transpose()? };
-        runner.account.iter_mut().for_each(|it| it.budget.refill(P::FUEL_PER_MS, record.time_ms));
+        let mut runner = BatchRunner {
+            program: &self.program,
+            record,
+            time_ms,
+            sender_account: account.transpose()?,
+        };
+        runner
+            .sender_account
+            .iter_mut()
+            .for_each(|it| it.budget.refill(P::FUEL_PER_MS, record.time_ms));
         let mut result =
             RecordResult { nonce: batch.map(|it| it.nonce), ..RecordResult::default() };
         for entry in batch.iter().flat_map(|it| &it.entries) {
             if let Entry::Root(height, root) = entry {
-                result.roots.push((*height, *root));
+                result.announced_roots.push((*height, *root));
             }
             let reply = runner.run_entry(state, &mut self.head, entry)?;
-            runner.pay(fuel::ENTRY_FUEL);
+            runner.charge_sender(fuel::ENTRY_FUEL);
             state.set_savepoint();
             result.replies.extend(record.is_own.then_some(reply));
         }
-        runner.pay(fuel::record_cost(record.text.len()));
-        runner.account.iter().try_for_each(|account| account.store(state, &record.sender))?;
+        runner.charge_sender(fuel::record_cost(record.text.len()));
+        runner
+            .sender_account
+            .iter()
+            .try_for_each(|account| account.store(state, &record.sender))?;
         state.set_savepoint();
         Ok(result)
     }
@@ -188,8 +208,8 @@ impl<P: Program> BatchRunner<'_, P> {
     ) -> Result<Reply, Fault> {
         let is_call = !matches!(entry, Entry::Barrier | Entry::Mark | Entry::Root(..));
         head.cursor.has_changed |= is_call;
-        let budget = self.account.as_ref().filter(|_| is_call).map(|it| &it.budget);
-        if let Some(Err(wait)) = budget.map(|it| it.check(P::FUEL_PER_MS)) {
+        let budget = self.sender_account.as_ref().filter(|_| is_call).map(|it| &it.budget);
+        if let Some(Err(wait)) = budget.map(|it| it.check_may_begin_call(P::FUEL_PER_MS)) {
             return Ok(Err(wait));
         }
         match entry {
@@ -200,11 +220,13 @@ impl<P: Program> BatchRunner<'_, P> {
             Entry::Part(part) => {
                 let whole = accounts::add_part(state, &self.record.sender, part)?;
                 state.set_savepoint();
-                self.pay(fuel::write_cost(2 * part.bytes.len()));
+                self.charge_sender(fuel::write_cost(2 * part.bytes.len()));
                 match whole.and_then(|bytes| postcard::from_bytes(&bytes).ok()) {
                     Some(entry @ Entry::Signed(..)) => self.run_entry(state, head, &entry),
                     // An earlier part was refused for lack of fuel, so the writer must begin again.
-                    _ if part.is_last => Ok(Err(NoFuel { wait_ms: 0, is_expensive: false })),
+                    _ if part.is_last => {
+                        Ok(Err(NoFuel { wait_ms: 0, only_expensive_calls_wait: false }))
+                    }
                     _ => Ok(Ok(Ok(Vec::new()))),
                 }
             }
@@ -219,11 +241,14 @@ impl<P: Program> BatchRunner<'_, P> {
         signature: Option<&Signature>,
     ) -> Result<Reply, Fault> {
         let record = self.record;
-        self.pay(signature.map_or(0, |_| fuel::SIGNATURE_FUEL));
-        if let Some(Account { budget, .. }) = &mut self.account {
+        self.charge_sender(signature.map_or(0, |_| fuel::SIGNATURE_FUEL));
+        if let Some(Account { budget, .. }) = &mut self.sender_account {
             // A short group can rewrite a long row.
-            let (price, allowance) = (group.price(state)?, fuel::allowance(group.bytes(), 2));
-            if let Some(wait) = budget.check_extra().err().filter(|_| price > allowance) {
+            let (price, allowance) =
+                (group.overhead_fuel(state)?, fuel::call_fuel_allowance(group.bytes(), 2));
+            if let Some(wait) =
+                budget.check_may_exceed_allowance().err().filter(|_| price > allowance)
+            {
                 return Ok(Err(wait));
             }
             budget.pay(price, allowance);
@@ -234,7 +259,7 @@ impl<P: Program> BatchRunner<'_, P> {
             let key = signature.map(|it| it.key);
             let sender = head.is_switched.then_some(GroupSender { member: &record.sender, key });
             let run = |state: &mut State<'_>, call: &[u8]| {
-                self.pay(fuel::ENTRY_FUEL);
+                self.charge_sender(fuel::ENTRY_FUEL);
                 self.run_call(state, call)
             };
             group.run(state, sender, &mut head.cursor.range_bytes, run)?
@@ -249,34 +274,35 @@ impl<P: Program> BatchRunner<'_, P> {
     ) -> Result<Result<Outcome, NoFuel>, Fault> {
         let Sealed { sender, time_ms: block_time_ms, .. } = self.record;
         let call = Call { sender, time_ms: self.time_ms, block_time_ms: *block_time_ms, bytes };
-        let Some(account) = &mut self.account else {
-            (state.meter, state.caller) = (Meter::unlimited(), Caller::UnmeteredCall);
+        let Some(account) = &mut self.sender_account else {
+            (state.meter, state.caller) = (FuelMeter::unlimited(), Caller::UnmeteredCall);
             return run_program(self.program, state, &call).map(Ok);
         };
-        if let Err(wait) = account.budget.check(P::FUEL_PER_MS) {
+        if let Err(wait) = account.budget.check_may_begin_call(P::FUEL_PER_MS) {
             return Ok(Err(wait));
         }
-        let allowance = fuel::allowance(bytes.len(), P::FUEL_PER_BYTE);
-        let extra = account.budget.check_extra();
+        let allowance = fuel::call_fuel_allowance(bytes.len(), P::FUEL_PER_BYTE);
+        let extra = account.budget.check_may_exceed_allowance();
         let limit = if extra.is_ok() { CALL_FUEL_MAX } else { allowance };
-        state.meter = Meter::new(limit, P::TOO_COSTLY);
+        state.meter = FuelMeter::new(limit, P::TOO_COSTLY);
         state.meter.allows_prepaid = extra.is_ok();
         state.caller = Caller::Member { stored: account.stored };
         let before = state.bytes();
         let outcome = run_program(self.program, state, &call)?;
-        let wasted = if matches!(outcome, Outcome::Done(_)) { 0 } else { state.meter.prepaid };
+        let wasted =
+            if matches!(outcome, Outcome::Done(_)) { 0 } else { state.meter.prepaid_fuel_used };
         account.budget.pay(state.meter.used() + wasted, allowance);
         account.charge_size_change(state, sender, before)?;
         state.set_savepoint();
         Ok(match extra {
-            Err(wait) if state.meter.refusal().is_some() => Err(wait),
+            Err(wait) if state.meter.out_of_fuel_refusal().is_some() => Err(wait),
             Ok(()) | Err(_) => Ok(outcome),
         })
     }
 
     /// Charges the sender's large budget for the runner's own work, such as decoding.
-    fn pay(&mut self, fuel: u64) {
-        self.account.iter_mut().for_each(|it| it.budget.pay(fuel, fuel));
+    fn charge_sender(&mut self, fuel: u64) {
+        self.sender_account.iter_mut().for_each(|it| it.budget.pay(fuel, fuel));
     }
 }
 
@@ -285,7 +311,7 @@ fn run_program<P: Program>(
     state: &mut State<'_>,
     call: &Call<'_>,
 ) -> Result<Outcome, Fault> {
-    let outcome = match (program.run(state, call), state.meter.refusal()) {
+    let outcome = match (program.run(state, call), state.meter.out_of_fuel_refusal()) {
         (Err(broken @ Fault::Broken(_)), _) => return Err(broken),
         (_, Some(reason)) | (Err(Fault::Refused(reason)), None) => Outcome::Refused(reason),
         (Ok(_), None) if state.bytes() > P::BYTES_MAX => Outcome::Full,

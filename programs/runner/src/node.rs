@@ -16,7 +16,7 @@ use smol::future::poll_once;
 
 use crate::error::Error;
 use crate::http::{self, Server, unavailable};
-use crate::log::{Delivery, Location, Log, News, Outlook, Report, Sealed, Snapshot};
+use crate::log::{ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Report, Sealed, Snapshot};
 
 /// How long a fresh read is retried while the node restarts or its voters are slow.
 const FRESH_READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ pub struct Node {
 }
 
 #[derive(Deserialize)]
-struct Spaces {
+struct SpacesResponse {
     data_dir: Option<PathBuf>,
     network_id: String,
     /// Missing from a node of release 0.2.0, which also lacks the options `chain` and `height`.
@@ -45,15 +45,15 @@ struct Status {
 }
 
 #[derive(Deserialize)]
-struct Fresh {
+struct FreshHeight {
     height: u64,
 }
 
 /// The node's answer to `GET /v1/fresh`.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum FreshAnswer {
-    Known(Fresh),
+enum FreshHeightResponse {
+    Known(FreshHeight),
     Refused { error: Refusal },
 }
 
@@ -88,15 +88,15 @@ impl Node {
 
     /// The directory for the key space of a topic, from which this node serves its snapshots.
     pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
-        let data_dir = self.spaces().await?.data_dir;
+        let data_dir = self.fetch_spaces().await?.data_dir;
         let data_dir = data_dir.ok_or_else(|| unavailable("the node names no data directory"))?;
         Ok(crate::database::directory(&data_dir, topic))
     }
 
     /// Asks for `/v1/spaces`. Fails permanently if the node is now in another network, as after a
     /// devnet was recreated, since its records do not belong to our state.
-    async fn spaces(&self) -> Result<Spaces, Error> {
-        let spaces: Spaces = self.fetch_json(get("/v1/spaces")).await?;
+    async fn fetch_spaces(&self) -> Result<SpacesResponse, Error> {
+        let spaces: SpacesResponse = self.fetch_json(build_get_request("/v1/spaces")).await?;
         if *self.network_id.get_or_init(|| spaces.network_id.clone()) != spaces.network_id {
             let why = "the node is in another network now; start this program again";
             return Err(Error::Stopped(why.to_owned()));
@@ -114,15 +114,15 @@ impl Node {
         serde_json::from_slice(&self.fetch_bytes(request).await?).map_err(unavailable)
     }
 
-    async fn stream(
+    async fn stream_topic(
         &self,
         topic: &str,
         after: Option<&str>,
         with_chain: bool,
-        mut deliver: impl AsyncFnMut(Delivery),
+        mut deliver: impl AsyncFnMut(ChainStreamItem),
     ) -> Result<(), Error> {
-        let with_chain = self.spaces().await?.final_height.is_some() && with_chain;
-        let own: Status = self.fetch_json(get("/v1/status")).await?;
+        let with_chain = self.fetch_spaces().await?.final_height.is_some() && with_chain;
+        let own: Status = self.fetch_json(build_get_request("/v1/status")).await?;
         let start = after.map_or(("from", "1"), |id| ("after", id));
         let query = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("topic", topic), ("progress", "1"), start])
@@ -149,7 +149,7 @@ impl Node {
             }
             Ok(())
         };
-        self.server.ask(get(&format!("/v1/stream?{query}")), read).await
+        self.server.ask(build_get_request(&format!("/v1/stream?{query}")), read).await
     }
 }
 
@@ -157,7 +157,7 @@ impl Log for Node {
     async fn write(&self, topic: &str, key: &str, texts: &[String]) -> Result<(), Error> {
         let list: Vec<_> = texts.iter().map(|content| NewRecord { topic, content }).collect();
         // Calls that come during the wait share the next record.
-        let (request, body) = post("/v1/records?wait=sealed", &list);
+        let (request, body) = build_post_request("/v1/records?wait=sealed", &list);
         self.fetch_bytes((request.header("idempotency-key", key), body)).await.map(drop)
     }
 
@@ -168,36 +168,42 @@ impl Log for Node {
         mut deliver: impl AsyncFnMut(News),
     ) -> Error {
         let deliver = async |delivery| {
-            if let Delivery::News(news) = delivery {
+            if let ChainStreamItem::News(news) = delivery {
                 deliver(news).await;
             }
         };
-        self.stream(topic, after, false, deliver).await.err().unwrap_or_else(node_stopped_error)
+        self.stream_topic(topic, after, false, deliver)
+            .await
+            .err()
+            .unwrap_or_else(node_stopped_error)
     }
 
     async fn follow_chain(
         &self,
         topic: &str,
         after: Option<&str>,
-        deliver: impl AsyncFnMut(Delivery),
+        deliver: impl AsyncFnMut(ChainStreamItem),
     ) -> Error {
-        self.stream(topic, after, true, deliver).await.err().unwrap_or_else(node_stopped_error)
+        self.stream_topic(topic, after, true, deliver)
+            .await
+            .err()
+            .unwrap_or_else(node_stopped_error)
     }
 
-    async fn locate(&self, height: u64) -> Result<Location, Error> {
-        if self.spaces().await?.final_height.is_none() {
-            return Ok(Location::Unknown);
+    async fn locate(&self, height: u64) -> Result<FinalBlockLookup, Error> {
+        if self.fetch_spaces().await?.final_height.is_none() {
+            return Ok(FinalBlockLookup::Unknown);
         }
-        let Spaces { final_height, block, .. } =
-            self.fetch_json(get(&format!("/v1/spaces?height={height}"))).await?;
+        let SpacesResponse { final_height, block, .. } =
+            self.fetch_json(build_get_request(&format!("/v1/spaces?height={height}"))).await?;
         Ok(match final_height.filter(|it| *it < height) {
-            Some(lower) => Location::NodeIsLower(lower),
-            None => block.map_or(Location::Unknown, Location::Block),
+            Some(lower) => FinalBlockLookup::NodeIsLower(lower),
+            None => block.map_or(FinalBlockLookup::Unknown, FinalBlockLookup::Block),
         })
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
-        self.fetch_json(get("/v1/fresh")).await.map(|Fresh { height }| height)
+        self.fetch_json(build_get_request("/v1/fresh")).await.map(|FreshHeight { height }| height)
     }
 
     async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
@@ -206,9 +212,9 @@ impl Log for Node {
         };
         let mut deadline = Timer::after(FRESH_READ_TIMEOUT);
         loop {
-            let error = match self.server.ask(get("/v1/fresh"), read).await {
-                Ok(FreshAnswer::Known(Fresh { height })) => return Ok(Some(height)),
-                Ok(FreshAnswer::Refused {
+            let error = match self.server.ask(build_get_request("/v1/fresh"), read).await {
+                Ok(FreshHeightResponse::Known(FreshHeight { height })) => return Ok(Some(height)),
+                Ok(FreshHeightResponse::Refused {
                     error: Refusal { code, message, action, retry_after },
                 }) => {
                     let error = unavailable(format_args!("{message}; {action}"));
@@ -230,11 +236,11 @@ impl Log for Node {
     }
 
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {
-        self.fetch_json(post("/v1/spaces", report)).await
+        self.fetch_json(build_post_request("/v1/spaces", report)).await
     }
 
     async fn hold(&self, snapshot: &Snapshot) -> Result<(), Error> {
-        self.fetch_bytes(post("/v1/snapshots", snapshot)).await.map(drop)
+        self.fetch_bytes(build_post_request("/v1/snapshots", snapshot)).await.map(drop)
     }
 
     async fn part(
@@ -246,27 +252,34 @@ impl Log for Node {
         let Snapshot { topic, height, .. } = snapshot;
         let path =
             format!("/v1/snapshots?topic={topic}&height={height}&part={number}&source={source}");
-        self.fetch_bytes(get(&path)).await.map(Vec::from)
+        self.fetch_bytes(build_get_request(&path)).await.map(Vec::from)
     }
 }
 
 /// Parses one line of the node's event stream. `id` is the id of the event that the line belongs
 /// to.
-fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<Delivery>, Error> {
+fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<ChainStreamItem>, Error> {
     let number = |text: &str| text.parse::<u64>().map_err(unavailable);
     Ok(if let Some(json) = line.strip_prefix("data: ") {
         let Record { sender, height, timestamp: time_ms, content: text } =
             serde_json::from_str(json).map_err(unavailable)?;
         let (id, is_own) = (id.to_owned(), sender == own_key);
-        Some(Delivery::News(News::Record(Sealed { id, height, sender, is_own, time_ms, text })))
+        Some(ChainStreamItem::News(News::Record(Sealed {
+            id,
+            height,
+            sender,
+            is_own,
+            time_ms,
+            text,
+        })))
     } else if let Some(height) = line.strip_prefix(": sealed ") {
-        Some(Delivery::News(News::Through(number(height)?)))
+        Some(ChainStreamItem::News(News::Through(number(height)?)))
     } else if let Some(height) = line.strip_prefix(": switch ") {
-        Some(Delivery::Switch(number(height)?))
+        Some(ChainStreamItem::Switch(number(height)?))
     } else if let Some((height, hash)) =
         line.strip_prefix(": block ").and_then(|it| it.split_once(' '))
     {
-        Some(Delivery::Block { height: number(height)?, hash: hash.to_owned() })
+        Some(ChainStreamItem::Block { height: number(height)?, hash: hash.to_owned() })
     } else {
         None
     })
@@ -276,11 +289,11 @@ fn node_stopped_error() -> Error {
     unavailable("the node has stopped")
 }
 
-fn get(path: &str) -> (Builder, Bytes) {
+fn build_get_request(path: &str) -> (Builder, Bytes) {
     (Request::get(path), Bytes::new())
 }
 
-fn post(path: &str, body: &impl Serialize) -> (Builder, Bytes) {
+fn build_post_request(path: &str, body: &impl Serialize) -> (Builder, Bytes) {
     (Request::post(path), serde_json::to_vec(body).expect("it is plain data").into())
 }
 

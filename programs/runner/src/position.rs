@@ -7,12 +7,12 @@ use std::path::Path;
 
 use crate::database::{self, Head};
 use crate::error::Error;
-use crate::log::{Location, Log};
+use crate::log::{FinalBlockLookup, Log};
 use crate::snapshot;
 
 /// The last record that a state has run, and the height and hash of its block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Position {
+pub(crate) struct AppliedPosition {
     /// The record's id, or `None` if the state is empty.
     pub after: Option<String>,
     pub height: u64,
@@ -30,9 +30,9 @@ pub(crate) enum ChainMatch {
     OtherChain,
 }
 
-impl Position {
-    pub(crate) fn new(Head { cursor, block, .. }: &Head) -> Position {
-        Position { after: cursor.after.clone(), height: cursor.height, block: block.clone() }
+impl AppliedPosition {
+    pub(crate) fn new(Head { cursor, block, .. }: &Head) -> AppliedPosition {
+        AppliedPosition { after: cursor.after.clone(), height: cursor.height, block: block.clone() }
     }
 
     /// Compares this position with the node's chain. If the node is behind, this calls `on_behind`
@@ -43,11 +43,13 @@ impl Position {
         on_behind: impl FnOnce(u64),
     ) -> Result<ChainMatch, Error> {
         Ok(match log.locate(self.height).await? {
-            Location::Block(hash) if self.block.as_ref().is_some_and(|own| *own != hash) => {
+            FinalBlockLookup::Block(hash)
+                if self.block.as_ref().is_some_and(|own| *own != hash) =>
+            {
                 ChainMatch::OtherChain
             }
-            Location::Block(_) | Location::Unknown => ChainMatch::SameChain,
-            Location::NodeIsLower(height) => {
+            FinalBlockLookup::Block(_) | FinalBlockLookup::Unknown => ChainMatch::SameChain,
+            FinalBlockLookup::NodeIsLower(height) => {
                 on_behind(height);
                 match log.fresh().await {
                     Ok(newest) if newest < self.height => ChainMatch::OtherChain,

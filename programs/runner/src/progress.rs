@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::encoding::{Root, hex};
+use crate::encoding::{StateRoot, hex};
 use crate::log::{Agreement, Phase, Report, Snapshot};
 
 /// For how many marks we collect roots. A slow member writes its root after later marks.
-const COMPARISONS_MAX: usize = 4;
+const ROOT_COMPARISONS_MAX: usize = 4;
 
 #[derive(Clone, Default)]
 pub(crate) struct SharedProgress(Arc<Mutex<Progress>>);
@@ -18,28 +18,28 @@ pub(crate) struct Progress {
     /// Why the space has stopped.
     pub stopped: Option<String>,
     /// Set while the node is behind the state: the reason with which all requests then fail.
-    pub waits_for_node: Option<String>,
+    pub node_behind_reason: Option<String>,
     /// Whether records that are written now will run by the rules of the switch.
-    pub knows_switch: bool,
+    pub has_switched_rules: bool,
     /// Whether a call has come since the last mark.
-    pub has_changed: bool,
+    pub has_calls_since_mark: bool,
     /// All records up to this height have run.
-    pub caught_up_to: Option<u64>,
-    /// The roots at the most recent marks, oldest first. Invariant: at most `COMPARISONS_MAX`.
-    pub comparisons: VecDeque<Comparison>,
+    pub caught_up_height: Option<u64>,
+    /// The roots at the most recent marks, oldest first. Invariant: at most `ROOT_COMPARISONS_MAX`.
+    pub comparisons: VecDeque<RootComparison>,
 }
 
 /// The state roots that the members have computed at one mark.
 #[derive(Default)]
-pub(crate) struct Comparison {
+pub(crate) struct RootComparison {
     pub height: u64,
     /// Our own root, once it is computed.
-    pub own_root: Option<Root>,
-    pub is_root_written: bool,
+    pub own_root: Option<StateRoot>,
+    pub is_own_root_published: bool,
     /// Our snapshot at this mark, until we announce it to the node.
     pub snapshot: Option<Snapshot>,
     /// The first root that each member has written for this mark, by public key.
-    pub roots: BTreeMap<String, Root>,
+    pub roots_by_member: BTreeMap<String, StateRoot>,
 }
 
 impl SharedProgress {
@@ -52,22 +52,23 @@ impl SharedProgress {
 impl Progress {
     /// Starts to collect roots for the mark at `height`, and forgets the oldest mark if needed.
     pub(crate) fn start_comparison(&mut self, height: u64) {
-        self.comparisons.push_back(Comparison { height, ..Comparison::default() });
-        if self.comparisons.len() > COMPARISONS_MAX {
+        self.comparisons.push_back(RootComparison { height, ..RootComparison::default() });
+        if self.comparisons.len() > ROOT_COMPARISONS_MAX {
             self.comparisons.pop_front();
         }
     }
 
-    pub(crate) fn comparison_at(&mut self, height: u64) -> Option<&mut Comparison> {
+    pub(crate) fn comparison_at(&mut self, height: u64) -> Option<&mut RootComparison> {
         self.comparisons.iter_mut().find(|it| it.height == height)
     }
 
     pub(crate) fn report(&self) -> Report {
         let agreement =
-            self.comparisons.iter().rev().filter(|it| it.is_root_written).find_map(|it| {
+            self.comparisons.iter().rev().filter(|it| it.is_own_root_published).find_map(|it| {
                 let own = it.own_root?;
                 let who = |is_same: bool| {
-                    let members = it.roots.iter().filter(|(_, root)| (**root == own) == is_same);
+                    let members =
+                        it.roots_by_member.iter().filter(|(_, root)| (**root == own) == is_same);
                     members.map(|it| it.0.clone()).collect()
                 };
                 Some(Agreement {
@@ -84,9 +85,13 @@ impl Progress {
     }
 }
 
-impl Comparison {
+impl RootComparison {
     /// The weight of the voters that have written a root.
-    pub(crate) fn weight_of(&self, root: &Root, voters: &BTreeMap<String, u64>) -> u64 {
-        voters.iter().filter(|(key, _)| self.roots.get(*key) == Some(root)).map(|it| it.1).sum()
+    pub(crate) fn weight_of(&self, root: &StateRoot, voters: &BTreeMap<String, u64>) -> u64 {
+        voters
+            .iter()
+            .filter(|(key, _)| self.roots_by_member.get(*key) == Some(root))
+            .map(|it| it.1)
+            .sum()
     }
 }

@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::accounts::{self, CLAIM_PREFIX, RANGE_BYTES_PREFIX};
-use crate::database::{RANGES_BYTES_MAX, Table};
+use crate::accounts::{self, RANGE_OWNERSHIP_PREFIX, RANGE_USAGE_PREFIX};
+use crate::database::{GATEWAY_RANGES_BYTES_MAX, Table};
 use crate::error::Fault;
 use crate::fuel::{self, NoFuel};
 use crate::state::State;
 
 pub use crate::encoding::{decode, digest, encode};
-pub use crate::group::{CallGroup, GroupResult, Outcome, RangeKey, Signature};
+pub use crate::group::{CallGroup, GatewaySigningKey, GroupResult, Outcome, Signature};
 #[doc(hidden)]
 pub use crate::group::{Numbered, Ran};
 
@@ -29,12 +29,13 @@ pub const GROUP_MAX: usize = 1_024;
 /// How many bytes of a group's results are stored, for a gateway that sends the group again.
 const STORED_RESULT_BYTES_MAX: usize = 64 * 1024;
 const RETURNED_RESULT_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// After the switch, a member is charged for the ranges that it began, at least `RANGE_BYTES_MIN`
-/// each. Above this limit it can begin no more, and their results are not stored.
-const MEMBER_BYTES_MAX: u64 = 8 * 1024 * 1024;
-const RANGE_BYTES_MIN: u64 = 16 * 1024;
+/// After the switch, a member is charged for the ranges that it began, at least
+/// `CHARGED_BYTES_PER_RANGE_MIN` each. Above this limit it can begin no more, and their results are
+/// not stored.
+const RANGE_BYTES_PER_MEMBER_MAX: u64 = 8 * 1024 * 1024;
+const CHARGED_BYTES_PER_RANGE_MIN: u64 = 16 * 1024;
 /// The fixed fuel cost of a group, in addition to its calls and its range's row.
-const GROUP_FUEL: u64 = 40;
+const CALL_GROUP_BASE_FUEL: u64 = 40;
 
 /// How many calls of each range have run up to a sealed block.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ pub(crate) struct GroupSender<'a> {
 
 /// Who is charged for a range, and which key must sign its groups. Stored from the switch on.
 #[derive(Serialize, Deserialize)]
-struct Claim {
+struct RangeOwnership {
     /// The member that is charged `bytes` for the range.
     payer: String,
     bytes: u64,
@@ -68,25 +69,25 @@ struct Range {
     last: Vec<([u8; 8], Outcome)>,
 }
 
-impl Claim {
+impl RangeOwnership {
     /// Loads a range's claim, or starts one. Also returns the bytes charged to its payer in total.
     fn load(
         state: &State<'_>,
         range: &[u8],
         sender: GroupSender<'_>,
-    ) -> Result<(Claim, u64), Fault> {
-        let new = || Claim { payer: sender.member.to_owned(), bytes: 0, key: None };
-        let claim = accounts::get(state, CLAIM_PREFIX, range)?.unwrap_or_else(new);
-        let paid = accounts::get(state, RANGE_BYTES_PREFIX, claim.payer.as_bytes())?;
+    ) -> Result<(RangeOwnership, u64), Fault> {
+        let new = || RangeOwnership { payer: sender.member.to_owned(), bytes: 0, key: None };
+        let claim = accounts::get(state, RANGE_OWNERSHIP_PREFIX, range)?.unwrap_or_else(new);
+        let paid = accounts::get(state, RANGE_USAGE_PREFIX, claim.payer.as_bytes())?;
         Ok((claim, paid.unwrap_or(0)))
     }
 }
 
 impl CallGroup {
     /// The fuel for reading and writing the row of its range.
-    pub(crate) fn price(&self, state: &State<'_>) -> Result<u64, Fault> {
+    pub(crate) fn overhead_fuel(&self, state: &State<'_>) -> Result<u64, Fault> {
         let row = state.value_in(Table::Ranges, &self.range.to_be_bytes())?;
-        Ok(GROUP_FUEL + fuel::write_cost(2 * row.map_or(0, <[u8]>::len)))
+        Ok(CALL_GROUP_BASE_FUEL + fuel::write_cost(2 * row.map_or(0, <[u8]>::len)))
     }
 
     /// Runs the calls of this group that have not run yet, and updates `bytes`, the size of all
@@ -102,9 +103,9 @@ impl CallGroup {
         let stored = state.value_in(Table::Ranges, &key)?;
         let old_bytes = stored.map_or(0, <[u8]>::len) as u64;
         let range = stored.map(decode).transpose()?;
-        let claim = sender.map(|it| Claim::load(state, &key, it)).transpose()?;
-        let is_full =
-            *bytes >= RANGES_BYTES_MAX || claim.as_ref().is_some_and(|it| it.1 >= MEMBER_BYTES_MAX);
+        let claim = sender.map(|it| RangeOwnership::load(state, &key, it)).transpose()?;
+        let is_full = *bytes >= GATEWAY_RANGES_BYTES_MAX
+            || claim.as_ref().is_some_and(|it| it.1 >= RANGE_BYTES_PER_MEMBER_MAX);
         if self.calls.len() > GROUP_MAX || range.is_none() && is_full {
             return Ok(Ok(GroupResult::Full));
         }
@@ -137,15 +138,22 @@ impl CallGroup {
         let mut new_bytes = old_bytes;
         if has_run {
             let row = encode(&range);
-            state.change_in(Table::Ranges, &key, Some(&row))?;
+            state.set_or_delete_in(Table::Ranges, &key, Some(&row))?;
             new_bytes = row.len() as u64;
             *bytes = (*bytes + new_bytes).saturating_sub(old_bytes);
         }
         let has_changed = has_run || old_bytes > 0 && range_key != signer;
-        if let Some((Claim { payer, bytes: before, .. }, paid)) = claim.filter(|_| has_changed) {
-            let bytes = RANGE_BYTES_MIN.max(new_bytes);
-            accounts::put(state, RANGE_BYTES_PREFIX, payer.as_bytes(), &(paid + bytes - before))?;
-            accounts::put(state, CLAIM_PREFIX, &key, &Claim { payer, bytes, key: signer })?;
+        if let Some((RangeOwnership { payer, bytes: before, .. }, paid)) =
+            claim.filter(|_| has_changed)
+        {
+            let bytes = CHARGED_BYTES_PER_RANGE_MIN.max(new_bytes);
+            accounts::put(state, RANGE_USAGE_PREFIX, payer.as_bytes(), &(paid + bytes - before))?;
+            accounts::put(
+                state,
+                RANGE_OWNERSHIP_PREFIX,
+                &key,
+                &RangeOwnership { payer, bytes, key: signer },
+            )?;
         }
         Ok(wait.filter(|_| !has_run).map_or(Ok(GroupResult::All(outcomes)), Err))
     }
@@ -177,7 +185,7 @@ impl CallGroup {
 }
 
 /// The next expected call number of each range.
-pub(crate) fn next_numbers(state: &State<'_>) -> Result<BTreeMap<u64, u64>, Fault> {
+pub(crate) fn next_call_numbers(state: &State<'_>) -> Result<BTreeMap<u64, u64>, Fault> {
     let number = |(key, row): (&[u8], &[u8])| {
         Ok((key.try_into().map_or(0, u64::from_be_bytes), decode::<Range>(row)?.next))
     };

@@ -9,14 +9,14 @@ pub use crate::fuel::NoFuel;
 pub use crate::machine::Reply;
 
 use crate::batch::Batch;
-use crate::database::{Database, Tuning};
+use crate::database::{Database, SimulationSettings};
 use crate::encoding::hex;
 use crate::error::{Error, Fault};
-use crate::executor::Input;
-use crate::follower::Follower;
-use crate::log::{Delivery, Log, News, Snapshot};
-use crate::machine::Machine;
-use crate::position::Position;
+use crate::executor::ExecutorInput;
+use crate::follower::LogFollower;
+use crate::log::{ChainStreamItem, Log, News, Snapshot};
+use crate::machine::StateMachine;
+use crate::position::AppliedPosition;
 use crate::program::Program;
 use crate::progress::SharedProgress;
 use crate::snapshot;
@@ -24,7 +24,7 @@ use crate::state::{State, open_database};
 
 /// The state of one member. After a fault it must be opened again.
 pub struct Replica<P> {
-    machine: Machine<P>,
+    machine: StateMachine<P>,
     database: Database,
     /// Why the follower's last connection has ended.
     last_error: Option<Error>,
@@ -47,11 +47,14 @@ pub fn record_text(entries: Vec<Entry>, time_ms: u64) -> String {
 impl<P: Program> Replica<P> {
     /// Opens a state that spills at `changes_max` changes, and loses power after `commits` commits.
     pub fn open(dir: &Path, program: P, changes_max: usize, commits: u64) -> Result<Self, Fault> {
-        let tuning = Tuning::simulated(changes_max);
-        tuning.commits_left.iter().for_each(|left| left.store(commits, Ordering::Relaxed));
+        let tuning = SimulationSettings::simulated(changes_max);
+        tuning
+            .commits_until_power_cut
+            .iter()
+            .for_each(|left| left.store(commits, Ordering::Relaxed));
         let topic = format!("{}:default", P::NAME);
         let (database, head) = open_database(dir, &topic, P::BYTES_MAX, tuning)?;
-        Ok(Replica { machine: Machine::new(program, head), database, last_error: None })
+        Ok(Replica { machine: StateMachine::new(program, head), database, last_error: None })
     }
 
     /// The id of the last record that it has run.
@@ -62,33 +65,40 @@ impl<P: Program> Replica<P> {
     /// Lets the real follower connect to `log` once, and runs what it delivers. Returns the error
     /// that has ended the connection. After [`Error::Stopped`] the replica must be opened again.
     pub fn follow(&mut self, log: &impl Log) -> Result<Error, Fault> {
-        let (inputs, received) = &smol::channel::unbounded();
+        let (executor_inputs, received) = &smol::channel::unbounded();
         let (dir, shared) = (&self.database.dir.clone(), &SharedProgress::default());
-        let position = Position::new(&self.machine.head);
+        let position = AppliedPosition::new(&self.machine.head);
         shared.with(|it| it.report.height = position.height);
         let retry_pause = Duration::ZERO;
-        let mut follower =
-            Follower { log, dir, inputs, shared, position, failed_downloads: 0, retry_pause };
+        let mut follower = LogFollower {
+            log,
+            dir,
+            executor_inputs,
+            shared,
+            position,
+            failed_downloads: 0,
+            retry_pause,
+        };
         let (topic, last_error) = (self.machine.head.cursor.topic.clone(), self.last_error.take());
         let connect = async {
             let error = follower.connect(&topic, last_error).await;
-            inputs.close();
+            executor_inputs.close();
             Ok(error)
         };
         let execute = async {
             let mut deliveries = Vec::new();
             while let Ok(input) = received.recv().await {
                 match input {
-                    Input::NewStream => self.machine.begin_stream(),
-                    Input::Delivery(delivery) => deliveries.push(delivery),
-                    Input::LoadSnapshot(height, loaded) => {
+                    ExecutorInput::NewStream => self.machine.reset_for_new_stream(),
+                    ExecutorInput::Delivery(delivery) => deliveries.push(delivery),
+                    ExecutorInput::LoadSnapshot(height, loaded) => {
                         self.machine.head = snapshot::load(&self.database, height)?;
                         let _ = loaded.try_send(self.machine.head.cursor.after.clone());
                     }
-                    Input::NodeIsBehind
-                    | Input::Stop(_)
-                    | Input::ExpectBatch(..)
-                    | Input::Read(_) => {}
+                    ExecutorInput::NodeIsBehind
+                    | ExecutorInput::Stop(_)
+                    | ExecutorInput::ExpectBatch(..)
+                    | ExecutorInput::Read(_) => {}
                 }
             }
             self.run(deliveries, &mut Vec::new())
@@ -98,19 +108,23 @@ impl<P: Program> Replica<P> {
     }
 
     /// Runs records, and appends their results to `steps`.
-    pub fn run(&mut self, deliveries: Vec<Delivery>, steps: &mut Vec<Step>) -> Result<(), Fault> {
+    pub fn run(
+        &mut self,
+        deliveries: Vec<ChainStreamItem>,
+        steps: &mut Vec<Step>,
+    ) -> Result<(), Fault> {
         let Replica { machine, database, .. } = self;
         let mut state = State::new(database, machine.head.cursor.bytes)?;
         for delivery in deliveries {
             match delivery {
-                Delivery::Switch(height) => _ = machine.set_switch_height(height),
-                Delivery::Block { height, hash } => machine.set_next_block(height, hash),
-                Delivery::News(News::Through(_)) => {}
-                Delivery::News(News::Record(record)) => {
+                ChainStreamItem::Switch(height) => _ = machine.set_switch_height(height),
+                ChainStreamItem::Block { height, hash } => machine.set_next_block(height, hash),
+                ChainStreamItem::News(News::Through(_)) => {}
+                ChainStreamItem::News(News::Record(record)) => {
                     let (result, mut made) = (machine.run(&mut state, &record)?, None);
-                    if result.mark.is_some() || machine.must_commit(&state) {
+                    if result.root_request.is_some() || machine.must_commit(&state) {
                         machine.commit(state)?;
-                        if result.mark.is_some_and(|mark| mark.makes_snapshot) {
+                        if result.root_request.is_some_and(|mark| mark.makes_snapshot) {
                             let txn = database.env.read_txn()?;
                             made = snapshot::hash_state(database, &txn, &machine.head, true)?.1;
                             snapshot::confirm(&database.dir, record.height)?;
@@ -126,7 +140,10 @@ impl<P: Program> Replica<P> {
 
     /// Reads the committed state.
     pub fn read<T>(&self, read: impl FnOnce(&mut State<'_>) -> T) -> Result<T, Fault> {
-        Machine::<P>::read(&mut State::new(&self.database, self.machine.head.cursor.bytes)?, read)
+        StateMachine::<P>::read(
+            &mut State::new(&self.database, self.machine.head.cursor.bytes)?,
+            read,
+        )
     }
 
     /// The hash of the state, in hex.

@@ -14,7 +14,7 @@ use blake2::Digest;
 use heed::{PutFlags, RoTxn};
 
 use crate::database::{Database, Head};
-use crate::encoding::{Hasher, Root, encode, hex};
+use crate::encoding::{Hasher, StateRoot, encode, hex};
 use crate::error::Fault;
 use crate::log::Snapshot;
 
@@ -24,18 +24,18 @@ const VERSION_LINES: [&[u8; 21]; 2] = [b"hypernode snapshot 1\n", b"hypernode sn
 const CONFIRMED_PREFIX: &str = "snapshot-";
 const UNCONFIRMED_PREFIX: &str = "unconfirmed-";
 /// The temporary file into which we write a snapshot of our own state.
-const DRAFT_FILE: &str = "made.tmp";
+const OWN_SNAPSHOT_TEMP_FILE: &str = "made.tmp";
 pub(crate) const DOWNLOAD_FILE: &str = "fetched.tmp";
 /// A transaction holds its pages in memory, so a snapshot is loaded in pieces.
 const LOAD_CHUNK_BYTES: usize = 4 * 1024 * 1024;
 /// How many snapshots are kept that still wait for enough members to confirm their root.
-const UNCONFIRMED_MAX: usize = 2;
+const UNCONFIRMED_SNAPSHOTS_MAX: usize = 2;
 
 /// Hashes and counts what it is given, and passes it on to a file if there is one.
 #[derive(Default)]
 struct HashingWriter {
     hasher: Hasher,
-    bytes: u64,
+    bytes_written: u64,
     file: Option<File>,
 }
 
@@ -43,7 +43,7 @@ impl Write for HashingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.iter_mut().try_for_each(|file| file.write_all(bytes))?;
         self.hasher.update(bytes);
-        self.bytes += bytes.len() as u64;
+        self.bytes_written += bytes.len() as u64;
         Ok(bytes.len())
     }
 
@@ -63,14 +63,14 @@ pub(crate) fn hash_state(
     txn: &RoTxn<'_>,
     head: &Head,
     makes_snapshot: bool,
-) -> Result<(Root, Option<Snapshot>), Fault> {
-    let (cursor, draft) = (&head.cursor, database.dir.join(DRAFT_FILE));
+) -> Result<(StateRoot, Option<Snapshot>), Fault> {
+    let (cursor, draft) = (&head.cursor, database.dir.join(OWN_SNAPSHOT_TEMP_FILE));
     let file = makes_snapshot.then(|| File::create(&draft)).transpose()?;
     let mut out =
         BufWriter::with_capacity(1 << 16, HashingWriter { file, ..HashingWriter::default() });
     out.write_all(VERSION_LINES[usize::from(head.is_switched)])?;
     write_field(&mut out, &encode(cursor))?;
-    for table in head.tables() {
+    for table in head.hashed_tables() {
         for row in database.table(*table).iter(txn)? {
             let (key, value) = row?;
             write_field(&mut out, key).and_then(|()| write_field(&mut out, value))?;
@@ -78,7 +78,7 @@ pub(crate) fn hash_state(
         write_field(&mut out, &[])?;
     }
     out.flush()?;
-    let (HashingWriter { hasher, bytes, .. }, _) = out.into_parts();
+    let (HashingWriter { hasher, bytes_written: bytes, .. }, _) = out.into_parts();
     let (root, height) = (hasher.finalize().into(), cursor.height);
     if makes_snapshot {
         fs::rename(draft, database.dir.join(format!("{UNCONFIRMED_PREFIX}{height}")))?;
@@ -107,7 +107,7 @@ pub(crate) fn load(database: &Database, height: u64) -> Result<Head, Fault> {
     let head = Head { cursor, is_switched: line == *VERSION_LINES[1], block: None };
     let (mut txn, mut bytes) = (database.env.write_txn()?, LOAD_CHUNK_BYTES);
     database.clear(&mut txn)?;
-    for table in head.tables().iter().map(|it| database.table(*it)) {
+    for table in head.hashed_tables().iter().map(|it| database.table(*it)) {
         while let Some(key) = Some(read_field(&mut file)?).filter(|key| !key.is_empty()) {
             if bytes >= LOAD_CHUNK_BYTES {
                 database.commit(txn)?;
@@ -118,7 +118,7 @@ pub(crate) fn load(database: &Database, height: u64) -> Result<Head, Fault> {
             bytes += key.len() + value.len();
         }
     }
-    database.finish(txn, &head).map(|()| head)
+    database.commit_with_head(txn, &head).map(|()| head)
 }
 
 /// Durably renames the unconfirmed snapshot at `height`, so that it is kept and served.
@@ -136,7 +136,7 @@ pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
     let needed = agreed.iter().filter(|it| held.contains(it)).max().unwrap_or(&0);
     held.range(..needed).try_for_each(|height| fs::remove_file(snapshot_file(dir, *height)))?;
     let mut unconfirmed =
-        list_heights(dir, UNCONFIRMED_PREFIX)?.into_iter().rev().skip(UNCONFIRMED_MAX);
+        list_heights(dir, UNCONFIRMED_PREFIX)?.into_iter().rev().skip(UNCONFIRMED_SNAPSHOTS_MAX);
     unconfirmed
         .try_for_each(|height| fs::remove_file(dir.join(format!("{UNCONFIRMED_PREFIX}{height}"))))
 }

@@ -11,14 +11,14 @@ use smol::lock::{Mutex, Semaphore};
 
 use crate::batch::Entry;
 use crate::checker::StateChecker;
-use crate::database::{self, Tuning};
+use crate::database::{self, SimulationSettings};
 use crate::error::{Error, Fault};
-use crate::executor::{Executor, Input, READS_MAX, ReplySender, spawn};
-use crate::follower::Follower;
+use crate::executor::{Executor, ExecutorInput, PENDING_READS_MAX, ReplySender, spawn};
+use crate::follower::LogFollower;
 use crate::http::{unavailable, within};
 use crate::log::{Log, Report};
 use crate::machine::Reply;
-use crate::position::Position;
+use crate::position::AppliedPosition;
 use crate::program::Program;
 use crate::progress::SharedProgress;
 use crate::ranges::{self, CallGroup, Epoch, GroupResult, Signature};
@@ -26,28 +26,28 @@ use crate::state::{State, open_database};
 use crate::{CALL_BYTES_MAX, TOPIC_BYTES_MAX, writer};
 
 /// How many calls may be queued for the next record. Further callers wait.
-const CALLS_MAX: usize = 1_024;
-const INPUTS_MAX: usize = 64;
+const QUEUED_CALLS_MAX: usize = 1_024;
+const QUEUED_INPUTS_MAX: usize = 64;
 /// How many expensive calls may retry at once after a lack of fuel. Each try costs a record.
-const RETRIES_MAX: usize = 32;
+const CONCURRENT_RETRIES_MAX: usize = 32;
 /// How long we try to report to the node that the key space has stopped.
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 type QueuedEntry = (Entry, ReplySender);
 /// Sends a linearizable read the height to wait for, or `None` if the voters cannot be asked.
-type HeightSender = Sender<Result<Option<u64>, Error>>;
+type ReadHeightSender = Sender<Result<Option<u64>, Error>>;
 
 /// A running key space. Dropping it stores its state, and ends its threads.
 pub struct Space {
     calls: Sender<QueuedEntry>,
-    inputs: Sender<Input>,
-    reads: Sender<HeightSender>,
+    executor_inputs: Sender<ExecutorInput>,
+    read_height_requests: Sender<ReadHeightSender>,
     shared: SharedProgress,
-    retries: Semaphore,
+    retry_permits: Semaphore,
     /// Held while the parts of an entry are queued, since no others may come between them.
-    split_lock: Mutex<()>,
+    split_entry_lock: Mutex<()>,
     /// Carries no messages. It closes once the key space has stopped and reported that to the node.
-    running: Receiver<()>,
+    stopped_signal: Receiver<()>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -56,8 +56,8 @@ struct NodeThread<L> {
     log: L,
     dir: PathBuf,
     calls: (Sender<QueuedEntry>, Receiver<QueuedEntry>),
-    reads: Receiver<HeightSender>,
-    inputs: Sender<Input>,
+    read_height_requests: Receiver<ReadHeightSender>,
+    executor_inputs: Sender<ExecutorInput>,
     shared: SharedProgress,
 }
 
@@ -75,30 +75,33 @@ impl Space {
         let topic = topic(P::NAME, name).map_err(Error::Stopped)?;
         let lock = database::lock(dir)
             .map_err(|error| unavailable(format_args!("{}: {error}", dir.display())))?;
-        let opened = open_database(dir, &topic, P::BYTES_MAX, Tuning::default());
+        let opened = open_database(dir, &topic, P::BYTES_MAX, SimulationSettings::default());
         let shared = SharedProgress::default();
         shared.with(|it| {
-            it.report =
-                Report { topic, recovered_at: database::recovered_at(dir), ..Report::default() }
+            it.report = Report {
+                topic,
+                recovered_at: database::last_divergence_height(dir),
+                ..Report::default()
+            }
         });
         let (database, head) = opened.inspect_err(|fault| {
             set_stopped(&shared, fault.clone().into_message());
             send_last_report(&log, &shared);
         })?;
-        let calls = channel::bounded(CALLS_MAX);
-        let (reads, read_queue) = channel::bounded(READS_MAX);
-        let (inputs, input_queue) = channel::bounded(INPUTS_MAX);
-        let (alive, running) = channel::bounded::<()>(1);
+        let calls = channel::bounded(QUEUED_CALLS_MAX);
+        let (reads, read_queue) = channel::bounded(PENDING_READS_MAX);
+        let (inputs, input_queue) = channel::bounded(QUEUED_INPUTS_MAX);
+        let (alive, stopped_signal) = channel::bounded::<()>(1);
         let (executor_alive, executor_ended) = channel::bounded::<()>(1);
-        let position = Position::new(&head);
+        let position = AppliedPosition::new(&head);
         let mut space = Space {
             calls: calls.0.clone(),
-            inputs: inputs.clone(),
-            reads,
+            executor_inputs: inputs.clone(),
+            read_height_requests: reads,
             shared: shared.clone(),
-            retries: Semaphore::new(RETRIES_MAX),
-            split_lock: Mutex::new(()),
-            running,
+            retry_permits: Semaphore::new(CONCURRENT_RETRIES_MAX),
+            split_entry_lock: Mutex::new(()),
+            stopped_signal,
             threads: Vec::new(),
         };
         let mut executor = Executor::new(program, database, head, shared.clone());
@@ -115,8 +118,14 @@ impl Space {
             executor.join_hash_thread();
             drop((executor, lock, executor_alive));
         })?);
-        let node_thread =
-            NodeThread { log, dir: dir.to_owned(), calls, reads: read_queue, inputs, shared };
+        let node_thread = NodeThread {
+            log,
+            dir: dir.to_owned(),
+            calls,
+            read_height_requests: read_queue,
+            executor_inputs: inputs,
+            shared,
+        };
         space.threads.push(spawn(move || {
             node_thread.run(position, &executor_ended);
             drop(alive);
@@ -129,7 +138,7 @@ impl Space {
     /// run.
     pub async fn call(&self, bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
         match bytes.len() <= CALL_BYTES_MAX {
-            true => self.submit(Entry::Call(bytes)).await,
+            true => self.write_with_fuel_retries(Entry::Call(bytes)).await,
             false => Err(Error::TooLong),
         }
     }
@@ -149,7 +158,7 @@ impl Space {
         group: CallGroup,
         signature: Signature,
     ) -> Result<GroupResult, Error> {
-        match self.shared.with(|it| it.knows_switch) && group.bytes() <= CALL_BYTES_MAX {
+        match self.shared.with(|it| it.has_switched_rules) && group.bytes() <= CALL_BYTES_MAX {
             true => self.submit_group(group.calls.len(), Entry::Signed(group, signature)).await,
             false => self.call_numbered(group).await,
         }
@@ -157,27 +166,27 @@ impl Space {
 
     /// Writes an entry that does nothing, and waits until it has run. By then, the calls that other
     /// members had already handed to the network have run too.
-    pub async fn barrier(&self) -> Result<(), Error> {
-        self.submit(Entry::Barrier).await.map(drop)
+    pub async fn write_barrier(&self) -> Result<(), Error> {
+        self.write_with_fuel_retries(Entry::Barrier).await.map(drop)
     }
 
     /// Returns when this member has run every call that was final anywhere before. A read after it
     /// is linearizable. It asks the voters, and fails if too few answer. Only where the node is not
     /// connected with enough of them, although they run, does it write a record.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        match self.fresh_height().await? {
-            Some(height) if self.shared.with(|it| it.caught_up_to >= Some(height)) => Ok(()),
+        match self.linearizable_read_height().await? {
+            Some(height) if self.shared.with(|it| it.caught_up_height >= Some(height)) => Ok(()),
             Some(height) => {
                 self.read_until(move |_, at| Ok((at >= Some(height)).then_some(()))).await
             }
-            None => self.barrier().await,
+            None => self.write_barrier().await,
         }
     }
 
     /// Returns when the voters have shown that they could seal, and fails if too few answer. It
     /// never writes.
-    pub async fn ask_quorum(&self) -> Result<(), Error> {
-        self.fresh_height().await.map(drop)
+    pub async fn check_quorum_reachable(&self) -> Result<(), Error> {
+        self.linearizable_read_height().await.map(drop)
     }
 
     /// Reads this member's state, which may lag. Whatever `read` changes is rolled back.
@@ -199,7 +208,7 @@ impl Space {
     /// Returns how many calls of each gateway have run, as of the end of a sealed block.
     pub async fn epoch(&self) -> Result<Epoch, Error> {
         let at = move |state: &State<'_>, height| {
-            Ok(Epoch { height, ranges: ranges::next_numbers(state)? })
+            Ok(Epoch { height, ranges: ranges::next_call_numbers(state)? })
         };
         self.read_until(move |state, height| height.map(|height| at(state, height)).transpose())
             .await
@@ -212,14 +221,14 @@ impl Space {
 
     /// Waits until the key space has stopped on this member, and returns the reason.
     pub async fn stopped(&self) -> Error {
-        self.running.recv().await.unwrap_or_default();
+        self.stopped_signal.recv().await.unwrap_or_default();
         self.stop_error()
     }
 
-    async fn fresh_height(&self) -> Result<Option<u64>, Error> {
+    async fn linearizable_read_height(&self) -> Result<Option<u64>, Error> {
         self.check_node_caught_up()?;
         let (answer, answered) = channel::bounded(1);
-        self.reads.send(answer).await.map_err(|_| self.stop_error())?;
+        self.read_height_requests.send(answer).await.map_err(|_| self.stop_error())?;
         answered.recv().await.map_err(|_| self.stop_error())?
     }
 
@@ -240,7 +249,10 @@ impl Space {
             let _ = answer.try_send(found);
             Ok(true)
         };
-        self.inputs.send(Input::Read(Box::new(reader))).await.map_err(|_| self.stop_error())?;
+        self.executor_inputs
+            .send(ExecutorInput::Read(Box::new(reader)))
+            .await
+            .map_err(|_| self.stop_error())?;
         answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))
     }
 
@@ -249,7 +261,7 @@ impl Space {
     async fn submit_group(&self, calls: usize, group: Entry) -> Result<GroupResult, Error> {
         let mut outcomes = Vec::new();
         loop {
-            match ranges::decode(&self.submit(group.clone()).await?)? {
+            match ranges::decode(&self.write_with_fuel_retries(group.clone()).await?)? {
                 GroupResult::All(all) => outcomes.extend(all.into_iter().skip(outcomes.len())),
                 refusal => return Ok(refusal),
             }
@@ -260,7 +272,7 @@ impl Space {
     }
 
     /// Writes an entry, and writes it again whenever it had no effect for lack of fuel.
-    async fn submit(&self, entry: Entry) -> Result<Vec<u8>, Error> {
+    async fn write_with_fuel_retries(&self, entry: Entry) -> Result<Vec<u8>, Error> {
         let mut permit = None;
         loop {
             let wait = match self.write(entry.clone()).await? {
@@ -268,8 +280,8 @@ impl Space {
                 Err(wait) => wait,
             };
             let refilled = Timer::after(Duration::from_millis(wait.wait_ms));
-            if wait.is_expensive && permit.is_none() {
-                permit = Some(self.retries.acquire().await);
+            if wait.only_expensive_calls_wait && permit.is_none() {
+                permit = Some(self.retry_permits.acquire().await);
             }
             refilled.await;
         }
@@ -277,9 +289,11 @@ impl Space {
 
     async fn write(&self, entry: Entry) -> Result<Reply, Error> {
         self.check_node_caught_up()?;
-        let id = if entry.needs_switch() { getrandom::u64().map_err(unavailable)? } else { 0 };
+        let id =
+            if entry.needs_rules_switch() { getrandom::u64().map_err(unavailable)? } else { 0 };
         let (entries, mut replies) = (entry.split(id), Vec::new());
-        let permit = if entries.len() > 1 { Some(self.split_lock.lock().await) } else { None };
+        let permit =
+            if entries.len() > 1 { Some(self.split_entry_lock.lock().await) } else { None };
         for entry in entries {
             let (answer, answered) = channel::bounded(1);
             self.calls.send((entry, answer)).await.map_err(|_| self.stop_error())?;
@@ -293,7 +307,9 @@ impl Space {
     /// Fails while the node is behind the state: a read could return values that the network has
     /// lost, and a call would be sealed but not run.
     fn check_node_caught_up(&self) -> Result<(), Error> {
-        self.shared.with(|it| it.waits_for_node.clone()).map_or(Ok(()), |why| Err(unavailable(why)))
+        self.shared
+            .with(|it| it.node_behind_reason.clone())
+            .map_or(Ok(()), |why| Err(unavailable(why)))
     }
 
     /// The error for a caller whose request was dropped without a reply.
@@ -306,7 +322,7 @@ impl Space {
 
 impl Drop for Space {
     fn drop(&mut self) {
-        self.inputs.close();
+        self.executor_inputs.close();
         for thread in self.threads.drain(..) {
             // A panic has been reported already.
             let _ = thread.join();
@@ -316,35 +332,49 @@ impl Drop for Space {
 
 impl<L: Log> NodeThread<L> {
     /// Runs until the executor has ended.
-    fn run(self, position: Position, executor_ended: &Receiver<()>) {
-        let NodeThread { log, dir, calls, reads, inputs, shared } = &self;
+    fn run(self, position: AppliedPosition, executor_ended: &Receiver<()>) {
+        let NodeThread { log, dir, calls, read_height_requests, executor_inputs, shared } = &self;
         let topic = shared.with(|it| it.report.topic.clone());
         let retry_pause = Duration::from_secs(2);
-        let follower =
-            Follower { log, dir, inputs, shared, position, failed_downloads: 0, retry_pause };
-        let checker =
-            StateChecker { log, dir, calls: &calls.0, inputs, shared, outlook: Default::default() };
+        let follower = LogFollower {
+            log,
+            dir,
+            executor_inputs,
+            shared,
+            position,
+            failed_downloads: 0,
+            retry_pause,
+        };
+        let checker = StateChecker {
+            log,
+            dir,
+            calls: &calls.0,
+            executor_inputs,
+            shared,
+            network_info: Default::default(),
+        };
         // Separate tasks, so that a wake-up polls only the future that it is for.
         let executor = smol::LocalExecutor::new();
         let tasks = [
             executor.spawn(follower.run(&topic)),
-            executor.spawn(writer::run(log, &topic, &calls.1, inputs)),
-            executor.spawn(self.ask_voters()),
+            executor.spawn(writer::run(log, &topic, &calls.1, executor_inputs)),
+            executor.spawn(self.serve_read_heights()),
             executor.spawn(checker.run()),
         ];
         smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
         drop((tasks, executor));
         calls.1.close();
-        reads.close();
-        while calls.1.try_recv().is_ok() || reads.try_recv().is_ok() {}
+        read_height_requests.close();
+        while calls.1.try_recv().is_ok() || read_height_requests.try_recv().is_ok() {}
         send_last_report(log, shared);
     }
 
     /// Fetches fresh heights for reads. Reads that arrive during one request share the next.
-    async fn ask_voters(&self) {
-        while let Ok(first) = self.reads.recv().await {
+    async fn serve_read_heights(&self) {
+        while let Ok(first) = self.read_height_requests.recv().await {
             let all: Vec<_> =
-                std::iter::successors(Some(first), |_| self.reads.try_recv().ok()).collect();
+                std::iter::successors(Some(first), |_| self.read_height_requests.try_recv().ok())
+                    .collect();
             let height = self.log.fresh_if_possible().await;
             // A reader may have gone.
             all.iter().for_each(|read| _ = read.try_send(height.clone()));

@@ -6,9 +6,9 @@ use smol::future::FutureExt;
 
 use crate::CALL_BYTES_MAX;
 use crate::batch::{Batch, Entry};
-use crate::database::Tuning;
+use crate::database::SimulationSettings;
 use crate::error::{Error, Fault};
-use crate::log::{Delivery, Log, News};
+use crate::log::{ChainStreamItem, Log, News};
 use crate::program::Program;
 use crate::state::{State, open_database};
 use crate::writer;
@@ -18,7 +18,7 @@ pub fn with_state<P: Program, T>(
     dir: &Path,
     work: impl FnOnce(&mut State<'_>) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
-    let (database, _) = open_database(dir, P::NAME, P::BYTES_MAX, Tuning::default())?;
+    let (database, _) = open_database(dir, P::NAME, P::BYTES_MAX, SimulationSettings::default())?;
     work(&mut State::new(&database, 0)?)
 }
 
@@ -36,10 +36,10 @@ pub async fn find_call<T>(
     find: impl Fn(&[u8]) -> Option<T>,
 ) -> Result<Option<T>, Error> {
     let (sender, found) = smol::channel::bounded(1);
-    let deliver = async |delivery: Delivery| match delivery {
-        Delivery::Switch(_) | Delivery::Block { .. } => {}
-        Delivery::News(News::Through(_)) => _ = sender.try_send(None),
-        Delivery::News(News::Record(record)) => {
+    let deliver = async |delivery: ChainStreamItem| match delivery {
+        ChainStreamItem::Switch(_) | ChainStreamItem::Block { .. } => {}
+        ChainStreamItem::News(News::Through(_)) => _ = sender.try_send(None),
+        ChainStreamItem::News(News::Record(record)) => {
             let entries = Batch::parse(&record.text).map(|it| it.entries).unwrap_or_default();
             let first = entries
                 .iter()

@@ -11,10 +11,10 @@ use std::path::Path;
 use heed::{PutFlags, RwTxn};
 use serde::{Deserialize, Serialize};
 
-use crate::database::{Database, Head, Table, Tuning};
+use crate::database::{Database, Head, SimulationSettings, Table};
 use crate::encoding::{decode, encode};
 use crate::error::Fault;
-use crate::fuel::{self, Meter};
+use crate::fuel::{self, FuelMeter};
 
 /// The longest key that LMDB allows. Writing a longer key, or an empty one, refuses the call.
 pub const KEY_BYTES_MAX: usize = 511;
@@ -29,17 +29,18 @@ pub struct State<'a> {
     database: &'a Database,
     /// Invariant: `None` only after spilling has failed.
     txn: Option<RwTxn<'a>>,
-    bytes: u64,
-    /// How many entries of the undo log are in the database. The newer ones are in `changes`.
-    spilled: u64,
-    changes: Vec<UndoEntry>,
+    total_row_bytes: u64,
+    /// How many entries of the undo log are in the database. The newer ones are in
+    /// `undo_log_in_memory`.
+    spilled_undo_entries: u64,
+    undo_log_in_memory: Vec<UndoEntry>,
     /// The length of the undo log at the last savepoint. Invariant: `<= spilled + changes.len()`.
     savepoint: u64,
     /// The size of the open LMDB transaction, in changes.
-    txn_size: usize,
+    changes_in_txn: usize,
     /// Whether the database is marked as unfinished.
-    is_unfinished: bool,
-    pub(crate) meter: Meter,
+    has_partial_commit: bool,
+    pub(crate) meter: FuelMeter,
     pub(crate) caller: Caller,
 }
 
@@ -65,26 +66,26 @@ struct UndoEntry {
 
 impl<'a> State<'a> {
     /// Begins a transaction. `bytes` is the current size of the program's rows.
-    pub(crate) fn new(database: &'a Database, bytes: u64) -> Result<State<'a>, Fault> {
+    pub(crate) fn new(database: &'a Database, total_row_bytes: u64) -> Result<State<'a>, Fault> {
         let txn = database.env.write_txn()?;
-        let spilled = database.undo.len(&txn)?;
+        let spilled_undo_entries = database.undo.len(&txn)?;
         Ok(State {
             database,
             txn: Some(txn),
-            bytes,
-            spilled,
-            changes: Vec::new(),
+            total_row_bytes,
+            spilled_undo_entries,
+            undo_log_in_memory: Vec::new(),
             savepoint: 0,
-            txn_size: 0,
-            is_unfinished: spilled > 0,
-            meter: Meter::unlimited(),
+            changes_in_txn: 0,
+            has_partial_commit: spilled_undo_entries > 0,
+            meter: FuelMeter::unlimited(),
             caller: Caller::UnmeteredCall,
         })
     }
 
     /// The total size of all keys and values.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.total_row_bytes
     }
 
     /// The value of a key.
@@ -110,16 +111,16 @@ impl<'a> State<'a> {
 
     /// Gives a key a value. A key that is empty or too long is refused.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-        self.change(key, Some(value))
+        self.set_or_delete(key, Some(value))
     }
 
     /// Deletes a key, if it is there.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
-        self.change(key, None)
+        self.set_or_delete(key, None)
     }
 
     /// Whether a call from before the switch is running, whose result must never change.
-    pub fn is_before_switch(&self) -> bool {
+    pub fn is_before_rules_switch(&self) -> bool {
         self.caller == Caller::UnmeteredCall
     }
 
@@ -128,7 +129,7 @@ impl<'a> State<'a> {
     /// fills the space does not lock the others out.
     pub fn has_room(&self, limit: u64, reserve: u64) -> bool {
         let is_modest = matches!(self.caller, Caller::Member { stored } if stored < limit / 4);
-        self.bytes < limit + if is_modest { reserve } else { 0 }
+        self.total_row_bytes < limit + if is_modest { reserve } else { 0 }
     }
 
     /// Charges for work other than reading and writing rows. Fails if the call exceeds its limit.
@@ -147,7 +148,7 @@ impl<'a> State<'a> {
     /// This lifts the fuel limit for the rest of the call. So do little afterwards, and nothing
     /// that the sender can make fail: after a rollback it could ask for the same work again and
     /// again.
-    pub fn prepaid<T>(
+    pub fn run_prepaid<T>(
         &mut self,
         work: impl FnOnce(&mut State<'a>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
@@ -157,41 +158,44 @@ impl<'a> State<'a> {
         let before = self.meter.used();
         self.meter.limit = u64::MAX;
         let result = work(self);
-        self.meter.make_prepaid(before);
+        self.meter.count_as_prepaid_since(before);
         result
     }
 
     /// Protects the changes so far from a later `roll_back`.
     pub(crate) fn set_savepoint(&mut self) {
-        self.savepoint = self.spilled + self.changes.len() as u64;
+        self.savepoint = self.spilled_undo_entries + self.undo_log_in_memory.len() as u64;
     }
 
     /// Undoes the changes since the last savepoint.
     pub(crate) fn roll_back(&mut self) -> Result<(), Fault> {
-        debug_assert!(self.savepoint <= self.spilled + self.changes.len() as u64);
-        while self.spilled + self.changes.len() as u64 > self.savepoint {
-            let UndoEntry { table, key, old } = match self.changes.pop() {
+        debug_assert!(
+            self.savepoint <= self.spilled_undo_entries + self.undo_log_in_memory.len() as u64
+        );
+        while self.spilled_undo_entries + self.undo_log_in_memory.len() as u64 > self.savepoint {
+            let UndoEntry { table, key, old } = match self.undo_log_in_memory.pop() {
                 Some(change) => change,
                 None => self.pop_spilled()?,
             };
-            self.replace(table, &key, old.as_deref())?;
+            self.replace_without_undo(table, &key, old.as_deref())?;
             self.spill_if_large()?;
         }
         Ok(())
     }
 
     /// Whether the transaction should end after this record, so that the next one is not spilled.
-    pub(crate) fn is_large(&self) -> bool {
-        self.is_unfinished || 2 * self.txn_size >= self.database.tuning.changes_max
+    pub(crate) fn is_txn_large(&self) -> bool {
+        self.has_partial_commit
+            || 2 * self.changes_in_txn >= self.database.tuning.changes_before_spill
     }
 
     /// Commits all changes together with the new head.
-    pub(crate) fn finish(mut self, head: &Head) -> Result<(), Fault> {
-        let mut txn = self.txn.take().ok_or_else(lost_transaction)?;
-        if self.is_unfinished {
+    pub(crate) fn commit_with_head(mut self, head: &Head) -> Result<(), Fault> {
+        let mut txn = self.txn.take().ok_or_else(lost_transaction_error)?;
+        if self.has_partial_commit {
             self.database.undo.clear(&mut txn)?;
         }
-        self.database.finish(txn, head)
+        self.database.commit_with_head(txn, head)
     }
 
     /// Reads a key of any table, without charging fuel.
@@ -212,29 +216,30 @@ impl<'a> State<'a> {
     }
 
     /// Sets a key of any table, or deletes it with `None`, without charging fuel.
-    pub(crate) fn change_in(
+    pub(crate) fn set_or_delete_in(
         &mut self,
         table: Table,
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), Fault> {
-        let old = self.replace(table, key, value)?;
-        self.changes.push(UndoEntry { table, key: key.to_vec(), old });
+        let old = self.replace_without_undo(table, key, value)?;
+        self.undo_log_in_memory.push(UndoEntry { table, key: key.to_vec(), old });
         self.spill_if_large()
     }
 
-    fn change(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
+    fn set_or_delete(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
         if !is_valid_key(key) {
             return Err(Fault::Refused(format!("a key has 1 to {KEY_BYTES_MAX} bytes").into()));
         }
-        let before = self.bytes;
-        self.change_in(Table::Rows, key, value)?;
+        let before = self.total_row_bytes;
+        self.set_or_delete_in(Table::Rows, key, value)?;
         let new = value.map_or(0, |it| key.len() + it.len());
-        let old = usize::try_from((before + new as u64).saturating_sub(self.bytes)).unwrap_or(0);
+        let old = usize::try_from((before + new as u64).saturating_sub(self.total_row_bytes))
+            .unwrap_or(0);
         self.meter.spend(fuel::write_cost(old + new))
     }
 
-    fn replace(
+    fn replace_without_undo(
         &mut self,
         table: Table,
         key: &[u8],
@@ -248,43 +253,47 @@ impl<'a> State<'a> {
         }
         let size = |value: Option<&[u8]>| value.map_or(0, |it| key.len() + it.len());
         let (new_bytes, old_bytes) = (size(value), size(old.as_deref()));
-        self.txn_size += 1 + (new_bytes + old_bytes) / BYTES_PER_CHANGE;
+        self.changes_in_txn += 1 + (new_bytes + old_bytes) / BYTES_PER_CHANGE;
         if table == Table::Rows {
-            self.bytes = (self.bytes + new_bytes as u64).saturating_sub(old_bytes as u64);
+            self.total_row_bytes =
+                (self.total_row_bytes + new_bytes as u64).saturating_sub(old_bytes as u64);
         }
         Ok(old)
     }
 
     fn spill_if_large(&mut self) -> Result<(), Fault> {
-        if self.txn_size < self.database.tuning.changes_max {
+        if self.changes_in_txn < self.database.tuning.changes_before_spill {
             return Ok(());
         }
-        let (database, mut txn) = (self.database, self.txn.take().ok_or_else(lost_transaction)?);
-        for change in self.changes.drain(..) {
-            let (number, change) = (self.spilled.to_be_bytes(), encode(&change));
+        let (database, mut txn) =
+            (self.database, self.txn.take().ok_or_else(lost_transaction_error)?);
+        for change in self.undo_log_in_memory.drain(..) {
+            let (number, change) = (self.spilled_undo_entries.to_be_bytes(), encode(&change));
             database.undo.put_with_flags(&mut txn, PutFlags::APPEND, &number, &change)?;
-            self.spilled += 1;
+            self.spilled_undo_entries += 1;
         }
         database.commit_unfinished(txn)?;
-        (self.txn, self.txn_size, self.is_unfinished) = (Some(database.env.write_txn()?), 0, true);
+        (self.txn, self.changes_in_txn, self.has_partial_commit) =
+            (Some(database.env.write_txn()?), 0, true);
         Ok(())
     }
 
     /// Takes the last spilled change out of the database.
     fn pop_spilled(&mut self) -> Result<UndoEntry, Fault> {
-        self.spilled -= 1;
-        let (undo, number, txn) = (self.database.undo, self.spilled.to_be_bytes(), self.txn_mut()?);
+        self.spilled_undo_entries -= 1;
+        let (undo, number, txn) =
+            (self.database.undo, self.spilled_undo_entries.to_be_bytes(), self.txn_mut()?);
         let change = decode(undo.get(txn, &number)?.unwrap_or_default())?;
         undo.delete(txn, &number)?;
         Ok(change)
     }
 
     fn txn(&self) -> Result<&RwTxn<'a>, Fault> {
-        self.txn.as_ref().ok_or_else(lost_transaction)
+        self.txn.as_ref().ok_or_else(lost_transaction_error)
     }
 
     fn txn_mut(&mut self) -> Result<&mut RwTxn<'a>, Fault> {
-        self.txn.as_mut().ok_or_else(lost_transaction)
+        self.txn.as_mut().ok_or_else(lost_transaction_error)
     }
 }
 
@@ -293,16 +302,16 @@ pub(crate) fn open_database(
     dir: &Path,
     topic: &str,
     bytes_max: u64,
-    tuning: Tuning,
+    tuning: SimulationSettings,
 ) -> Result<(Database, Head), Fault> {
     let (database, head) = Database::open(dir, topic, bytes_max, tuning)?;
     let mut state = State::new(&database, head.cursor.bytes)?;
     state.roll_back()?;
-    state.finish(&head)?;
+    state.commit_with_head(&head)?;
     Ok((database, head))
 }
 
-fn lost_transaction() -> Fault {
+fn lost_transaction_error() -> Fault {
     Fault::Broken("the database could not be written".to_owned())
 }
 
@@ -319,7 +328,8 @@ mod tests {
     fn key_that_the_database_cannot_have_is_refused_and_stops_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let (database, _) =
-            Database::open(dir.path(), "test1:keys", 1 << 20, Tuning::default()).unwrap();
+            Database::open(dir.path(), "test1:keys", 1 << 20, SimulationSettings::default())
+                .unwrap();
         let mut state = State::new(&database, 0).unwrap();
         state.put(&[1; KEY_BYTES_MAX], b"x").unwrap();
         for key in [&[][..], &[1; KEY_BYTES_MAX + 1]] {
@@ -334,14 +344,14 @@ mod tests {
 
     #[test]
     fn call_that_changes_many_rows_holds_few_of_them_in_memory() {
-        let (dir, tuning) = (tempfile::tempdir().unwrap(), Tuning::simulated(16));
+        let (dir, tuning) = (tempfile::tempdir().unwrap(), SimulationSettings::simulated(16));
         let (database, _) = Database::open(dir.path(), "test1:keys", 1 << 20, tuning).unwrap();
         let mut state = State::new(&database, 0).unwrap();
         state.put(b"kept", b"x").unwrap();
         state.set_savepoint();
         for number in 0..1_000_u32 {
             state.put(&number.to_be_bytes(), b"x").unwrap();
-            assert!(state.changes.len() < 16);
+            assert!(state.undo_log_in_memory.len() < 16);
         }
         state.roll_back().unwrap();
         let rows: Vec<_> = state.range(&[], &[0xff]).unwrap().flatten().collect();

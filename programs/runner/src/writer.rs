@@ -11,13 +11,13 @@ use smol::channel::{Receiver, Sender};
 use crate::CALL_BYTES_MAX;
 use crate::batch::{Batch, Entry};
 use crate::error::Error;
-use crate::executor::{Input, ReplySender};
+use crate::executor::{ExecutorInput, ReplySender};
 use crate::log::Log;
 
 /// The most records in one request. The node accepts requests of up to 512 KiB.
-const RECORDS_MAX: usize = 8;
+const RECORDS_PER_REQUEST_MAX: usize = 8;
 /// How often a write is attempted, so that it outlasts a restart of the node.
-const ATTEMPTS_MAX: u32 = 25;
+const WRITE_ATTEMPTS_MAX: u32 = 25;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The wait for more calls takes half as long as the last request at most, and never longer than
 /// this.
@@ -30,7 +30,7 @@ pub(crate) async fn run(
     log: &impl Log,
     topic: &str,
     calls: &Receiver<(Entry, ReplySender)>,
-    inputs: &Sender<Input>,
+    inputs: &Sender<ExecutorInput>,
 ) {
     let (mut left_over, mut expected, mut until) = (None, 0, Instant::now());
     loop {
@@ -46,14 +46,14 @@ pub(crate) async fn run(
             }
         }
         let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
-        while texts.len() < RECORDS_MAX && left_over.is_some() {
+        while texts.len() < RECORDS_PER_REQUEST_MAX && left_over.is_some() {
             let (entries, answers) = fill_batch(&mut left_over, calls);
             let batch = Batch::new(entries);
             key = batch.idempotency_key();
             texts.push(batch.to_text());
             // Weak senders, so that the callers still wake when the executor drops its own.
             waiting.extend(answers.iter().map(Sender::downgrade));
-            if inputs.send(Input::ExpectBatch(batch.nonce, answers)).await.is_err() {
+            if inputs.send(ExecutorInput::ExpectBatch(batch.nonce, answers)).await.is_err() {
                 return;
             }
         }
@@ -93,7 +93,7 @@ pub(crate) async fn write_with_retries(
     key: &str,
     texts: &[String],
 ) -> Result<(), Error> {
-    for _ in 1..ATTEMPTS_MAX {
+    for _ in 1..WRITE_ATTEMPTS_MAX {
         if log.write(topic, key, texts).await.is_ok() {
             return Ok(());
         }

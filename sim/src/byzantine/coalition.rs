@@ -35,7 +35,7 @@ pub(crate) struct Coalition {
 #[derive(Default)]
 struct CoalitionState {
     /// The announcement and point of a round's last block that no honest host has seen.
-    hidden: Option<(Rc<Message>, Point)>,
+    hidden_block: Option<(Rc<Message>, Point)>,
     bodies: BTreeMap<Point, Vec<Tx>>,
     attack: Option<ForkAttack>,
     /// The number of fork attacks so far.
@@ -48,7 +48,7 @@ struct CoalitionState {
 struct ForkAttack {
     number: u64,
     block: Rc<Message>,
-    halves: [Vec<Rc<Message>>; 2],
+    messages_per_half: [Vec<Rc<Message>>; 2],
 }
 
 impl Coalition {
@@ -61,24 +61,24 @@ impl Coalition {
     }
 
     /// Stores a withheld block for the next fork attack.
-    pub(crate) fn hide(&self, block: Rc<Message>, point: Point, messages: Vec<Tx>) {
+    pub(crate) fn hide_block(&self, block: Rc<Message>, point: Point, messages: Vec<Tx>) {
         let mut shared = self.shared.borrow_mut();
-        shared.hidden = Some((block, point));
+        shared.hidden_block = Some((block, point));
         shared.bodies.insert(point, messages);
     }
 
     /// Whether a hidden block waits for a fork attack. Until then the coalition votes only for nil.
     pub(crate) fn has_hidden_block(&self) -> bool {
-        self.shared.borrow().hidden.is_some()
+        self.shared.borrow().hidden_block.is_some()
     }
 
     /// The body of a block that the coalition has hidden.
-    pub(crate) fn body(&self, point: &Point) -> Option<Vec<Tx>> {
+    pub(crate) fn hidden_body(&self, point: &Point) -> Option<Vec<Tx>> {
         self.shared.borrow().bodies.get(point).cloned()
     }
 
     /// Signs a vote for `value` with every key of the coalition.
-    pub(crate) fn votes(
+    pub(crate) fn sign_votes(
         &self,
         step: (u64, u32, Step),
         value: Option<Hash>,
@@ -96,23 +96,25 @@ impl Coalition {
         key: &SecretKey,
         view: &HostView,
     ) -> bool {
-        let Some((block, point)) = self.shared.borrow_mut().hidden.take() else { return false };
+        let Some((block, point)) = self.shared.borrow_mut().hidden_block.take() else {
+            return false;
+        };
         let index = proposal.vote.index;
         let Some(hidden) = view.oracle.get(&point.hash) else { return false };
         let before = view.oracle.seals_at(index.saturating_sub(1)).find(|seal| {
-            view.oracle.goes_through(&point.hash, &seal.checkpoint.point())
+            view.oracle.chain_contains(&point.hash, &seal.checkpoint.point())
                 && seal.may_precede(hidden.round)
         });
         let Some(before) = before.map(|seal| seal.checkpoint.id()) else { return false };
         let sides = [hidden.previous, point.hash]
             .map(|block| view.oracle.compute_checkpoint(&block, &before));
         let [Some(without), Some(with)] = sides else { return false };
-        let halves = [without, with]
+        let messages_per_half = [without, with]
             .map(|checkpoint| self.sign_proposal_and_votes(checkpoint, &proposal.vote, key, view));
         let mut shared = self.shared.borrow_mut();
         shared.attack_count += 1;
         shared.is_attack_new = true;
-        shared.attack = Some(ForkAttack { number: shared.attack_count, block, halves });
+        shared.attack = Some(ForkAttack { number: shared.attack_count, block, messages_per_half });
         true
     }
 
@@ -130,7 +132,7 @@ impl Coalition {
         let position = |step| (original.index, original.view, step);
         let vote = Vote::sign(position(Step::Propose), value, key, network, verifier);
         let proposal = Proposal { vote, checkpoint, prepared: None };
-        let votes = |step| Rc::new(Message::Votes(self.votes(position(step), value, view)));
+        let votes = |step| Rc::new(Message::Votes(self.sign_votes(position(step), value, view)));
         let proposal = Rc::new(Message::Proposal(Box::new(proposal)));
         vec![proposal, votes(Step::Prepare), votes(Step::Commit)]
     }
@@ -154,10 +156,10 @@ impl Coalition {
         }
         *done = attack.number;
         let (with, without): (Vec<PeerId>, Vec<PeerId>) =
-            peers.iter().partition(|peer| view.net.host_of(**peer) % 2 == 0);
+            peers.iter().partition(|peer| view.net.remote_host(**peer) % 2 == 0);
         let block = attack.block.clone();
         let mut effects = vec![Effect::Send { peers: with.clone(), message: block }];
-        for (peers, messages) in [without, with].into_iter().zip(attack.halves) {
+        for (peers, messages) in [without, with].into_iter().zip(attack.messages_per_half) {
             let sends = messages.into_iter();
             effects.extend(sends.map(|message| Effect::Send { peers: peers.clone(), message }));
         }

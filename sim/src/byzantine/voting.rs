@@ -16,7 +16,7 @@ use hypernode_core::types::seal::{Proposal, Step, Vote};
 use super::HostView;
 use super::TimedSend;
 use super::coalition::Coalition;
-use crate::traffic::VOTING_KINDS;
+use crate::traffic::VOTING_FRAME_KINDS;
 
 /// A way in which a Byzantine voter misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,11 +43,11 @@ pub(crate) struct ByzantineVoter {
     /// The members that this voter colludes with. Empty if it acts alone.
     pub coalition: Rc<Coalition>,
     /// The number of the last fork attack that this voter took part in.
-    last_attack: u64,
+    last_attack_number: u64,
     /// The ids of the checkpoints that were proposed, by seal index.
-    values: BTreeMap<u64, BTreeSet<Hash>>,
+    proposed_ids_by_index: BTreeMap<u64, BTreeSet<Hash>>,
     /// The votes of each peer that have already been echoed.
-    answered: BTreeSet<(PeerId, u64, u32, Step, Option<Hash>)>,
+    echoed_votes: BTreeSet<(PeerId, u64, u32, Step, Option<Hash>)>,
 }
 
 impl ByzantineVoter {
@@ -66,13 +66,21 @@ impl ByzantineVoter {
         if coalition.plans_forks {
             strategies = vec![Strategy::Honest];
         }
-        let (values, answered) = (BTreeMap::new(), BTreeSet::new());
-        ByzantineVoter { key, rng, strategies, coalition, last_attack: 0, values, answered }
+        let (proposed_ids_by_index, echoed_votes) = (BTreeMap::new(), BTreeSet::new());
+        ByzantineVoter {
+            key,
+            rng,
+            strategies,
+            coalition,
+            last_attack_number: 0,
+            proposed_ids_by_index,
+            echoed_votes,
+        }
     }
 
     /// Whether a message must be kept from the node. The node would stop if it saw a signature of
     /// its key that it has not made.
-    pub(crate) fn hides(&self, message: &Message) -> bool {
+    pub(crate) fn hides_from_node(&self, message: &Message) -> bool {
         let own = self.key.public();
         matches!(message, Message::NewBlock { header, .. } if header.header.forger == own)
             || message.votes().iter().any(|vote| vote.voter == own)
@@ -88,7 +96,7 @@ impl ByzantineVoter {
     ) -> Vec<Effect> {
         let mut said = message.votes().to_vec();
         for vote in said.iter_mut().filter(|vote| vote.step == Step::Propose) {
-            self.values.entry(vote.index).or_default().extend(vote.value);
+            self.proposed_ids_by_index.entry(vote.index).or_default().extend(vote.value);
             vote.step = Step::Prepare;
         }
         if self.coalition.is_empty() || self.coalition.plans_forks {
@@ -97,8 +105,8 @@ impl ByzantineVoter {
         let mut votes = Vec::new();
         for vote in said.iter().filter(|vote| vote.step != Step::Propose && vote.value.is_some()) {
             let step = (vote.index, vote.view, vote.step);
-            if self.answered.insert((peer, step.0, step.1, step.2, vote.value)) {
-                votes.extend(self.coalition.votes(step, vote.value, view));
+            if self.echoed_votes.insert((peer, step.0, step.1, step.2, vote.value)) {
+                votes.extend(self.coalition.sign_votes(step, vote.value, view));
             }
         }
         votes.truncate(VOTES_MAX);
@@ -110,7 +118,7 @@ impl ByzantineVoter {
 
     /// Returns what this voter sends in its coalition's newest fork attack.
     pub(crate) fn send_attack(&mut self, peers: &[PeerId], view: &HostView) -> Vec<Effect> {
-        self.coalition.send_attack(peers, &mut self.last_attack, view)
+        self.coalition.send_attack(peers, &mut self.last_attack_number, view)
     }
 
     /// Replaces a consensus message of the node with those that are really sent.
@@ -201,7 +209,7 @@ impl ByzantineVoter {
 
     /// Picks a value that conflicts with `vote`: nil, another proposed value, or a made-up hash.
     fn conflicting_value(&mut self, vote: &Vote) -> Option<Hash> {
-        let known = self.values.get(&vote.index).into_iter().flatten();
+        let known = self.proposed_ids_by_index.get(&vote.index).into_iter().flatten();
         let others: Vec<Hash> = known.copied().filter(|value| Some(*value) != vote.value).collect();
         match self.rng.below(3) {
             0 if vote.value.is_some() => None,
@@ -295,5 +303,5 @@ pub(super) fn split_peers(peers: Vec<PeerId>) -> (Vec<PeerId>, Vec<PeerId>) {
 }
 
 pub(super) fn is_voting_message(message: &Message) -> bool {
-    VOTING_KINDS.contains(&message.kind())
+    VOTING_FRAME_KINDS.contains(&message.kind())
 }

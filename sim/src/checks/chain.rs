@@ -10,7 +10,7 @@ use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::Tx;
 
-use super::Checks;
+use super::InvariantChecker;
 use crate::disk::Disk;
 use crate::host::Host;
 use crate::oracle::{CheckedBlock, Oracle};
@@ -18,23 +18,25 @@ use crate::oracle::{CheckedBlock, Oracle};
 /// The blocks that a host holds whole and may follow: those on chains through its newest seal.
 pub(crate) struct HeldBlocks {
     /// The block of the host's newest seal.
-    base: Point,
+    sealed_block: Point,
     /// The round that the newest seal has closed. `None` for genesis and for a quick seal.
-    round: Option<Round>,
-    /// If the network file lists that seal with new voters, the children of `base` must name it.
-    named: Option<SealRef>,
-    /// The held blocks that are `base` or descend from it. `by_weight` indexes all but genesis.
-    through: BTreeSet<BlockHash>,
+    closed_round: Option<Round>,
+    /// If the network file lists that seal with new voters, the children of `sealed_block` must
+    /// name it.
+    required_seal_ref: Option<SealRef>,
+    /// The held blocks that are `sealed_block` or descend from it. `by_weight` indexes all but
+    /// genesis.
+    sealed_and_descendants: BTreeSet<BlockHash>,
     by_weight: BTreeMap<(u64, u64), BTreeSet<BlockHash>>,
 }
 
 impl HeldBlocks {
     pub(crate) fn new(genesis: Point) -> HeldBlocks {
         HeldBlocks {
-            base: genesis,
-            round: None,
-            named: None,
-            through: BTreeSet::from([genesis.hash]),
+            sealed_block: genesis,
+            closed_round: None,
+            required_seal_ref: None,
+            sealed_and_descendants: BTreeSet::from([genesis.hash]),
             by_weight: BTreeMap::new(),
         }
     }
@@ -43,7 +45,8 @@ impl HeldBlocks {
     /// reported the parent yet.
     fn insert_chain(&mut self, tip: &Point, oracle: &Oracle) {
         let is_new = |block: &&CheckedBlock| {
-            block.point.height >= self.base.height && !self.through.contains(&block.point.hash)
+            block.point.height >= self.sealed_block.height
+                && !self.sealed_and_descendants.contains(&block.point.hash)
         };
         let new: Vec<&CheckedBlock> = oracle.ancestors(&tip.hash).take_while(is_new).collect();
         for block in new.into_iter().rev().take_while(|block| block.fault.is_none()) {
@@ -53,10 +56,10 @@ impl HeldBlocks {
 
     /// Adds a block whose ancestors were added before, unless it conflicts with the seal.
     fn insert(&mut self, block: &CheckedBlock) {
-        let closed = block.previous == self.base.hash && self.is_forbidden_child(block);
-        let on_base = block.point == self.base;
-        if on_base || self.through.contains(&block.previous) && !closed {
-            self.through.insert(block.point.hash);
+        let closed = block.previous == self.sealed_block.hash && self.is_forbidden_child(block);
+        let on_base = block.point == self.sealed_block;
+        if on_base || self.sealed_and_descendants.contains(&block.previous) && !closed {
+            self.sealed_and_descendants.insert(block.point.hash);
             let weight = (block.weight, block.point.height.0);
             self.by_weight.entry(weight).or_default().insert(block.point.hash);
         }
@@ -64,7 +67,8 @@ impl HeldBlocks {
 
     /// Whether `block` is forbidden as a child of the sealed block.
     fn is_forbidden_child(&self, block: &CheckedBlock) -> bool {
-        Some(block.round) == self.round || self.named.is_some_and(|named| block.seal != named)
+        Some(block.round) == self.closed_round
+            || self.required_seal_ref.is_some_and(|named| block.seal != named)
     }
 
     /// Whether a chain that ends here conflicts with the host's newest seal.
@@ -74,42 +78,42 @@ impl HeldBlocks {
     /// events, so an ancestor may be the tip for a moment. `find_better_tip` checks that the host
     /// then moves on.
     pub(super) fn conflicts_with_seal(&self, tip: &Point, oracle: &Oracle) -> bool {
-        if tip.height < self.base.height {
-            let is_held = self.through.contains(&self.base.hash);
-            return is_held && !oracle.goes_through(&self.base.hash, tip);
+        if tip.height < self.sealed_block.height {
+            let is_held = self.sealed_and_descendants.contains(&self.sealed_block.hash);
+            return is_held && !oracle.chain_contains(&self.sealed_block.hash, tip);
         }
         let mut above = oracle.ancestors(&tip.hash);
-        let above = above.find(|block| block.point.height == self.base.height.next());
+        let above = above.find(|block| block.point.height == self.sealed_block.height.next());
         let closed = above.is_some_and(|block| self.is_forbidden_child(block));
-        closed || !oracle.goes_through(&tip.hash, &self.base)
+        closed || !oracle.chain_contains(&tip.hash, &self.sealed_block)
     }
 
     /// Sets the host's newest seal, and drops the blocks that conflict with it. `is_listed` says
     /// whether its network file lists the seal with new voters.
     pub(crate) fn set_seal(&mut self, seal: &Checkpoint, is_listed: bool, oracle: &Oracle) {
         let old = std::mem::replace(self, HeldBlocks::new(seal.point()));
-        self.round = Some(seal.round).filter(|_| !seal.is_quick());
-        self.named = is_listed.then(|| seal.seal());
+        self.closed_round = Some(seal.round).filter(|_| !seal.is_quick());
+        self.required_seal_ref = is_listed.then(|| seal.seal());
         // The host has no chain to follow until it holds the sealed block.
-        self.through.clear();
+        self.sealed_and_descendants.clear();
         let mut blocks: Vec<&CheckedBlock> =
-            old.through.iter().filter_map(|hash| oracle.get(hash)).collect();
+            old.sealed_and_descendants.iter().filter_map(|hash| oracle.get(hash)).collect();
         blocks.sort_by_key(|block| block.point);
         blocks.into_iter().for_each(|block| self.insert(block));
     }
 }
 
-impl Checks {
+impl InvariantChecker {
     /// Records that a host has the header and body of a block. The block counts as held once all
     /// its ancestors are on disk.
     pub(crate) fn on_block_stored(&mut self, index: usize, host: &Host, point: &Point) {
-        let mut waiting = std::mem::take(&mut self.waiting[index]);
+        let mut waiting = std::mem::take(&mut self.blocks_missing_ancestors[index]);
         waiting.insert(*point);
         // A header is written to disk only after all its ancestors.
         waiting.retain(|point| {
             tables::header(&host.disk, point).is_none() || !self.mark_held(index, host, point)
         });
-        self.waiting[index] = waiting;
+        self.blocks_missing_ancestors[index] = waiting;
     }
 
     fn mark_held(&mut self, index: usize, host: &Host, point: &Point) -> bool {
@@ -124,15 +128,27 @@ impl Checks {
     pub(crate) fn on_tip_changed(&mut self, time: u64, index: usize, host: &Host, tip: Point) {
         self.tips[index] = tip;
         if let Err(missing) = self.add_to_oracle(&host.disk, &tip) {
-            self.violation(time, Some(index), format!("block {} is not on disk", missing.hash));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("block {} is not on disk", missing.hash),
+            );
         }
         let fault = self.oracle.get(&tip.hash).and_then(|checked| checked.fault);
         if let Some(fault) = fault.filter(|_| host.honest) {
-            self.violation(time, Some(index), format!("chain with a block {fault}: {}", tip.hash));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("chain with a block {fault}: {}", tip.hash),
+            );
         }
         if host.honest && self.held[index].conflicts_with_seal(&tip, &self.oracle) {
             let tip = self.oracle.describe(&tip.hash);
-            self.violation(time, Some(index), format!("follows {tip}, which is beside its seal"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("follows {tip}, which is beside its seal"),
+            );
         }
     }
 
@@ -156,14 +172,14 @@ impl Checks {
     /// Reloads what a host holds after it has started, perhaps from an old backup.
     pub(crate) fn on_started(&mut self, time: u64, index: usize, host: &Host) {
         self.held[index] = HeldBlocks::new(self.oracle.genesis());
-        self.waiting[index].clear();
+        self.blocks_missing_ancestors[index].clear();
         let headers = host.disk.rows(tables::Table::Headers);
         for point in headers.filter_map(|(key, _)| tables::parse_point_key(key)) {
             self.mark_held(index, host, &point);
         }
         self.reload_seals(time, index, host);
         let tip = self.tip_on_disk(&host.disk);
-        if self.may_halt.contains(&index) {
+        if self.hosts_allowed_to_halt.contains(&index) {
             // Its network file may list a checkpoint that conflicts with the chain on its disk.
             // Then it halts at its first event, and has followed that chain no further.
             self.tips[index] = tip;
@@ -201,11 +217,11 @@ impl Checks {
             .by_weight
             .range(weight..)
             .flat_map(|(_, hashes)| hashes)
-            .filter(|hash| self.oracle.compare(hash, &tip).is_gt())
+            .filter(|hash| self.oracle.compare_chains(hash, &tip).is_gt())
             .find(|hash| {
                 let block = self.oracle.get(hash);
                 block.is_some_and(|block| {
-                    self.oracle.has_begun(block, now)
+                    self.oracle.has_slot_begun(block, now)
                         && tables::header(&host.disk, &block.point).is_some()
                 })
             })
@@ -224,27 +240,27 @@ mod tests {
     use hypernode_core::types::hash::hash;
 
     use super::*;
-    use crate::honest_network::{honest_network, small};
+    use crate::honest_network::{honest_network, small_spec};
 
     /// Regression test: the checks lost track of such a host, and raised false alarms with seeds
     /// 86783 and 95062.
     #[test]
     fn block_counts_as_held_although_its_parent_is_reported_after_it() {
-        let mut world = honest_network("order", &small(4));
+        let mut world = honest_network("order", &small_spec(4));
         world.run_until(world.end_of_forging(0));
         let (oracle, tip) = (&world.checks.oracle, world.checks.tips[0]);
         assert!(tip.height.0 > 2);
         let mut held = HeldBlocks::new(oracle.genesis());
         oracle.ancestors(&tip.hash).for_each(|block| held.insert_chain(&block.point, oracle));
-        assert!(held.through.contains(&tip.hash));
+        assert!(held.sealed_and_descendants.contains(&tip.hash));
     }
 
     #[test]
     fn tip_below_the_seal_conflicts_unless_the_sealed_block_stands_on_it() {
-        let mut world = honest_network("below", &small(4));
+        let mut world = honest_network("below", &small_spec(4));
         world.run_until(world.end_of_forging(1) + 30_000);
         let checks = &world.checks;
-        let sealed = checks.seals.adopted(0).expect("two rounds are sealed").point();
+        let sealed = checks.seals.newest_adopted(0).expect("two rounds are sealed").point();
         let below =
             checks.oracle.ancestors(&sealed.hash).nth(3).expect("it is not the first").point;
         assert!(!checks.held[0].conflicts_with_seal(&below, &checks.oracle));

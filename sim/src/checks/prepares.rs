@@ -15,14 +15,14 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::SignRecord;
 
-use super::Checks;
+use super::InvariantChecker;
 use crate::host::Host;
-use crate::oracle::Sealed;
+use crate::oracle::ValidSeal;
 
 /// Under rules 2, from this view on a seal advances by only one block, or closes the current round.
-const LATE_VIEW: u32 = 3;
+const SINGLE_STEP_FROM_VIEW: u32 = 3;
 
-impl Checks {
+impl InvariantChecker {
     /// If `effects` sign a prepare, records whether it matches the host's chain as it will be after
     /// these effects. This must be done in advance: the vote is guarded before the chain is
     /// written, and the host may crash in between.
@@ -39,9 +39,9 @@ impl Checks {
             return;
         };
         let Some(value) = record.value else { return };
-        let position = (host.public(), record.index, record.view, record.step);
+        let position = (host.public_key(), record.index, record.view, record.step);
         // A vote that was guarded before is only being repeated after a restart.
-        if self.votes.guarded.contains_key(&position) {
+        if self.votes.in_sign_state.contains_key(&position) {
             return;
         }
         let batch = effects.find_map(|effect| {
@@ -49,12 +49,15 @@ impl Checks {
             Some(batch)
         });
         let tips = self.voting_tips(host, batch);
-        let befores: Vec<Sealed> =
+        let befores: Vec<ValidSeal> =
             self.oracle.seals_at(record.index.saturating_sub(1)).cloned().collect();
-        let good = match befores.first().filter(|it| it.has_rules_2() && record.view >= LATE_VIEW) {
-            Some(_) => befores.iter().any(|it| self.is_single_step(host, batch, it, value)),
+        let good = match befores
+            .first()
+            .filter(|it| it.has_rules_2() && record.view >= SINGLE_STEP_FROM_VIEW)
+        {
+            Some(_) => befores.iter().any(|it| self.advances_seal_one_step(host, batch, it, value)),
             None => {
-                self.is_candidate(time, host, &tips, record.index, value)
+                self.matches_own_proposal(time, host, &tips, record.index, value)
                     || befores.iter().any(|it| self.is_quick_seal(&tips, it, value))
             }
         };
@@ -81,7 +84,7 @@ impl Checks {
 
     /// Whether `value` is the id of a quick seal of a block on one of these chains, on a network
     /// with a pace.
-    fn is_quick_seal(&self, tips: &[Point], before: &Sealed, value: Hash) -> bool {
+    fn is_quick_seal(&self, tips: &[Point], before: &ValidSeal, value: Hash) -> bool {
         let chains = tips.iter().flat_map(|tip| self.oracle.ancestors(&tip.hash));
         let open = chains.filter(|it| it.point.height > before.checkpoint.height);
         let seals = open.filter_map(|it| self.oracle.quick_seals(&it.point.hash, before));
@@ -90,11 +93,11 @@ impl Checks {
 
     /// Whether `value` advances the seal `before` by one step: it seals a valid child that the host
     /// holds, or closes the round of a quick seal.
-    fn is_single_step(
+    fn advances_seal_one_step(
         &mut self,
         host: &Host,
         batch: Option<&Batch>,
-        before: &Sealed,
+        before: &ValidSeal,
         value: Hash,
     ) -> bool {
         let (mut disk, last) = (host.disk.clone(), before.checkpoint);
@@ -113,7 +116,7 @@ impl Checks {
 
     /// Whether `value` is the id of the checkpoint that the host would itself propose for seal
     /// `index`.
-    fn is_candidate(
+    fn matches_own_proposal(
         &mut self,
         time: u64,
         host: &Host,
@@ -124,7 +127,8 @@ impl Checks {
         let clock = self.participants.network.clock;
         let slots = u64::from(clock.slots + clock.seal_slots);
         let seal_ms = u64::from(clock.seal_slots) * clock.slot_ms;
-        let befores: Vec<Sealed> = self.oracle.seals_at(index.saturating_sub(1)).cloned().collect();
+        let befores: Vec<ValidSeal> =
+            self.oracle.seals_at(index.saturating_sub(1)).cloned().collect();
         let mut candidates: BTreeSet<(BlockHash, Hash)> = BTreeSet::new();
         for before in &befores {
             // Find the first unfinished round. Without a pace, a round is finished when its seal
@@ -135,7 +139,7 @@ impl Checks {
             let blocks = tips.iter().filter_map(|tip| self.oracle.last_before(&tip.hash, running));
             let blocks = blocks.filter(|block| {
                 let (hash, point) = (&block.point.hash, before.checkpoint.point());
-                before.may_precede(block.round) && self.oracle.goes_through(hash, &point)
+                before.may_precede(block.round) && self.oracle.chain_contains(hash, &point)
             });
             candidates.extend(blocks.map(|block| (block.point.hash, before.checkpoint.id())));
         }
@@ -154,13 +158,13 @@ mod tests {
     use hypernode_core::types::sign::VoteRecord;
 
     use super::*;
-    use crate::honest_network::{honest_network, round_ms, small};
+    use crate::honest_network::{honest_network, round_ms, small_spec};
     use crate::world::World;
 
     /// Builds a prepare of the correct checkpoint of `block`. `view` must be one that the run never
     /// reaches.
     fn prepare(world: &mut World, view: u32, block: &Point) -> (VoteRecord, Effect) {
-        let genesis: Vec<Sealed> = world.checks.oracle.seals_at(0).cloned().collect();
+        let genesis: Vec<ValidSeal> = world.checks.oracle.seals_at(0).cloned().collect();
         let before = genesis[0].checkpoint.id();
         let checkpoint = world.checks.oracle.checkpoints_at(&block.hash, &before)[0];
         let value = Some(checkpoint.id());
@@ -169,7 +173,7 @@ mod tests {
     }
 
     fn is_good(world: &World, record: &VoteRecord) -> Option<bool> {
-        let position = (world.hosts[0].public(), record.index, record.view, record.step);
+        let position = (world.hosts[0].public_key(), record.index, record.view, record.step);
         world.checks.votes.valid_prepares.get(&position).copied()
     }
 
@@ -179,7 +183,7 @@ mod tests {
 
     #[test]
     fn prepare_is_checked_against_chain_after_its_event() {
-        let mut world = honest_network("judged", &small(4));
+        let mut world = honest_network("judged", &small_spec(4));
         let end = world.end_of_forging(0);
         // Clocks are some milliseconds apart.
         world.run_until(end - 1_000);
@@ -206,7 +210,7 @@ mod tests {
         assert_eq!(is_good(&world, &last), Some(false), "it was not noted before");
         // A vote that has been guarded stays valid when the chain changes.
         check_prepare(&mut world, from_ref(&of_last));
-        world.checks.on_vote_guarded(world.now, 0, &world.hosts[0], &last);
+        world.checks.on_vote_sign_recorded(world.now, 0, &world.hosts[0], &last);
         check_prepare(&mut world, &[of_last, Effect::Persist(batch)]);
         assert_eq!(is_good(&world, &last), Some(true));
         assert_eq!(world.checks.violations, []);
@@ -214,20 +218,23 @@ mod tests {
 
     #[test]
     fn vote_signed_without_peers_may_be_sent_a_round_later() {
-        let mut world = honest_network("unheard", &small(4));
+        let mut world = honest_network("unheard", &small_spec(4));
         let before = world.end_of_forging(0) - 1;
         world.run_until(before);
         // Isolate every host. The first proposer signs, and nobody hears its vote before the chains
         // have grown.
         let sides = vec![0, 1, 2, 3];
-        world.split(&sides, true);
+        world.partition(&sides, true);
         let later = before + round_ms(&world) + 1;
         world.run_until(later);
         let unheard = world.checks.votes.valid_prepares.len();
-        assert!(unheard > 0 && world.checks.votes_in(1, 0, Step::Prepare) == 0, "{unheard}");
-        world.rejoin(&sides);
+        assert!(
+            unheard > 0 && world.checks.count_voters_in_step(1, 0, Step::Prepare) == 0,
+            "{unheard}"
+        );
+        world.heal_partition(&sides);
         world.run_until(later + round_ms(&world) / 2);
-        assert!(world.checks.votes_in(1, 0, Step::Prepare) > 0, "it was never said");
+        assert!(world.checks.count_voters_in_step(1, 0, Step::Prepare) > 0, "it was never said");
         assert_eq!(world.checks.violations, []);
     }
 }

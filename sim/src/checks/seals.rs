@@ -14,34 +14,34 @@ use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::seal::{Quorum, Seal, Step};
 
-use super::Checks;
+use super::InvariantChecker;
 use crate::host::Host;
-use crate::oracle::CALLS;
-use crate::oracle::Certified;
+use crate::oracle::CALLS_TOPIC;
+use crate::oracle::CertificateVerdict;
 
 /// Identifies a consensus instance: whether it follows a listed checkpoint with new voters, and the
 /// seal's index.
-type Instance = (bool, u64);
+type ConsensusInstance = (bool, u64);
 
 /// What hosts have sealed.
 #[derive(Default)]
 pub(crate) struct SealTracker {
     /// Whether the Byzantine weight is enough to break agreement. Conflicting seals are then no
     /// violation, but hosts must notice them.
-    pub may_break: bool,
+    pub may_break_agreement: bool,
     /// Identities of the checkpoints that hosts hold certificates of: one at most for each
     /// instance.
-    certified: BTreeMap<Instance, BTreeSet<Hash>>,
+    certified: BTreeMap<ConsensusInstance, BTreeSet<Hash>>,
     /// The blocks of all certified checkpoints.
-    blocks: BTreeSet<BlockHash>,
+    certified_blocks: BTreeSet<BlockHash>,
     /// For each checkpoint id, the view in which it was decided and the time at which a host first
     /// stored it.
     pub decided: BTreeMap<Hash, (u32, u64)>,
     /// The checkpoints on each host's disk, by index.
-    held: BTreeMap<usize, BTreeMap<u64, Checkpoint>>,
+    stored_by_host: BTreeMap<usize, BTreeMap<u64, Checkpoint>>,
     /// For each host, the newest seal whose state it has computed.
-    adopted: BTreeMap<usize, Checkpoint>,
-    restores: BTreeMap<usize, u32>,
+    newest_adopted_by_host: BTreeMap<usize, Checkpoint>,
+    restore_counts: BTreeMap<usize, u32>,
     pub halted: BTreeSet<usize>,
     /// Hosts that said that they have seen a second checkpoint for their last seal.
     pub noticed: BTreeSet<usize>,
@@ -49,49 +49,49 @@ pub(crate) struct SealTracker {
 
 impl SealTracker {
     /// Indices for which two checkpoints are certified.
-    pub(crate) fn conflicts(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn conflicting_indices(&self) -> impl Iterator<Item = u64> {
         self.certified.iter().filter(|(_, ids)| ids.len() > 1).map(|((_, index), _)| *index)
     }
 
     /// Whether a host has had a certificate of this block.
     pub(crate) fn is_certified(&self, block: &BlockHash) -> bool {
-        self.blocks.contains(block)
+        self.certified_blocks.contains(block)
     }
 
     /// The index of the seal that a host has to decide next.
-    pub(crate) fn open_index(&self, host: usize) -> u64 {
-        let newest = self.held.get(&host).and_then(|held| held.last_key_value());
+    pub(crate) fn next_seal_index(&self, host: usize) -> u64 {
+        let newest = self.stored_by_host.get(&host).and_then(|held| held.last_key_value());
         newest.map_or(0, |(newest, _)| *newest) + 1
     }
 
     /// The highest seal index that any host has to decide next.
     pub(crate) fn highest_open_index(&self) -> u64 {
-        self.held.keys().map(|host| self.open_index(*host)).max().unwrap_or(1)
+        self.stored_by_host.keys().map(|host| self.next_seal_index(*host)).max().unwrap_or(1)
     }
 
     /// Views that all decisions took together.
-    pub(crate) fn views(&self) -> u64 {
+    pub(crate) fn total_views(&self) -> u64 {
         self.decided.values().map(|(view, _)| u64::from(*view) + 1).sum()
     }
 
     /// The newest seal that a host has adopted.
-    pub(crate) fn adopted(&self, host: usize) -> Option<&Checkpoint> {
-        self.adopted.get(&host)
+    pub(crate) fn newest_adopted(&self, host: usize) -> Option<&Checkpoint> {
+        self.newest_adopted_by_host.get(&host)
     }
 }
 
-impl Checks {
+impl InvariantChecker {
     /// The checkpoints that were ever certified for the newest index.
     pub(crate) fn newest_certified(&self) -> Vec<Checkpoint> {
         let newest = self.seals.certified.last_key_value().into_iter().flat_map(|(_, ids)| ids);
-        newest.filter_map(|id| Some(self.oracle.sealed(id)?.checkpoint)).collect()
+        newest.filter_map(|id| Some(self.oracle.seal_by_id(id)?.checkpoint)).collect()
     }
 
     /// Checks a batch that a host has written to its database.
     pub(crate) fn on_persisted(&mut self, time: u64, index: usize, host: &Host, batch: &Batch) {
         // Compare the batch with the seal that was adopted before it, even if it brings a newer
         // one.
-        let floor = self.seals.adopted.get(&index).copied();
+        let floor = self.seals.newest_adopted_by_host.get(&index).copied();
         for ((table, key), value) in &batch.0 {
             match (table, value) {
                 (Table::Seals, Some(value)) => self.on_seal_written(time, index, host, value),
@@ -125,21 +125,21 @@ impl Checks {
 
     fn on_seal_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         let Some(stored) = tables::parse::<StoredSeal>(value) else {
-            return self.violation(time, Some(index), "writes a seal that cannot be read");
+            return self.report_violation(time, Some(index), "writes a seal that cannot be read");
         };
         let checkpoint = *stored.checkpoint();
         let (number, id) = (checkpoint.index, checkpoint.id());
-        let held = self.seals.held.entry(index).or_default();
+        let held = self.seals.stored_by_host.entry(index).or_default();
         let newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
         let other = held.insert(number, checkpoint).filter(|other| *other != checkpoint);
         if other.is_some() && host.honest {
-            self.violation(time, Some(index), format!("replaces seal {number}"));
+            self.report_violation(time, Some(index), format!("replaces seal {number}"));
         }
         if stored.is_certified() {
             self.check_certificate(time, index, host, &stored.seal);
         }
         if newest {
-            self.held[index].set_seal(&checkpoint, host.lists(number), &self.oracle);
+            self.held[index].set_seal(&checkpoint, host.lists_checkpoint(number), &self.oracle);
         }
         self.seals.decided.entry(id).or_insert((stored.seal.certificate.view, time));
     }
@@ -156,10 +156,10 @@ impl Checks {
     ) {
         let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
         let adopted = adopted.map_or(0, |seal| seal.index);
-        self.seals.held.entry(index).or_default().remove(&number);
+        self.seals.stored_by_host.entry(index).or_default().remove(&number);
         let is_kept = host.honest && number >= Floor::of(&host.disk).seal;
         if is_kept && (number <= adopted || !host.has_trusted_checkpoint_after(adopted)) {
-            self.violation(time, Some(index), format!("deletes seal {number}"));
+            self.report_violation(time, Some(index), format!("deletes seal {number}"));
         }
     }
 
@@ -173,13 +173,13 @@ impl Checks {
             .entry((host.follows_listed_checkpoint(number), number))
             .or_default();
         let first = ids.insert(id);
-        self.seals.blocks.insert(seal.certificate.checkpoint.block);
+        self.seals.certified_blocks.insert(seal.certificate.checkpoint.block);
         let conflict = first && ids.len() > 1;
-        if conflict && !self.seals.may_break {
-            self.violation(time, Some(index), format!("two checkpoints for seal {number}"));
+        if conflict && !self.seals.may_break_agreement {
+            self.report_violation(time, Some(index), format!("two checkpoints for seal {number}"));
         }
         if first {
-            if let Certified::No(why) = self.oracle.certify(&seal.certificate) {
+            if let CertificateVerdict::No(why) = self.oracle.add_certificate(&seal.certificate) {
                 self.report_invalid_certificate(time, Some(index), &id, why);
             }
         }
@@ -193,8 +193,8 @@ impl Checks {
         why: &str,
     ) {
         // With enough Byzantine weight, anything can be certified.
-        if !self.seals.may_break {
-            self.violation(time, index, format!("seal {} is certified, {why}", id.short()));
+        if !self.seals.may_break_agreement {
+            self.report_violation(time, index, format!("seal {} is certified, {why}", id.short()));
         }
     }
 
@@ -202,13 +202,14 @@ impl Checks {
     /// counts as adopted.
     fn on_state_written(&mut self, time: u64, index: usize, host: &Host, key: &[u8], value: &[u8]) {
         let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
-        let checkpoint = self.seals.held.get(&index).and_then(|held| held.get(&number)).copied();
+        let checkpoint =
+            self.seals.stored_by_host.get(&index).and_then(|held| held.get(&number)).copied();
         let Some(checkpoint) = checkpoint.filter(|_| host.honest) else { return };
         if hash("state", &[value]) != checkpoint.state {
             let what = format!("keeps another state than that of seal {number}");
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
-        if let Some(sealed) = self.oracle.sealed(&checkpoint.id()) {
+        if let Some(sealed) = self.oracle.seal_by_id(&checkpoint.id()) {
             let penalties = &sealed.state.penalties;
             let is_penalised = |key: &&PublicKey| {
                 let address = self.participants.network.address_of(key);
@@ -217,12 +218,13 @@ impl Checks {
             let innocent: Vec<_> = self.honest.iter().filter(is_penalised).copied().collect();
             for key in innocent {
                 let what = format!("seal {number} has a penalty for the honest {key}");
-                self.violation(time, Some(index), what);
+                self.report_violation(time, Some(index), what);
             }
         }
-        let newest = self.seals.adopted.get(&index).is_none_or(|old| old.index < number);
+        let newest =
+            self.seals.newest_adopted_by_host.get(&index).is_none_or(|old| old.index < number);
         if newest {
-            self.seals.adopted.insert(index, checkpoint);
+            self.seals.newest_adopted_by_host.insert(index, checkpoint);
         }
     }
 
@@ -245,9 +247,9 @@ impl Checks {
         let chained =
             self.oracle.ancestors(&floor.block).find(|block| block.point.height.0 == height);
         let is_below = height < Floor::of(&host.disk).height.0;
-        let is_covered = snapshots(&host.disk, CALLS).any(|it| height < it.height.0);
-        let may_go =
-            chained.is_some_and(|block| block.records.iter().all(|it| it.is_call && is_covered));
+        let is_covered = snapshots(&host.disk, CALLS_TOPIC).any(|it| height < it.height.0);
+        let may_go = chained
+            .is_some_and(|block| block.records.iter().all(|it| it.is_program_call && is_covered));
         if value.is_none() && is_below && may_go {
             return;
         }
@@ -255,7 +257,7 @@ impl Checks {
             chained.zip(record).is_some_and(|(block, record)| block.point.hash == record.hash);
         if !same {
             let what = format!("takes back height {height}, which seal {} covers", floor.index);
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
     }
 
@@ -266,18 +268,19 @@ impl Checks {
             && evidence.is_signed(&self.participants.network, &self.participants.verifier);
         if host.honest && (!good || self.honest.contains(&offence.offender)) {
             let what = format!("keeps evidence of {} against an honest HN", offence.kind);
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
     }
 
     fn on_halted(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         self.seals.halted.insert(index);
         if host.honest && !self.is_proven_halt(value) {
-            self.violation(time, Some(index), "halts without a proof");
+            self.report_violation(time, Some(index), "halts without a proof");
         }
-        let broken = self.seals.conflicts().next().is_some() || self.seals.may_break;
-        if host.honest && !broken && !self.may_halt.contains(&index) {
-            self.violation(time, Some(index), "halts");
+        let broken =
+            self.seals.conflicting_indices().next().is_some() || self.seals.may_break_agreement;
+        if host.honest && !broken && !self.hosts_allowed_to_halt.contains(&index) {
+            self.report_violation(time, Some(index), "halts");
         }
     }
 
@@ -313,22 +316,23 @@ impl Checks {
             let view = seal.seal.certificate.view;
             self.seals.decided.entry(seal.checkpoint().id()).or_insert((view, time));
         }
-        let before = self.seals.held.insert(index, now.clone()).unwrap_or_default();
-        let restores = self.seals.restores.insert(index, host.disk.restores).unwrap_or_default();
-        let restored = restores != host.disk.restores;
+        let before = self.seals.stored_by_host.insert(index, now.clone()).unwrap_or_default();
+        let restores =
+            self.seals.restore_counts.insert(index, host.disk.restore_count).unwrap_or_default();
+        let restored = restores != host.disk.restore_count;
         if !restored && before.iter().any(|(number, seal)| now.get(number) != Some(seal)) {
-            self.violation(time, Some(index), "has lost a seal over a restart");
+            self.report_violation(time, Some(index), "has lost a seal over a restart");
         }
         let adopted = host.disk.rows(Table::States).filter_map(|(key, _)| {
             let number = u64::from_be_bytes(key.as_slice().try_into().ok()?);
             now.get(&number).copied()
         });
         match adopted.last() {
-            Some(checkpoint) => self.seals.adopted.insert(index, checkpoint),
-            None => self.seals.adopted.remove(&index),
+            Some(checkpoint) => self.seals.newest_adopted_by_host.insert(index, checkpoint),
+            None => self.seals.newest_adopted_by_host.remove(&index),
         };
         if let Some((_, newest)) = now.last_key_value() {
-            self.held[index].set_seal(newest, host.lists(newest.index), &self.oracle);
+            self.held[index].set_seal(newest, host.lists_checkpoint(newest.index), &self.oracle);
         }
     }
 }

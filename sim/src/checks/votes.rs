@@ -14,7 +14,7 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};
 use hypernode_core::types::sign::VoteRecord;
 
-use super::Checks;
+use super::InvariantChecker;
 use crate::host::Host;
 
 /// Who votes, and for which index, view and step. Only one vote is allowed for each.
@@ -36,22 +36,22 @@ pub struct ByzantineVotes {
 
 /// All votes and proposals of a run.
 #[derive(Default)]
-pub(crate) struct Votes {
+pub(crate) struct VoteTracker {
     /// The values of all validly signed votes that were sent.
-    seen: BTreeMap<VotePosition, BTreeSet<Option<Hash>>>,
+    sent_values: BTreeMap<VotePosition, BTreeSet<Option<Hash>>>,
     /// The votes that honest hosts have written to their sign states.
-    pub(super) guarded: BTreeMap<VotePosition, VoteRecord>,
+    pub(super) in_sign_state: BTreeMap<VotePosition, VoteRecord>,
     /// For each prepare of an honest host, whether it matched that host's chain when it was signed.
     pub(super) valid_prepares: BTreeMap<VotePosition, bool>,
     /// Proposals by index, view and value: the views of the prepare quorums that they rest on, if
     /// any.
-    proposed: BTreeMap<(u64, u32, Hash), BTreeSet<Option<u32>>>,
+    proposal_quorum_views: BTreeMap<(u64, u32, Hash), BTreeSet<Option<u32>>>,
 }
 
-impl Votes {
+impl VoteTracker {
     /// The number of views for which a proposer has signed two values.
-    pub(crate) fn doubly_proposed(&self) -> u64 {
-        let proposals = self.seen.iter().filter(|((.., step), _)| *step == Step::Propose);
+    pub(crate) fn count_double_proposals(&self) -> u64 {
+        let proposals = self.sent_values.iter().filter(|((.., step), _)| *step == Step::Propose);
         proposals.filter(|(_, values)| values.len() > 1).count() as u64
     }
 
@@ -69,7 +69,7 @@ impl Votes {
             if own == Some(voter.public_key) {
                 return true;
             }
-            let seen = self.seen.get(&(voter.public_key, index, view, Step::Prepare));
+            let seen = self.sent_values.get(&(voter.public_key, index, view, Step::Prepare));
             seen.is_some_and(|values| values.contains(&Some(value)))
         };
         let weight = |voter: &Voter| u64::from(voter.weight);
@@ -78,18 +78,18 @@ impl Votes {
     }
 }
 
-impl Checks {
+impl InvariantChecker {
     pub(crate) fn byzantine_votes(&self) -> ByzantineVotes {
-        ByzantineVotes { two_values: self.votes.doubly_proposed(), ..self.byzantine_votes }
+        ByzantineVotes { two_values: self.votes.count_double_proposals(), ..self.byzantine_votes }
     }
 
     /// Counts a forged or mistimed vote that a Byzantine host has sent to an honest one.
     pub(crate) fn on_byzantine_message(&mut self, message: &Message) {
         let Message::Vote(vote) = message else { return };
-        if !self.is_signed(vote) {
+        if !self.has_valid_signature(vote) {
             self.byzantine_votes.misnamed += 1;
         }
-        if !is_open(vote, self.seals.highest_open_index()) {
+        if !is_for_open_or_older_seal(vote, self.seals.highest_open_index()) {
             self.byzantine_votes.not_open += 1;
         }
     }
@@ -107,27 +107,31 @@ impl Checks {
             return;
         }
         let name = format!("a vote for seal {} view {}", vote.index, vote.view);
-        if !self.is_signed(vote) {
+        if !self.has_valid_signature(vote) {
             let what = format!("passes on {name} that its voter has not signed");
-            self.violation(time, Some(index), what);
+            self.report_violation(time, Some(index), what);
         }
-        if !is_open(vote, self.seals.open_index(index)) {
-            self.violation(time, Some(index), format!("passes on {name}, which is not open"));
+        if !is_for_open_or_older_seal(vote, self.seals.next_seal_index(index)) {
+            self.report_violation(
+                time,
+                Some(index),
+                format!("passes on {name}, which is not open"),
+            );
         }
     }
 
-    fn is_signed(&self, vote: &Vote) -> bool {
+    fn has_valid_signature(&self, vote: &Vote) -> bool {
         vote.is_signed(&self.participants.network, &self.participants.verifier)
     }
 
     /// How many voters have been heard to vote in a step of a view.
-    pub(crate) fn votes_in(&self, index: u64, view: u32, step: Step) -> usize {
+    pub(crate) fn count_voters_in_step(&self, index: u64, view: u32, step: Step) -> usize {
         let of = |(_, of, at, what): &&VotePosition| (*of, *at, *what) == (index, view, step);
-        self.votes.seen.keys().filter(of).count()
+        self.votes.sent_values.keys().filter(of).count()
     }
 
     /// Checks a vote that a host has written to its sign state and is about to sign.
-    pub(crate) fn on_vote_guarded(
+    pub(crate) fn on_vote_sign_recorded(
         &mut self,
         time: u64,
         index: usize,
@@ -137,27 +141,32 @@ impl Checks {
         if !host.honest {
             return;
         }
-        let key = host.public();
+        let key = host.public_key();
         let name = format!("the {:?} of seal {} view {}", record.step, record.index, record.view);
         let of_index =
             (key, record.index, 0, Step::Propose)..(key, record.index + 1, 0, Step::Propose);
-        let before = self.votes.guarded.range(of_index).next_back().map(|(_, record)| *record);
+        let before =
+            self.votes.in_sign_state.range(of_index).next_back().map(|(_, record)| *record);
         if let Some(held) = before.and_then(|before| before.lock) {
             let kept = record.lock.is_some_and(|lock| lock == held || lock.view > held.view);
             if !kept {
-                self.violation(time, Some(index), format!("forgets its lock with {name}"));
+                self.report_violation(time, Some(index), format!("forgets its lock with {name}"));
             }
         }
         let position = (key, record.index, record.view, record.step);
-        match self.votes.guarded.insert(position, *record) {
+        match self.votes.in_sign_state.insert(position, *record) {
             Some(other) if other.value != record.value => {
-                self.violation(time, Some(index), format!("notes a second value for {name}"));
+                self.report_violation(
+                    time,
+                    Some(index),
+                    format!("notes a second value for {name}"),
+                );
             }
             // The vote is a repetition. Its quorum may have been lost with a restored backup.
             Some(_) => {}
             None if record.step == Step::Commit && !has_stored_quorum(host, record) => {
                 let what = format!("notes {name} without the quorum on its disk");
-                self.violation(time, Some(index), what);
+                self.report_violation(time, Some(index), what);
             }
             None => {}
         }
@@ -190,7 +199,7 @@ impl Checks {
         }
         let prepared_view = prepared.as_ref().map(|quorum| quorum.view);
         let key = (vote.index, vote.view, checkpoint.id());
-        self.votes.proposed.entry(key).or_default().insert(prepared_view);
+        self.votes.proposal_quorum_views.entry(key).or_default().insert(prepared_view);
         self.on_vote_sent(time, index, hosts, vote);
     }
 
@@ -207,11 +216,13 @@ impl Checks {
 
     pub(super) fn on_vote_sent(&mut self, time: u64, index: usize, hosts: &[Host], vote: &Vote) {
         let position = (vote.voter, vote.index, vote.view, vote.step);
-        let known = self.votes.seen.get(&position);
-        if known.is_some_and(|values| values.contains(&vote.value)) || !self.is_signed(vote) {
+        let known = self.votes.sent_values.get(&position);
+        if known.is_some_and(|values| values.contains(&vote.value))
+            || !self.has_valid_signature(vote)
+        {
             return;
         }
-        let values = self.votes.seen.entry(position).or_default();
+        let values = self.votes.sent_values.entry(position).or_default();
         values.insert(vote.value);
         let votes = values.len();
         if !self.honest.contains(&vote.voter) {
@@ -219,13 +230,23 @@ impl Checks {
         }
         let name = format!("the {:?} of seal {} view {}", vote.step, vote.index, vote.view);
         if votes > 1 {
-            self.violation(time, Some(index), format!("{name} has two values of one honest voter"));
+            self.report_violation(
+                time,
+                Some(index),
+                format!("{name} has two values of one honest voter"),
+            );
         }
-        let record = self.votes.guarded.get(&position).copied();
+        let record = self.votes.in_sign_state.get(&position).copied();
         let Some(record) = record.filter(|record| record.value == vote.value) else {
-            return self.violation(time, Some(index), format!("{name} is sent and not guarded"));
+            return self.report_violation(
+                time,
+                Some(index),
+                format!("{name} is sent and not guarded"),
+            );
         };
-        let Some(voter) = hosts.iter().position(|host| host.public() == vote.voter) else { return };
+        let Some(voter) = hosts.iter().position(|host| host.public_key() == vote.voter) else {
+            return;
+        };
         let Some(value) = vote.value else { return };
         let allowed = match vote.step {
             Step::Propose => Ok(()),
@@ -233,7 +254,7 @@ impl Checks {
             Step::Commit => self.may_commit(&hosts[voter], &record, value),
         };
         if let Err(why) = allowed {
-            self.violation(time, Some(voter), format!("votes in {name} {why}"));
+            self.report_violation(time, Some(voter), format!("votes in {name} {why}"));
         }
     }
 
@@ -245,10 +266,11 @@ impl Checks {
         record: &VoteRecord,
         value: Hash,
     ) -> Result<(), &'static str> {
-        let mut proposed = self.votes.proposed.get(&(record.index, record.view, value)).cloned();
+        let mut proposed =
+            self.votes.proposal_quorum_views.get(&(record.index, record.view, value)).cloned();
         // The host's own proposal counts even if it had no peer to send it to.
-        let own = (host.public(), record.index, record.view, Step::Propose);
-        if self.votes.guarded.get(&own).is_some_and(|own| own.value == Some(value)) {
+        let own = (host.public_key(), record.index, record.view, Step::Propose);
+        if self.votes.in_sign_state.get(&own).is_some_and(|own| own.value == Some(value)) {
             let views = (0..record.view).map(Some).chain([None]);
             proposed.get_or_insert_default().extend(views);
         }
@@ -256,7 +278,7 @@ impl Checks {
         let free = record.lock.is_none_or(|lock| lock.value == value);
         let mut why = "against its lock";
         if free && proposed.contains(&None) {
-            let position = (host.public(), record.index, record.view, Step::Prepare);
+            let position = (host.public_key(), record.index, record.view, Step::Prepare);
             if self.votes.valid_prepares.get(&position) == Some(&true) {
                 return Ok(());
             }
@@ -276,7 +298,7 @@ impl Checks {
     }
 
     /// Line 36 of Tendermint's algorithm: a commit needs a prepare quorum and a lock.
-    /// `on_vote_guarded` checks that the quorum is on disk.
+    /// `on_vote_sign_recorded` checks that the quorum is on disk.
     fn may_commit(
         &self,
         host: &Host,
@@ -296,8 +318,8 @@ impl Checks {
     /// Whether more than two thirds have prepared a value in a view. The prepare of `host` counts
     /// even if nobody was there to hear it.
     fn is_prepared(&self, host: &Host, index: u64, view: u32, value: Hash) -> bool {
-        let own = self.votes.guarded.get(&(host.public(), index, view, Step::Prepare));
-        let own = own.filter(|own| own.value == Some(value)).map(|_| host.public());
+        let own = self.votes.in_sign_state.get(&(host.public_key(), index, view, Step::Prepare));
+        let own = own.filter(|own| own.value == Some(value)).map(|_| host.public_key());
         let lists = self.oracle.voters_of(index);
         lists.iter().any(|voters| self.votes.has_prepare_quorum(index, view, value, voters, own))
     }
@@ -305,7 +327,8 @@ impl Checks {
     /// The round that a host has stored as prepared for its next seal, if the voters have really
     /// prepared it.
     pub(crate) fn prepared_round(&self, index: usize, host: &Host) -> Option<Round> {
-        let Quorum { checkpoint, view, .. } = host.disk.prepared(self.seals.open_index(index))?;
+        let Quorum { checkpoint, view, .. } =
+            host.disk.prepare_quorum(self.seals.next_seal_index(index))?;
         self.is_prepared(host, checkpoint.index, view, checkpoint.id()).then_some(checkpoint.round)
     }
 }
@@ -313,7 +336,7 @@ impl Checks {
 /// Whether the prepare quorum that a commit rests on, or a later one, is on disk.
 fn has_stored_quorum(host: &Host, record: &VoteRecord) -> bool {
     record.value.is_none_or(|value| {
-        host.disk.prepared(record.index).is_some_and(|quorum| {
+        host.disk.prepare_quorum(record.index).is_some_and(|quorum| {
             quorum.view > record.view
                 || quorum.view == record.view && quorum.checkpoint.id() == value
         })
@@ -321,7 +344,7 @@ fn has_stored_quorum(host: &Host, record: &VoteRecord) -> bool {
 }
 
 /// Whether a vote is for the seal with index `newest` or for an older one.
-fn is_open(vote: &Vote, newest: u64) -> bool {
+fn is_for_open_or_older_seal(vote: &Vote, newest: u64) -> bool {
     // Genesis is seal 0, and nobody votes for it.
     (1..=newest).contains(&vote.index)
 }

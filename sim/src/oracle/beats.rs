@@ -5,7 +5,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
 
 /// The number of rounds from one beat to the next under `state`.
-pub(crate) fn beat_rounds(network: &Network, state: &SealedState) -> u64 {
+pub(crate) fn rounds_per_beat(network: &Network, state: &SealedState) -> u64 {
     let decided = state.later_parameters.iter().find(|setting| setting.parameter == 6);
     let six_hours = 6 * 60 * 60 * 1000 / network.clock.round_ms();
     decided.map_or(1, |setting| setting.value).min(six_hours).max(1)

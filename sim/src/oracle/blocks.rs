@@ -17,7 +17,7 @@ use hypernode_core::types::tx::{Body, Tx, TxKey};
 
 use super::beats::has_rules_2;
 use super::decisions::ballot_error;
-use super::draw::Draw;
+use super::draw::RoundDraw;
 use super::{CheckedBlock, Oracle, reports};
 
 /// For how many rounds or seals evidence stays valid. Its penalty lasts as many beats.
@@ -42,8 +42,8 @@ impl Oracle {
         let (forger, id) = (header.forger, self.network.id());
         let is_signed = forger.verify(Purpose::Block, &id, &[&bytes], &signed.signature);
         require(is_signed, "without its forger's signature")?;
-        self.check_further_block(header)?;
-        if !self.is_further(header) {
+        self.check_same_slot_block(header)?;
+        if !self.shares_parent_slot(header) {
             self.check_reveal(header)?;
         }
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
@@ -56,7 +56,7 @@ impl Oracle {
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let most = sealed.state.parameters.messages_max as usize;
         require(messages.len() <= most, "with too many messages")?;
-        let mut keys = self.keys_before(header);
+        let mut keys = self.used_tx_keys(header);
         for message in messages {
             require(keys.insert(message.key()), "with a message whose key is there already")?;
             self.check_message(header, message)?;
@@ -85,7 +85,7 @@ impl Oracle {
     /// Checks that the seal which a header names is certified, on its chain, and not older than the
     /// parent's.
     fn check_named_seal(&self, header: &Header) -> Result<(), &'static str> {
-        let named = self.named_by(&header.previous);
+        let named = self.seal_named_by(&header.previous);
         if header.seal == named {
             return Ok(());
         }
@@ -93,18 +93,18 @@ impl Oracle {
         require(!seal.checkpoint.is_quick(), "on a quick seal")?;
         require(seal.checkpoint.index == header.seal.index, "on a seal by another number")?;
         require(header.seal.index > named.index, "on an older seal than its parent")?;
-        let on_chain = self.goes_through(&header.previous, &seal.checkpoint.point());
+        let on_chain = self.chain_contains(&header.previous, &seal.checkpoint.point());
         require(on_chain, "on a seal of another chain")
     }
 
     /// The seal that a block names; genesis names itself.
-    pub(crate) fn named_by(&self, hash: &BlockHash) -> SealRef {
-        self.blocks.get(hash).map_or(self.seal_0, |block| block.seal)
+    pub(crate) fn seal_named_by(&self, hash: &BlockHash) -> SealRef {
+        self.blocks.get(hash).map_or(self.genesis_seal_ref, |block| block.seal)
     }
 
     /// The seal named by the last block before a round, on the chain up to `tip`.
     pub(crate) fn anchor(&self, tip: &BlockHash, round: Round) -> SealRef {
-        self.anchor_on(tip, round, self.follows_listing.contains(tip))
+        self.anchor_on(tip, round, self.blocks_on_listed_chain.contains(tip))
     }
 
     pub(super) fn anchor_on(
@@ -114,22 +114,22 @@ impl Oracle {
         follows_listing: bool,
     ) -> SealRef {
         let block = self.last_before(tip, round);
-        block.map_or(self.seal_0, |block| self.counts_as_naming(block, follows_listing))
+        block.map_or(self.genesis_seal_ref, |block| self.effective_seal_ref(block, follows_listing))
     }
 
     /// The jurors and tests of a round on the chain of `tip`. `None` if the anchor's state is
     /// unknown.
-    pub(crate) fn draw(&mut self, tip: &BlockHash, round: Round) -> Option<Rc<Draw>> {
-        self.draw_on(tip, round, self.follows_listing.contains(tip))
+    pub(crate) fn draw(&mut self, tip: &BlockHash, round: Round) -> Option<Rc<RoundDraw>> {
+        self.draw_on(tip, round, self.blocks_on_listed_chain.contains(tip))
     }
 
     /// Whether `message` reports a test that the chain of `tip` has not planned for its sender. No
     /// block on that chain may include it (§7). Returns false if the draw is unknown.
-    pub(crate) fn is_unplanned(&mut self, tip: &BlockHash, message: &Tx) -> bool {
+    pub(crate) fn reports_unplanned_test(&mut self, tip: &BlockHash, message: &Tx) -> bool {
         let sender = message.sender_address(&self.network);
         let draw = self.draw(tip, message.round);
         draw.is_some_and(|draw| {
-            reports(message).iter().any(|it| !draw.takes_part(&sender, it.test))
+            reports(message).iter().any(|it| !draw.takes_part_in_test(&sender, it.test))
         })
     }
 
@@ -138,12 +138,12 @@ impl Oracle {
         tip: &BlockHash,
         round: Round,
         follows_listing: bool,
-    ) -> Option<Rc<Draw>> {
+    ) -> Option<Rc<RoundDraw>> {
         let anchor = self.anchor_on(tip, round, follows_listing);
         let key = (anchor.checkpoint, round);
         if !self.draws.contains_key(&key) {
             let state = self.seals.get(&anchor.checkpoint)?.state.clone();
-            self.draws.insert(key, Rc::new(Draw::new(&self.network, &state, round)));
+            self.draws.insert(key, Rc::new(RoundDraw::new(&self.network, &state, round)));
         }
         self.draws.get(&key).cloned()
     }
@@ -181,7 +181,7 @@ impl Oracle {
 
     /// The keys that a block's messages must not repeat: those of the last two rounds, and those of
     /// older evidence.
-    fn keys_before(&self, header: &Header) -> BTreeSet<TxKey> {
+    fn used_tx_keys(&self, header: &Header) -> BTreeSet<TxKey> {
         let recent = self.ancestors(&header.previous);
         let recent = recent.take_while(|block| block.round.next() >= header.round);
         let mut keys: BTreeSet<TxKey> =
@@ -221,7 +221,8 @@ impl Oracle {
                 )?;
                 let draw = self.draw_on(&header.previous, message.round, follows_listing);
                 let draw = draw.ok_or("on an unknown anchor")?;
-                let is_in = reports.iter().all(|report| draw.takes_part(&sender, report.test));
+                let is_in =
+                    reports.iter().all(|report| draw.takes_part_in_test(&sender, report.test));
                 require(is_in, "with a report of a test that is not planned")?;
             }
             Body::Equivocation(evidence) => {

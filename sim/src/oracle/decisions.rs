@@ -11,22 +11,22 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Parameters, Setting, Source};
 
-use super::{CheckedBlock, Sealed};
+use super::{CheckedBlock, ValidSeal};
 
 const WEEK_MS: u64 = 604_800_000;
 
 /// The part of the sealed state that members can change by voting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Decided {
+pub(crate) struct GovernedState {
     pub registry: Vec<Registered>,
     pub voids: BTreeSet<Address>,
     /// Values of parameters by their numbers.
-    values: BTreeMap<u16, u64>,
+    parameter_values: BTreeMap<u16, u64>,
 }
 
-impl Decided {
-    pub(crate) fn at_start(registry: &[Registered], parameters: &Parameters) -> Decided {
-        let values = [
+impl GovernedState {
+    pub(crate) fn at_start(registry: &[Registered], parameters: &Parameters) -> GovernedState {
+        let parameter_values = [
             parameters.messages_max,
             parameters.activity_rounds,
             parameters.voting_rounds,
@@ -34,28 +34,29 @@ impl Decided {
             parameters.dial_count,
             parameters.record_bytes,
         ];
-        let values = (0..).zip(values.map(u64::from)).collect();
-        Decided { registry: registry.to_vec(), voids: BTreeSet::new(), values }
+        let parameter_values = (0..).zip(parameter_values.map(u64::from)).collect();
+        GovernedState { registry: registry.to_vec(), voids: BTreeSet::new(), parameter_values }
     }
 
     /// The registry without those who are voided.
-    pub(crate) fn registered(&self) -> Vec<Registered> {
+    pub(crate) fn unvoided_members(&self) -> Vec<Registered> {
         let counts = |hn: &&Registered| !self.voids.contains(&hn.address);
         self.registry.iter().filter(counts).copied().collect()
     }
 
     /// Takes the parameters and voided members from `state`, and the members from `registry`.
-    pub(crate) fn from_state(state: &SealedState, registry: &[Registered]) -> Decided {
-        let mut decided = Decided::at_start(registry, &state.parameters);
+    pub(crate) fn from_state(state: &SealedState, registry: &[Registered]) -> GovernedState {
+        let mut decided = GovernedState::at_start(registry, &state.parameters);
         let later = state.later_parameters.iter().map(|it| (it.parameter, it.value));
-        decided.values.extend(later);
+        decided.parameter_values.extend(later);
         decided.voids.extend(&state.voids);
         decided
     }
 
     /// The parameters with numbers below 6, and the others.
     pub(crate) fn parameters(&self) -> (Parameters, Vec<Setting>) {
-        let value = |number| u32::try_from(self.values[&number]).expect("within its bounds");
+        let value =
+            |number| u32::try_from(self.parameter_values[&number]).expect("within its bounds");
         let known = Parameters {
             messages_max: value(0),
             activity_rounds: value(1),
@@ -64,13 +65,13 @@ impl Decided {
             dial_count: value(4),
             record_bytes: value(5),
         };
-        let later = self.values.range(6..);
+        let later = self.parameter_values.range(6..);
         let later = later.map(|(number, value)| Setting { parameter: *number, value: *value });
         (known, later.collect())
     }
 
     /// The lowest and highest value that a parameter may be set to.
-    fn bounds(&self, network: &Network, number: u16) -> (u64, u64) {
+    fn parameter_bounds(&self, network: &Network, number: u16) -> (u64, u64) {
         let constants = &network.constants;
         match number {
             0 => {
@@ -78,14 +79,18 @@ impl Decided {
                 let least = constants.messages_min.max(constants.senders_min).max(100);
                 (of_all.max(u64::from(least)), 1_000)
             }
-            1 => (1, self.values[&2]),
-            2 => (self.values[&1], 10_000),
+            1 => (1, self.parameter_values[&2]),
+            2 => (self.parameter_values[&1], 10_000),
             3 => (0, 100),
             4 => (u64::from(constants.forge_peers_min.max(3)), 64),
-            5 if self.values.contains_key(&6) => (0, 64 << 20),
+            5 if self.parameter_values.contains_key(&6) => (0, 64 << 20),
             5 => (0, 1 << 20),
             // The state has room for 64 parameters beyond the first six.
-            _ if self.values.contains_key(&number) || self.values.len() < 6 + 64 => (0, u64::MAX),
+            _ if self.parameter_values.contains_key(&number)
+                || self.parameter_values.len() < 6 + 64 =>
+            {
+                (0, u64::MAX)
+            }
             _ => (1, 0),
         }
     }
@@ -95,26 +100,26 @@ impl Decided {
 /// decisions carried out, and the ballots that stay open.
 pub(crate) fn count_ballots(
     network: &Network,
-    present: Decided,
-    before: &Sealed,
+    present: GovernedState,
+    before: &ValidSeal,
     since: &[&CheckedBlock],
     round: Round,
-) -> (Decided, Vec<Ballot>) {
+) -> (GovernedState, Vec<Ballot>) {
     let (mut wanted, mut present) = (ballots(before, since), present);
     // The seal after the switch stores the height of the switch.
-    if present.values.contains_key(&9) {
-        present.values.entry(10).or_insert(before.checkpoint.height.0);
+    if present.parameter_values.contains_key(&9) {
+        present.parameter_values.entry(10).or_insert(before.checkpoint.height.0);
     }
     let before = &before.state;
     for choices in wanted.values_mut() {
         choices.retain(|it| (round.0 - it.since.0) * network.clock.round_ms() < WEEK_MS);
     }
-    let is_in = |decided: &Decided, key: &PublicKey| {
+    let is_in = |decided: &GovernedState, key: &PublicKey| {
         let address = network.address_of(key);
-        decided.registered().iter().any(|hn| hn.address == address)
+        decided.unvoided_members().iter().any(|hn| hn.address == address)
     };
     // On a ledger network, voters who have left the ledger still count, unless they are voided.
-    let has_say = |decided: &Decided, key: &PublicKey| match network.source {
+    let has_say = |decided: &GovernedState, key: &PublicKey| match network.source {
         Source::Members => is_in(decided, key),
         Source::Ledger => !decided.voids.contains(&network.address_of(key)),
     };
@@ -140,7 +145,7 @@ pub(crate) fn count_ballots(
         }
     }
     enough.sort();
-    let has_rules_2 = present.values.contains_key(&6);
+    let has_rules_2 = present.parameter_values.contains_key(&6);
     let (mut decided, mut made) = (present, Vec::new());
     let mut make = |decision: &Decision| {
         let after =
@@ -175,7 +180,7 @@ fn contains_decision(choices: &[Choice], decision: &Decision) -> bool {
 }
 
 /// The ballot of each member that counts after these blocks.
-fn ballots(before: &Sealed, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, Vec<Choice>> {
+fn ballots(before: &ValidSeal, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, Vec<Choice>> {
     let mut wanted: BTreeMap<PublicKey, Vec<Choice>> =
         before.state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
     let mut newest: BTreeMap<PublicKey, Round> = BTreeMap::new();
@@ -197,10 +202,14 @@ fn ballots(before: &Sealed, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, Vec<
 }
 
 /// Returns the state after a decision, or `None` if the decision sets a value out of bounds.
-fn apply_decision(network: &Network, before: &Decided, decision: &Decision) -> Option<Decided> {
+fn apply_decision(
+    network: &Network,
+    before: &GovernedState,
+    decision: &Decision,
+) -> Option<GovernedState> {
     let mut entries: BTreeMap<Address, Registered> =
         before.registry.iter().map(|hn| (hn.address, *hn)).collect();
-    let (mut voids, mut values) = (before.voids.clone(), before.values.clone());
+    let (mut voids, mut parameter_values) = (before.voids.clone(), before.parameter_values.clone());
     match decision {
         Decision::Void { member } => {
             voids.insert(*member);
@@ -218,14 +227,14 @@ fn apply_decision(network: &Network, before: &Decided, decision: &Decision) -> O
             entries.insert(*member, Registered { name: Some(*name), weight: *weight, ..new });
         }
         Decision::Set(Setting { parameter, value }) => {
-            let is_so = values.insert(*parameter, *value) == Some(*value);
-            let (least, most) = before.bounds(network, *parameter);
+            let is_so = parameter_values.insert(*parameter, *value) == Some(*value);
+            let (least, most) = before.parameter_bounds(network, *parameter);
             if !is_so && !(least..=most).contains(value) {
                 return None;
             }
         }
     }
-    Some(Decided { registry: entries.into_values().collect(), voids, values })
+    Some(GovernedState { registry: entries.into_values().collect(), voids, parameter_values })
 }
 
 /// Whether two decisions concern the same key, name or parameter.

@@ -12,7 +12,7 @@ use hypernode_core::types::network::{Network, Source, TestKind};
 
 /// A planned test of one member by another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Test {
+pub(crate) struct PlannedTest {
     pub tester: Address,
     pub tested: Address,
     pub kind: TestKind,
@@ -20,40 +20,40 @@ pub(crate) struct Test {
 
 /// The jurors and tests that are drawn for a round.
 #[derive(Debug, Clone)]
-pub(crate) struct Draw {
+pub(crate) struct RoundDraw {
     /// The juror of each slot. Empty if no member is active.
     pub jurors: Vec<Address>,
-    pub tests: Vec<Vec<Test>>,
+    pub tests: Vec<Vec<PlannedTest>>,
     pub beat_rounds: u64,
 }
 
-impl Draw {
+impl RoundDraw {
     /// Everything drawn for a round from the state of its anchor.
-    pub(crate) fn new(network: &Network, state: &SealedState, round: Round) -> Draw {
-        let jurors = jurors(network, state, round);
+    pub(crate) fn new(network: &Network, state: &SealedState, round: Round) -> RoundDraw {
+        let jurors = draw_jurors(network, state, round);
         let slots = (0..network.clock.slots).map(Slot);
-        let of = |slot: Slot| tests(network, state, round, slot, jurors.get(slot.0 as usize));
-        let beat_rounds = super::beats::beat_rounds(network, state);
+        let of = |slot: Slot| draw_tests(network, state, round, slot, jurors.get(slot.0 as usize));
+        let beat_rounds = super::beats::rounds_per_beat(network, state);
         let tests = slots.filter(|_| (round.0 + 1) % beat_rounds == 0).map(of).collect();
-        Draw { jurors, tests, beat_rounds }
+        RoundDraw { jurors, tests, beat_rounds }
     }
 
     /// All tests of the round, in their order.
-    pub(crate) fn all_tests(&self) -> impl Iterator<Item = (TestId, &Test)> {
+    pub(crate) fn all_tests(&self) -> impl Iterator<Item = (TestId, &PlannedTest)> {
         (0..).zip(&self.tests).flat_map(|(slot, tests)| {
             (0..).map(move |index| TestId { slot: Slot(slot), index }).zip(tests)
         })
     }
 
     /// Whether `hn` is the tester or the tested member of a test.
-    pub(crate) fn takes_part(&self, hn: &Address, id: TestId) -> bool {
+    pub(crate) fn takes_part_in_test(&self, hn: &Address, id: TestId) -> bool {
         let test =
             self.tests.get(id.slot.0 as usize).and_then(|tests| tests.get(id.index as usize));
         test.is_some_and(|test| [test.tester, test.tested].contains(hn))
     }
 }
 
-fn jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> {
+fn draw_jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> {
     let weight = |address: &Address| {
         let registered =
             state.registry.iter().filter(|entry| !state.voids.contains(&entry.address));
@@ -88,13 +88,13 @@ fn jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> 
     tickets.into_iter().take(slots).map(|(_, address, _)| address).collect()
 }
 
-fn tests(
+fn draw_tests(
     network: &Network,
     state: &SealedState,
     round: Round,
     slot: Slot,
     forger: Option<&Address>,
-) -> Vec<Test> {
+) -> Vec<PlannedTest> {
     let most = state.parameters.tests_per_slot as usize;
     let hns = state.registry.iter().map(|entry| entry.address);
     let hns: Vec<Address> = hns.filter(|address| !state.voids.contains(address)).collect();
@@ -114,7 +114,7 @@ fn tests(
         let (tester, tested) = (pick(&hns, &drawn, 0), pick(&hns, &drawn, 8));
         let is_forger = forger.is_some_and(|forger| [tester, tested].contains(forger));
         if tester != tested && !is_forger && pairs.insert((tester, tested)) {
-            tests.push(Test { tester, tested, kind: pick(&kinds, &drawn, 16) });
+            tests.push(PlannedTest { tester, tested, kind: pick(&kinds, &drawn, 16) });
         }
     }
     tests

@@ -10,21 +10,21 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
 
-use super::{CheckedBlock, Sealed, blocks_after_seal};
+use super::{CheckedBlock, ValidSeal, blocks_after_seal};
 
 /// Computes the figures of all members on a chain. `seals` are the seals below its tip, from
 /// genesis on. `after` are the members at the tip.
-pub(crate) fn figures(
+pub(crate) fn compute_member_figures(
     network: &Network,
     chain: &[&CheckedBlock],
-    seals: &[&Sealed],
+    seals: &[&ValidSeal],
     after: &BTreeSet<Address>,
 ) -> Figures {
     let (mut rounds, mut members) = (0, BTreeMap::new());
     for (at, before) in seals.iter().enumerate() {
         let blocks = blocks_after_seal(chain, seals, at);
         let numbers: BTreeSet<Round> =
-            blocks.iter().filter(|it| it.is_beat).map(|block| block.round).collect();
+            blocks.iter().filter(|it| it.is_in_beat_round).map(|block| block.round).collect();
         rounds += numbers.len() as u64;
         for number in numbers {
             let of_round = blocks.iter().filter(|block| block.round == number);
@@ -81,7 +81,7 @@ fn count_round(
 
 /// Adds the tests on which the blocks of a round report (§17).
 fn count_tests(blocks: &[&CheckedBlock], members: &mut BTreeMap<Address, MemberFigures>) {
-    let Some(draw) = &blocks[0].draw_before else { return };
+    let Some(draw) = &blocks[0].previous_round_draw else { return };
     let reports = blocks.iter().flat_map(|block| &block.reports);
     let said: BTreeMap<_, _> = reports.map(|(sender, it)| ((it.test, *sender), it)).collect();
     let new = |address| MemberFigures::new(address, blocks[0].round);

@@ -10,18 +10,18 @@ use hypernode_core::types::network::{Listed, Setting};
 use hypernode_core::types::point::SealRef;
 
 use super::state::{checkpoint_of, state_after};
-use super::{CheckedBlock, Oracle, Sealed};
+use super::{CheckedBlock, Oracle, ValidSeal};
 
 /// A checkpoint with new voters that is listed in network files.
 #[derive(Debug, Clone)]
-pub(crate) struct Listing {
+pub(crate) struct ListedCheckpoint {
     pub seal: SealRef,
     block: BlockHash,
     round: Round,
     voters: Vec<Voter>,
 }
 
-impl Listing {
+impl ListedCheckpoint {
     /// The round and the voters from which later states count activity, in place of genesis.
     pub(crate) fn round_and_voters(&self) -> (Round, &[Voter]) {
         (self.round, &self.voters)
@@ -31,7 +31,7 @@ impl Listing {
 impl Oracle {
     /// Registers a checkpoint that operators will list. Returns the checkpoint as the oracle
     /// computes it from the block and the voters, or `None` if the previous seal is unknown.
-    pub(crate) fn list(&mut self, listed: &Listed) -> Option<Checkpoint> {
+    pub(crate) fn add_listed_checkpoint(&mut self, listed: &Listed) -> Option<Checkpoint> {
         let Checkpoint { index, round, block, .. } = listed.checkpoint;
         let voters = listed.voters.clone()?;
         let before = self.previous_seal(&listed.checkpoint)?.checkpoint.id();
@@ -57,29 +57,34 @@ impl Oracle {
         }
         state.voids.clone_from(&last.voids);
         let checkpoint = checkpoint_of(&state, index, point);
-        self.seals.insert(checkpoint.id(), Sealed { checkpoint, before, state: state.into() });
-        self.listed = Some(Listing { seal: checkpoint.seal(), block, round, voters });
+        self.seals.insert(checkpoint.id(), ValidSeal { checkpoint, before, state: state.into() });
+        self.listed_checkpoint =
+            Some(ListedCheckpoint { seal: checkpoint.seal(), block, round, voters });
         Some(checkpoint)
     }
 
     /// Whether a checkpoint has been listed. Hosts with and without it then refuse each other's
     /// chains.
-    pub(crate) fn has_listing(&self) -> bool {
-        self.listed.is_some()
+    pub(crate) fn has_listed_checkpoint(&self) -> bool {
+        self.listed_checkpoint.is_some()
     }
 
     /// Whether a block descends from the listed block and was forged with the network file that
     /// lists it.
     pub(super) fn is_on_listed_chain(&self, header: &Header) -> bool {
-        let Some(listed) = &self.listed else { return false };
+        let Some(listed) = &self.listed_checkpoint else { return false };
         let on_it = header.previous == listed.block && header.seal == listed.seal;
-        on_it || self.follows_listing.contains(&header.previous)
+        on_it || self.blocks_on_listed_chain.contains(&header.previous)
     }
 
     /// The seal that `block` counts as naming. On a chain that follows the listed checkpoint, the
     /// listed block counts as naming that checkpoint.
-    pub(super) fn counts_as_naming(&self, block: &CheckedBlock, follows_listing: bool) -> SealRef {
-        let listed = self.listed.as_ref();
+    pub(super) fn effective_seal_ref(
+        &self,
+        block: &CheckedBlock,
+        follows_listing: bool,
+    ) -> SealRef {
+        let listed = self.listed_checkpoint.as_ref();
         let listed = listed.filter(|listed| follows_listing && listed.block == block.point.hash);
         listed.map_or(block.seal, |listed| listed.seal)
     }
@@ -87,11 +92,12 @@ impl Oracle {
     /// Whether `block` descends from the block of `seal`, and both agree on whether the listed
     /// checkpoint applies.
     pub(super) fn descends_from(&self, block: &BlockHash, seal: &Checkpoint) -> bool {
-        let is_meant = self.listed.as_ref().is_none_or(|listed| {
-            let follows_listing = *block == listed.block || self.follows_listing.contains(block);
+        let is_meant = self.listed_checkpoint.as_ref().is_none_or(|listed| {
+            let follows_listing =
+                *block == listed.block || self.blocks_on_listed_chain.contains(block);
             // Another checkpoint with the listed index may seal the same block.
             seal.index != listed.seal.index || follows_listing == (seal.seal() == listed.seal)
         });
-        is_meant && self.goes_through(block, &seal.point())
+        is_meant && self.chain_contains(block, &seal.point())
     }
 }

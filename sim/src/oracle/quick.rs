@@ -9,9 +9,9 @@ use hypernode_core::types::merkle;
 
 use super::beats::{has_rules_2, pace_ms};
 use super::blocks::require;
-use super::{Oracle, Sealed};
+use super::{Oracle, ValidSeal};
 
-impl Sealed {
+impl ValidSeal {
     /// Whether rules 2 apply to the seal after this one.
     pub(crate) fn has_rules_2(&self) -> bool {
         has_rules_2(&self.state)
@@ -29,7 +29,7 @@ impl Oracle {
     pub(crate) fn quick_seals(
         &self,
         block: &BlockHash,
-        before: &Sealed,
+        before: &ValidSeal,
     ) -> Option<[Checkpoint; 2]> {
         let (last, chain) = (self.blocks.get(block)?, self.chain(block));
         let round_seal = self.round_seals_up_to(&before.checkpoint.id())?.last()?.checkpoint;
@@ -37,7 +37,7 @@ impl Oracle {
         let may_be = before.has_rules_2()
             && last.fault.is_none()
             && last.point.height > before.checkpoint.height
-            && self.goes_through(block, &before.checkpoint.point())
+            && self.chain_contains(block, &before.checkpoint.point())
             && before.may_precede(last.round)
             && since.all(|it| it.round == last.round);
         let with_time = |ms: u64| Checkpoint {
@@ -55,13 +55,13 @@ impl Oracle {
     }
 
     /// The number of valid quick seals, and of valid blocks that share their parent's slot.
-    pub(crate) fn quick_counts(&self) -> (u64, u64) {
+    pub(crate) fn count_quick_seals_and_blocks(&self) -> (u64, u64) {
         let seals = self.seals.values().filter(|seal| seal.checkpoint.is_quick());
         let blocks = self.blocks.values().filter(|it| it.is_further && it.fault.is_none());
         (seals.count() as u64, blocks.count() as u64)
     }
 
-    pub(super) fn is_further(&self, header: &Header) -> bool {
+    pub(super) fn shares_parent_slot(&self, header: &Header) -> bool {
         let parent = self.blocks.get(&header.previous);
         parent.is_some_and(|it| (it.round, it.slot) == (header.round, header.slot))
     }
@@ -75,10 +75,11 @@ impl Oracle {
 
     /// Checks that a block in its parent's slot keeps the pace and is marked by a zero reveal.
     /// Under rules 2, no other block may have that mark.
-    pub(super) fn check_further_block(&self, header: &Header) -> Result<(), &'static str> {
+    pub(super) fn check_same_slot_block(&self, header: &Header) -> Result<(), &'static str> {
         let state = self.anchor_state(header).ok_or("on an unknown anchor")?;
         let is_marked = header.reveal == Some(Hash([0; 32]));
-        let Some(parent) = self.blocks.get(&header.previous).filter(|_| self.is_further(header))
+        let Some(parent) =
+            self.blocks.get(&header.previous).filter(|_| self.shares_parent_slot(header))
         else {
             return require(!is_marked || !has_rules_2(state), "with the mark of a further block");
         };

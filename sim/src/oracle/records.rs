@@ -12,7 +12,7 @@ use hypernode_core::types::tx::{Body, Tx};
 use super::{CheckedBlock, Oracle};
 
 /// The topic under which simulated clients write calls to a program.
-pub(crate) const CALLS: &str = "sim:calls";
+pub(crate) const CALLS_TOPIC: &str = "sim:calls";
 
 /// A record of a block.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,14 +24,14 @@ pub(crate) struct ChainRecord {
     pub bytes: u64,
     pub text: String,
     /// Whether the record is a program call, which may be pruned once a snapshot covers it.
-    pub is_call: bool,
+    pub is_program_call: bool,
 }
 
 /// The record that a message carries, if any.
 pub(crate) fn record_of(message: &Tx) -> Option<ChainRecord> {
     let Body::Record(record) = &message.body else { return None };
     Some(ChainRecord {
-        is_call: record.topic == CALLS,
+        is_program_call: record.topic == CALLS_TOPIC,
         sender: message.sender,
         number: record.number,
         round: message.round,
@@ -41,7 +41,7 @@ pub(crate) fn record_of(message: &Tx) -> Option<ChainRecord> {
 }
 
 /// Counts each member's records on a chain. Simulated networks start without records.
-pub(crate) fn writers(chain: &[&CheckedBlock]) -> Vec<Writer> {
+pub(crate) fn count_records_by_writer(chain: &[&CheckedBlock]) -> Vec<Writer> {
     let mut counts: BTreeMap<PublicKey, u64> = BTreeMap::new();
     for record in chain.iter().flat_map(|block| &block.records) {
         *counts.entry(record.sender).or_default() += 1;

@@ -13,12 +13,12 @@ use hypernode_core::types::point::SealRef;
 use hypernode_core::types::seal::{Quorum, Step};
 
 use super::Oracle;
-use super::listed::Listing;
+use super::listed::ListedCheckpoint;
 use super::state::{checkpoint_of, genesis_state, state_after};
 
 /// A valid seal, with the state that it seals.
 #[derive(Debug, Clone)]
-pub(crate) struct Sealed {
+pub(crate) struct ValidSeal {
     pub checkpoint: Checkpoint,
     /// The checkpoint id of the previous seal. Genesis has its own id here.
     pub before: Hash,
@@ -26,7 +26,7 @@ pub(crate) struct Sealed {
     pub state: Rc<SealedState>,
 }
 
-impl Sealed {
+impl ValidSeal {
     /// Whether a seal of `round` may follow this one. Any round may follow genesis.
     pub(crate) fn may_precede(&self, round: Round) -> bool {
         let is_open = self.checkpoint.is_quick() && self.checkpoint.round == round;
@@ -36,61 +36,61 @@ impl Sealed {
 
 /// The result of validating a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Certified {
+pub(crate) enum CertificateVerdict {
     Yes,
     /// The certificate's block or the previous seal is not known yet.
     Unknown,
     No(&'static str),
 }
 
-pub(super) fn genesis_seal(network: &Network) -> Sealed {
+pub(super) fn genesis_seal(network: &Network) -> ValidSeal {
     let state = Rc::new(genesis_state(network));
     let point = genesis(network);
     let checkpoint = checkpoint_of(&state, 0, point);
-    Sealed { before: checkpoint.id(), checkpoint, state }
+    ValidSeal { before: checkpoint.id(), checkpoint, state }
 }
 
 impl Oracle {
     /// The valid seal with this checkpoint id.
-    pub(crate) fn sealed(&self, id: &Hash) -> Option<&Sealed> {
+    pub(crate) fn seal_by_id(&self, id: &Hash) -> Option<&ValidSeal> {
         self.seals.get(id)
     }
 
     /// The valid seals with this index. There is more than one only if agreement is broken.
-    pub(crate) fn seals_at(&self, index: u64) -> impl Iterator<Item = &Sealed> {
+    pub(crate) fn seals_at(&self, index: u64) -> impl Iterator<Item = &ValidSeal> {
         self.seals.values().filter(move |seal| seal.checkpoint.index == index)
     }
 
     /// Validates a certificate. If that is not possible yet, keeps it to try again later.
-    pub(crate) fn certify(&mut self, certificate: &Quorum) -> Certified {
+    pub(crate) fn add_certificate(&mut self, certificate: &Quorum) -> CertificateVerdict {
         let id = certificate.checkpoint.id();
         if self.seals.contains_key(&id) {
-            return Certified::Yes;
+            return CertificateVerdict::Yes;
         }
         let result = self.check_certificate(certificate);
         match result {
-            Certified::Unknown => {
-                self.waiting.insert(id, certificate.clone());
+            CertificateVerdict::Unknown => {
+                self.pending_certificates.insert(id, certificate.clone());
             }
-            Certified::Yes => self.retry_seals(),
-            Certified::No(_) => {}
+            CertificateVerdict::Yes => self.retry_pending_certificates(),
+            CertificateVerdict::No(_) => {}
         }
         result
     }
 
     /// Validates the waiting certificates again, after a new block or seal has become known.
-    pub(super) fn retry_seals(&mut self) {
-        let mut again = !self.waiting.is_empty();
+    pub(super) fn retry_pending_certificates(&mut self) {
+        let mut again = !self.pending_certificates.is_empty();
         while again {
             again = false;
-            for (id, certificate) in self.waiting.clone() {
+            for (id, certificate) in self.pending_certificates.clone() {
                 let result = self.check_certificate(&certificate);
-                if result == Certified::Unknown {
+                if result == CertificateVerdict::Unknown {
                     continue;
                 }
-                self.waiting.remove(&id);
+                self.pending_certificates.remove(&id);
                 again = true;
-                if let Certified::No(why) = result {
+                if let CertificateVerdict::No(why) = result {
                     self.invalid_certificates.push((id, why));
                 }
             }
@@ -103,48 +103,55 @@ impl Oracle {
         std::mem::take(&mut self.invalid_certificates)
     }
 
-    fn check_certificate(&mut self, certificate: &Quorum) -> Certified {
+    fn check_certificate(&mut self, certificate: &Quorum) -> CertificateVerdict {
         let checkpoint = &certificate.checkpoint;
-        let Some(block) = self.blocks.get(&checkpoint.block) else { return Certified::Unknown };
+        let Some(block) = self.blocks.get(&checkpoint.block) else {
+            return CertificateVerdict::Unknown;
+        };
         if block.fault.is_some() {
-            return Certified::No("of a block that is not valid");
+            return CertificateVerdict::No("of a block that is not valid");
         }
-        let Some(before) = self.previous_seal(checkpoint) else { return Certified::Unknown };
+        let Some(before) = self.previous_seal(checkpoint) else {
+            return CertificateVerdict::Unknown;
+        };
         let before_id = before.checkpoint.id();
         let voters = before.state.voters.clone();
         if !before.may_precede(checkpoint.round) {
-            return Certified::No("of a round that is sealed already");
+            return CertificateVerdict::No("of a round that is sealed already");
         }
         if !self.has_two_thirds(certificate, &voters) {
-            return Certified::No("without two thirds of its voters");
+            return CertificateVerdict::No("without two thirds of its voters");
         }
         if checkpoint.is_quick() {
             let valid = self.quick_seals(&checkpoint.block, before);
             if !valid.is_some_and(|it| it.contains(checkpoint)) {
-                return Certified::No("as a quick seal that its block cannot have");
+                return CertificateVerdict::No("as a quick seal that its block cannot have");
             }
-            let sealed =
-                Sealed { checkpoint: *checkpoint, before: before_id, state: before.state.clone() };
+            let sealed = ValidSeal {
+                checkpoint: *checkpoint,
+                before: before_id,
+                state: before.state.clone(),
+            };
             self.seals.insert(checkpoint.id(), sealed);
-            return Certified::Yes;
+            return CertificateVerdict::Yes;
         }
-        let states = self.states_at(&checkpoint.block, &before_id);
+        let states = self.possible_states_at(&checkpoint.block, &before_id);
         if states.is_empty() {
-            return Certified::Unknown;
+            return CertificateVerdict::Unknown;
         }
         let point = checkpoint.point();
         let is_sealed =
             |state: &Rc<SealedState>| checkpoint_of(state, checkpoint.index, point) == *checkpoint;
         let Some(state) = states.into_iter().find(is_sealed) else {
-            return Certified::No("of another state than its block's");
+            return CertificateVerdict::No("of another state than its block's");
         };
         let checkpoint = *checkpoint;
-        self.seals.insert(checkpoint.id(), Sealed { checkpoint, before: before_id, state });
-        Certified::Yes
+        self.seals.insert(checkpoint.id(), ValidSeal { checkpoint, before: before_id, state });
+        CertificateVerdict::Yes
     }
 
     /// The seal that precedes `checkpoint` on the chain of its block.
-    pub(super) fn previous_seal(&self, checkpoint: &Checkpoint) -> Option<&Sealed> {
+    pub(super) fn previous_seal(&self, checkpoint: &Checkpoint) -> Option<&ValidSeal> {
         let index = checkpoint.index.checked_sub(1)?;
         let mut found = self.seals_at(index);
         found.find(|seal| self.descends_from(&checkpoint.block, &seal.checkpoint))
@@ -178,7 +185,7 @@ impl Oracle {
 
     /// All states that a seal of `block` after the seal `before` may have: one with the current
     /// registry, and one for each registry of the PoW ledger.
-    fn states_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Rc<SealedState>> {
+    fn possible_states_at(&mut self, block: &BlockHash, before: &Hash) -> Vec<Rc<SealedState>> {
         let present = self.state_at(block, before);
         let ledger = self.ledger.iter();
         let renewed = ledger.filter_map(|it| self.compute_state(block, before, Some(it)));
@@ -193,15 +200,15 @@ impl Oracle {
     ) -> Option<SealedState> {
         let seals = self.round_seals_up_to(before)?;
         let is_below = |seal: SealRef| seals.iter().any(|it| it.checkpoint.seal() == seal);
-        let listed = self.listed.as_ref().filter(|listed| is_below(listed.seal));
-        let brought = listed.map(Listing::round_and_voters);
+        let listed = self.listed_checkpoint.as_ref().filter(|listed| is_below(listed.seal));
+        let brought = listed.map(ListedCheckpoint::round_and_voters);
         let present = &seals.last()?.state.registry;
         let registry = registry.unwrap_or(present);
         Some(state_after(&self.network, registry, &self.chain(block), &seals, brought))
     }
 
     /// The round seals up to this seal, from genesis on.
-    pub(super) fn round_seals_up_to(&self, newest: &Hash) -> Option<Vec<&Sealed>> {
+    pub(super) fn round_seals_up_to(&self, newest: &Hash) -> Option<Vec<&ValidSeal>> {
         let mut seals = Vec::new();
         let mut at = self.seals.get(newest)?;
         while at.checkpoint.index > 0 {
@@ -229,7 +236,7 @@ impl Oracle {
         let index = self.seals.get(before).map(|seal| seal.checkpoint.index + 1);
         let point = self.blocks.get(block).map(|block| block.point);
         let (Some(index), Some(point)) = (index, point) else { return Vec::new() };
-        let states = self.states_at(block, before);
+        let states = self.possible_states_at(block, before);
         states.iter().map(|state| checkpoint_of(state, index, point)).collect()
     }
 

@@ -18,12 +18,12 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::tx::{Statement, TxKey};
 
-use super::beats::beat_rounds;
+use super::beats::rounds_per_beat;
 use super::blocks::EVIDENCE_WINDOW;
-use super::decisions::{Decided, count_ballots};
-use super::figures::figures;
-use super::records::writers;
-use super::{CheckedBlock, Sealed, blocks_after_seal};
+use super::decisions::{GovernedState, count_ballots};
+use super::figures::compute_member_figures;
+use super::records::count_records_by_writer;
+use super::{CheckedBlock, ValidSeal, blocks_after_seal};
 
 /// The registry entries of the founders.
 fn founders(network: &Network) -> BTreeMap<Address, Registered> {
@@ -60,7 +60,7 @@ pub(crate) fn state_after(
     network: &Network,
     registry: &[Registered],
     chain: &[&CheckedBlock],
-    seals: &[&Sealed],
+    seals: &[&ValidSeal],
     listed: Option<(Round, &[Voter])>,
 ) -> SealedState {
     let round = chain.last().map_or(genesis_round(network), |block| block.round);
@@ -69,31 +69,31 @@ pub(crate) fn state_after(
             let since = blocks_after_seal(chain, seals, seals.len() - 1);
             count_ballots(
                 network,
-                Decided::from_state(&before.state, registry),
+                GovernedState::from_state(&before.state, registry),
                 before,
                 &since,
                 round,
             )
         }
-        None => (Decided::at_start(registry, &network.parameters), Vec::new()),
+        None => (GovernedState::at_start(registry, &network.parameters), Vec::new()),
     };
     let (parameters, later_parameters) = decided.parameters();
-    let registered = decided.registered();
+    let registered = decided.unvoided_members();
     let registry = registered.as_slice();
     // What this seal decides counts from the next one on.
     let values = seals.last().map_or(network.parameters, |before| before.state.parameters);
-    let full = full_seals(chain, seals, listed.map(|(round, _)| round));
+    let full = full_seal_start_rounds(chain, seals, listed.map(|(round, _)| round));
     let since = |count: u32| match full.len() < count as usize {
         true => Round(0),
         false => full[full.len() - count as usize],
     };
-    let mut heard = heard(network, chain, listed, since(values.voting_rounds));
+    let mut heard = members_heard_since(network, chain, listed, since(values.voting_rounds));
     // A key that a seal has dropped from `heard` must appear in a block again after that seal.
     heard.retain(|address, hn| {
         let mut later = seals.iter().filter(|seal| seal.state.round >= hn.last_round);
         later.all(|seal| seal.state.heard.iter().any(|entry| entry.address == *address))
     });
-    let voters = voters(network, registry, chain, seals, &heard);
+    let voters = next_voters(network, registry, chain, seals, &heard);
     let is_registered = |address: &Address| registry.iter().any(|entry| entry.address == *address);
     // A voter that has left keeps its entry from the newest registry that had one.
     let left = voters.iter().map(|voter| network.address_of(&voter.public_key));
@@ -107,7 +107,7 @@ pub(crate) fn state_after(
     };
     let not_void = registry.iter().filter(|entry| !decided.voids.contains(&entry.address));
     let members = not_void.chain(&leaving).map(|entry| entry.address).collect();
-    let figures = figures(network, chain, seals, &members);
+    let figures = compute_member_figures(network, chain, seals, &members);
     let mut history = GrowingTree::default();
     chain.iter().for_each(|block| history.push(block.point.hash.0));
     let signers = seals.last().map_or(&voters, |before| &before.state.voters);
@@ -121,22 +121,22 @@ pub(crate) fn state_after(
         heard: heard.values().filter(|hn| is_member(&hn.address)).copied().collect(),
         active_since: since(values.activity_rounds),
         full_seals: full,
-        beacon: beacon(network, chain, seals),
+        beacon: next_beacon(network, chain, seals),
         commitments: commitments(chain, round),
         statements: statements(chain, round),
-        offences: offences(chain, round),
-        penalties: penalties(network, chain, seals, round),
+        offences: unexpired_offences(chain, round),
+        penalties: active_penalties(network, chain, seals, round),
         voters,
         leaving,
         ballots,
         registry: decided.registry,
-        writers: writers(chain),
+        writers: count_records_by_writer(chain),
         figures,
     }
 }
 
 /// The members that forged a block or had a message in one, in round `since` or later.
-fn heard(
+fn members_heard_since(
     network: &Network,
     chain: &[&CheckedBlock],
     listed: Option<(Round, &[Voter])>,
@@ -166,7 +166,11 @@ fn appears_in(blocks: &[&CheckedBlock], key: &PublicKey) -> bool {
 
 /// The first round of each full seal, including the one being computed. A seal is full if more than
 /// two thirds of the weight appear in its blocks. Blocks up to round `after` are ignored.
-fn full_seals(chain: &[&CheckedBlock], seals: &[&Sealed], after: Option<Round>) -> Vec<Round> {
+fn full_seal_start_rounds(
+    chain: &[&CheckedBlock],
+    seals: &[&ValidSeal],
+    after: Option<Round>,
+) -> Vec<Round> {
     let mut full = Vec::new();
     for (at, before) in seals.iter().enumerate() {
         let mut blocks = blocks_after_seal(chain, seals, at);
@@ -175,7 +179,7 @@ fn full_seals(chain: &[&CheckedBlock], seals: &[&Sealed], after: Option<Round>) 
         let all: u32 = voters.iter().map(|voter| u32::from(voter.weight)).sum();
         let there = voters.iter().filter(|voter| appears_in(&blocks, &voter.public_key));
         let there: u32 = there.map(|voter| u32::from(voter.weight)).sum();
-        if there * 3 > all * 2 && blocks.iter().any(|block| block.is_beat) {
+        if there * 3 > all * 2 && blocks.iter().any(|block| block.is_in_beat_round) {
             full.push(blocks[0].round);
         }
         // What a seal has forgotten does not come back when `voting_rounds` grows.
@@ -187,11 +191,11 @@ fn full_seals(chain: &[&CheckedBlock], seals: &[&Sealed], after: Option<Round>) 
 
 /// The next voters. They are the registered members that were heard, provided that those heard
 /// since the last seal form a quorum even without any one of them. Otherwise the old voters stay.
-fn voters(
+fn next_voters(
     network: &Network,
     registry: &[Registered],
     chain: &[&CheckedBlock],
-    seals: &[&Sealed],
+    seals: &[&ValidSeal],
     heard: &BTreeMap<Address, Heard>,
 ) -> Vec<Voter> {
     let known = registry.iter().filter_map(|entry| {
@@ -228,10 +232,11 @@ fn voters(
 }
 
 /// The new beacon: the hash of the previous seal's beacon and the secrets revealed since.
-fn beacon(network: &Network, chain: &[&CheckedBlock], seals: &[&Sealed]) -> Hash {
+fn next_beacon(network: &Network, chain: &[&CheckedBlock], seals: &[&ValidSeal]) -> Hash {
     let Some(before) = seals.last() else { return hash("beacon", &[&network.id().0]) };
-    let since =
-        chain.iter().filter(|block| block.is_beat && block.point.height > before.checkpoint.height);
+    let since = chain
+        .iter()
+        .filter(|block| block.is_in_beat_round && block.point.height > before.checkpoint.height);
     if since.clone().next().is_none() {
         return before.state.beacon;
     }
@@ -266,7 +271,7 @@ fn proven_offences(block: &CheckedBlock) -> impl Iterator<Item = &Offence> {
 }
 
 /// The proven offences whose evidence has not expired, so that a later block could repeat it.
-fn offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
+fn unexpired_offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
     let named = chain.last().map_or(0, |block| block.seal.index);
     let all: BTreeSet<Offence> =
         chain.iter().flat_map(|block| proven_offences(block)).copied().collect();
@@ -279,10 +284,10 @@ fn offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
 
 /// The penalties that last beyond `round`. Each starts at the seal that covers its evidence, and
 /// replaces the member's earlier one.
-fn penalties(
+fn active_penalties(
     network: &Network,
     chain: &[&CheckedBlock],
-    seals: &[&Sealed],
+    seals: &[&ValidSeal],
     round: Round,
 ) -> Vec<Penalty> {
     let mut last: BTreeMap<Address, Round> = BTreeMap::new();
@@ -291,7 +296,7 @@ fn penalties(
         let of = taken_in.map_or(round, |seal| seal.checkpoint.round);
         for offence in proven_offences(block) {
             let before = seals.iter().rfind(|seal| seal.checkpoint.height < block.point.height);
-            let beat_rounds = before.map_or(1, |seal| beat_rounds(network, &seal.state));
+            let beat_rounds = before.map_or(1, |seal| rounds_per_beat(network, &seal.state));
             last.insert(
                 network.address_of(&offence.offender),
                 Round(of.0 + EVIDENCE_WINDOW * beat_rounds),

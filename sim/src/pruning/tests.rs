@@ -16,7 +16,7 @@ use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::{Quorum, Step, Vote};
 
 use super::*;
-use crate::honest_network::{adopted, honest_network};
+use crate::honest_network::{adopted_seal_index, honest_network};
 use crate::participants::NetworkSpec;
 use crate::script::{Script, ScriptContext};
 
@@ -71,7 +71,7 @@ fn pruned_network(mut each_round: impl FnMut(&mut World, u64)) -> (World, Notes)
     world.switch_off(NEWCOMER);
     for round in 0..ROUNDS {
         each_round(&mut world, round);
-        world.run_until(world.start_of(round) + 5_000);
+        world.run_until(world.round_start_time(round) + 5_000);
         let away = 2 + usize::try_from(round / 8).unwrap();
         match round % 8 {
             2 => world.switch_off(away),
@@ -86,7 +86,7 @@ fn pruned_network(mut each_round: impl FnMut(&mut World, u64)) -> (World, Notes)
 }
 
 fn run_rounds(world: &mut World, rounds: u64) {
-    world.run_until(world.now + rounds * (world.start_of(1) - world.start_of(0)));
+    world.run_until(world.now + rounds * (world.round_start_time(1) - world.round_start_time(0)));
 }
 
 /// Cuts or heals the paths between `host` and all hosts after `LIAR`.
@@ -111,7 +111,7 @@ fn has_jumped(notes: &Notes) -> bool {
 /// Asserts that the newcomer has caught up, and that every disk has all records with their proofs.
 fn assert_caught_up(world: &mut World, notes: &Notes) {
     assert!(newcomer_noted(notes, |note| matches!(note, Note::RecordsFetched { count: 20 })));
-    assert!(adopted(world, NEWCOMER) + 1 >= adopted(world, NODES - 1));
+    assert!(adopted_seal_index(world, NEWCOMER) + 1 >= adopted_seal_index(world, NODES - 1));
     world.check_disks();
     assert_eq!(world.checks.violations, []);
 }
@@ -150,7 +150,7 @@ fn peer_that_leaves_out_a_record_is_banned_and_others_send_it() {
                 blocks.remove(left_out.min(blocks.len() - 1));
             }
         };
-        world.corrupt(LIAR, Box::new(Liar(leave_out)));
+        world.make_attacker(LIAR, Box::new(Liar(leave_out)));
         isolate(&mut world, NEWCOMER, true);
         world.start_at(NEWCOMER, world.now);
         run_rounds(&mut world, 2);
@@ -170,16 +170,16 @@ fn newcomer_does_not_jump_to_seals_that_do_not_follow_from_its_own() {
     // One member makes itself the only voter, by a checkpoint in its own network file.
     let (mut world, notes) = pruned_network(|world, round| {
         if round == 0 {
-            world.corrupt(
+            world.make_attacker(
                 LIAR,
                 Box::new(Liar(|_: &PastQuestion, _: &mut PastAnswer, _: &ScriptContext| {})),
             );
-            world.checks.seals.may_break = true;
+            world.checks.seals.may_break_agreement = true;
             isolate(world, LIAR, true);
         } else if round == 9 {
             let host = &world.hosts[LIAR];
             let listed = host.node().unwrap().listing(Round(7), Round(1), &[], &host.disk).unwrap();
-            world.checks.oracle.list(&listed);
+            world.checks.oracle.add_listed_checkpoint(&listed);
             world.restart_with_checkpoint(LIAR, &listed);
         }
     });
@@ -215,7 +215,7 @@ fn newcomer_does_not_jump_on_false_signatures_nor_between_two_histories() {
             });
             *certificate = Quorum::new(checkpoint, 0, &votes.collect::<Vec<_>>());
         };
-        world.corrupt(LIAR, Box::new(Liar(forge)));
+        world.make_attacker(LIAR, Box::new(Liar(forge)));
         if has_keys {
             // Stop sealing, so that no newer seal can end the dispute.
             (4..NODES).for_each(|host| world.switch_off(host));
@@ -258,7 +258,7 @@ fn import_with_a_changed_or_missing_item_is_refused_or_has_all_records() {
     let (network, mut rng) = (&world.participants.network, Rng::from_text("changes"));
     for host in [LIAR, 2] {
         let items = export(&world.hosts[host].disk, network).unwrap();
-        let sealed = world.checks.seals.adopted(host).unwrap();
+        let sealed = world.checks.seals.newest_adopted(host).unwrap();
         let chain = world.checks.oracle.chain(&sealed.block);
         let mut refused = 0;
         for turn in 0..300 {

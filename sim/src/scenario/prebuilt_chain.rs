@@ -39,7 +39,7 @@ impl PrebuiltChain {
         let (mut state, mut parent) = replay(participants, &blocks);
         let clock = &participants.network.clock;
         for round in rounds.map(Round) {
-            let plan = participants.plan(round);
+            let plan = participants.round_plan_from_genesis(round);
             let mut heartbeats = heartbeats(participants, round);
             for slot in (0..clock.slots).map(Slot).filter(|slot| forges(round, *slot)) {
                 let juror = plan.juror(slot).expect("every forging slot has a juror");
@@ -49,7 +49,7 @@ impl PrebuiltChain {
                 let built = participants.rules().build_block(&parent, &state, waiting, now, key);
                 let (block, _) = built.expect("empty blocks are allowed");
                 state.apply(&block.header.header, &block.messages);
-                parent = parent_of(&block, participants.anchor.seal);
+                parent = as_parent(&block, participants.anchor.seal);
                 blocks.push(block);
             }
         }
@@ -63,7 +63,7 @@ impl PrebuiltChain {
     }
 
     /// Bytes of all headers and bodies, encoded.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub(crate) fn encoded_size(&self) -> u64 {
         let size = |block: &Block| {
             codec::encode(&block.header).len() + codec::encode(&block.messages).len()
         };
@@ -71,7 +71,7 @@ impl PrebuiltChain {
     }
 
     /// A disk with this chain, as a node that followed it would have left it.
-    pub(crate) fn disk(&self, participants: &Participants) -> Disk {
+    pub(crate) fn to_disk(&self, participants: &Participants) -> Disk {
         let mut batch = Batch::default();
         let mut put = |table: Table, key: Vec<u8>, value: Vec<u8>| {
             batch.0.insert((table, key), Some(value));
@@ -112,7 +112,7 @@ fn heartbeats(participants: &Participants, round: Round) -> Vec<IdentifiedTx> {
 
 /// Describes `block` as the parent of the next block. The chain has no seals, so `anchor` is always
 /// genesis.
-fn parent_of(block: &Block, anchor: SealRef) -> Parent {
+fn as_parent(block: &Block, anchor: SealRef) -> Parent {
     let header = &block.header.header;
     let at = Some((header.round, header.slot));
     Parent { point: block.header.point(), at, seal: header.seal, anchor }
@@ -125,5 +125,5 @@ fn replay(participants: &Participants, blocks: &[Block]) -> (ChainState, Parent)
         state.apply(&block.header.header, &block.messages);
     }
     let start = Parent { point: genesis(&participants.network), at: None, seal, anchor: seal };
-    (state, blocks.last().map_or(start, |block| parent_of(block, seal)))
+    (state, blocks.last().map_or(start, |block| as_parent(block, seal)))
 }

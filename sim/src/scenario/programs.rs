@@ -18,10 +18,10 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::message::past::PastAnswer;
 use hypernode_core::types::message::space::SpaceMessage;
 
-use super::quick::{paced, write};
-use super::quiet::{NODES, assert_sound, run_to};
+use super::quick::{paced_network, time_write_ms};
+use super::quiet::{NODES, assert_no_violations, run_to};
 use crate::honest_network::{honest_network, round_ms, run_while};
-use crate::oracle::CALLS;
+use crate::oracle::CALLS_TOPIC;
 use crate::participants::NetworkSpec;
 use crate::pruning::{export, import};
 use crate::script::{Script, ScriptContext};
@@ -46,7 +46,7 @@ fn final_height(world: &World, host: usize) -> Height {
 }
 
 /// The answer to a fresh read, and whether any host has written to its disk meanwhile.
-fn read(world: &mut World, host: usize) -> (Option<Height>, bool) {
+fn try_fresh_read(world: &mut World, host: usize) -> (Option<Height>, bool) {
     let seen = Rc::new(RefCell::new((None, false)));
     let noted = seen.clone();
     world.event_observer = Some(Box::new(move |event| {
@@ -57,7 +57,7 @@ fn read(world: &mut World, host: usize) -> (Option<Height>, bool) {
             }
         }
     }));
-    world.request(host, world.round().unwrap(), Request::Fresh);
+    world.send_request(host, world.round().unwrap(), Request::Fresh);
     assert!(run_while(world, world.now + 3_000, 1, |_| seen.borrow().0.is_none()));
     let (height, has_written) = *seen.borrow();
     (height.unwrap(), has_written)
@@ -76,47 +76,47 @@ fn fresh_read_sees_what_is_final_elsewhere_although_a_voter_lies() {
         }
     };
     for lie in [too_low, too_high] {
-        let mut world = paced("fresh", 10, 30, 1);
-        world.corrupt(1, Box::new(Liar(lie)));
-        world.hosts[4].script = Some(Box::new(Deaf { to_seals: false }));
+        let mut world = paced_network("fresh", 10, 30, 1);
+        world.make_attacker(1, Box::new(Liar(lie)));
+        world.hosts[4].script = Some(Box::new(DeafHost { ignores_seals: false }));
         for _ in 0..10 {
-            write(&mut world, 0);
+            time_write_ms(&mut world, 0);
             let written = final_height(&world, 0);
             assert!(final_height(&world, 4) < written, "the reader must be behind");
-            assert!(read(&mut world, 4).0.unwrap() >= written);
+            assert!(try_fresh_read(&mut world, 4).0.unwrap() >= written);
         }
-        assert_sound(world);
+        assert_no_violations(world);
     }
 }
 
 #[test]
 fn fresh_read_sees_nothing_rather_than_the_seal_before() {
-    let mut world = paced("one behind", 10, 30, 1);
-    write(&mut world, 4);
-    world.hosts[4].script = Some(Box::new(Deaf { to_seals: true }));
-    write(&mut world, 0);
-    assert_eq!(read(&mut world, 4).0, None);
+    let mut world = paced_network("one behind", 10, 30, 1);
+    time_write_ms(&mut world, 4);
+    world.hosts[4].script = Some(Box::new(DeafHost { ignores_seals: true }));
+    time_write_ms(&mut world, 0);
+    assert_eq!(try_fresh_read(&mut world, 4).0, None);
 }
 
 /// A host that learns of seals only afterwards, or never.
-struct Deaf {
-    to_seals: bool,
+struct DeafHost {
+    ignores_seals: bool,
 }
 
-impl Script for Deaf {
+impl Script for DeafHost {
     fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
         matches!(event, Event::Received { message, .. } if !message.votes().is_empty()
-            || self.to_seals && matches!(**message, Message::Seals { .. }))
+            || self.ignores_seals && matches!(**message, Message::Seals { .. }))
     }
 }
 
 #[test]
 fn fresh_read_writes_nothing_and_fails_without_a_quorum() {
-    let mut world = paced("cut off", 10, 30, 1);
+    let mut world = paced_network("cut off", 10, 30, 1);
     run_to(&mut world, 16);
-    assert_eq!(read(&mut world, 4), (Some(final_height(&world, 4)), false));
-    world.split(&[0, 0, 0, 1, 1], false);
-    assert_eq!((read(&mut world, 0).0, read(&mut world, 4).0), (None, None));
+    assert_eq!(try_fresh_read(&mut world, 4), (Some(final_height(&world, 4)), false));
+    world.partition(&[0, 0, 0, 1, 1], false);
+    assert_eq!((try_fresh_read(&mut world, 0).0, try_fresh_read(&mut world, 4).0), (None, None));
 }
 
 fn read_failure(world: &World, host: usize) -> FreshReadFailure {
@@ -126,10 +126,10 @@ fn read_failure(world: &World, host: usize) -> FreshReadFailure {
 
 #[test]
 fn read_is_never_told_to_write_while_the_voters_are_off() {
-    let mut world = paced("off", 10, 30, 1);
+    let mut world = paced_network("off", 10, 30, 1);
     (3..NODES).for_each(|host| world.switch_off(host));
     for _ in 0..60 {
-        assert_eq!(read(&mut world, 0).0, None);
+        assert_eq!(try_fresh_read(&mut world, 0).0, None);
         assert_ne!(read_failure(&world, 0), FreshReadFailure::NotConnected);
         world.run_until(world.now + 10_000);
     }
@@ -140,13 +140,13 @@ fn read_is_never_told_to_write_while_the_voters_are_off() {
 fn read_in_a_large_network_is_told_to_write() {
     let mut world = honest_network("large", &NetworkSpec::new(48));
     run_to(&mut world, 4);
-    assert_eq!(read(&mut world, 7).0, None);
+    assert_eq!(try_fresh_read(&mut world, 7).0, None);
     assert_eq!(read_failure(&world, 7), FreshReadFailure::NotConnected);
 }
 
 fn write_record(world: &mut World, host: usize, topic: &str, content: String) {
     let order = WriteOrder { topic: topic.to_owned(), content, number: None, key: None };
-    world.request(host, world.round().unwrap(), Request::Write(Box::new(order)));
+    world.send_request(host, world.round().unwrap(), Request::Write(Box::new(order)));
     world.run_until(world.now + 2_000);
 }
 
@@ -154,11 +154,11 @@ fn write_record(world: &mut World, host: usize, topic: &str, content: String) {
 /// record. In round 30, `holders` hosts announce the returned snapshot. The last host is away from
 /// round `leaves` on.
 fn network_with_calls(holders: usize, leaves: u64) -> (World, Snapshot) {
-    let mut world = paced("calls", 10, 1, 1);
+    let mut world = paced_network("calls", 10, 1, 1);
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     (0..NODES).for_each(|host| world.restart(host, 100));
     let mut snapshot = Snapshot {
-        topic: CALLS.to_owned(),
+        topic: CALLS_TOPIC.to_owned(),
         height: Height(0),
         records: 0,
         bytes: 1,
@@ -167,9 +167,10 @@ fn network_with_calls(holders: usize, leaves: u64) -> (World, Snapshot) {
     for round in 14..48 {
         run_to(&mut world, round);
         if round % 5 == 0 {
-            write(&mut world, 1);
+            time_write_ms(&mut world, 1);
         }
-        (0..3).for_each(|host| write_record(&mut world, host, CALLS, format!("call {round}")));
+        (0..3)
+            .for_each(|host| write_record(&mut world, host, CALLS_TOPIC, format!("call {round}")));
         if round == leaves {
             world.switch_off(NODES - 1);
         }
@@ -178,7 +179,7 @@ fn network_with_calls(holders: usize, leaves: u64) -> (World, Snapshot) {
             let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
             let below = chain.iter().filter(|it| it.point.height < snapshot.height);
             snapshot.records =
-                below.flat_map(|it| &it.records).filter(|it| it.is_call).count() as u64;
+                below.flat_map(|it| &it.records).filter(|it| it.is_program_call).count() as u64;
             (0..holders).for_each(|host| {
                 write_record(&mut world, host, snapshot::TOPIC, snapshot.to_text())
             });
@@ -198,9 +199,9 @@ fn blocks_below(world: &World, host: usize, height: Height) -> usize {
 #[test]
 fn calls_stay_while_too_few_hold_their_snapshot() {
     let (world, snapshot) = network_with_calls(3, 0);
-    assert_eq!(snapshot::calls_gone_below(&world.hosts[0].disk, CALLS), Height(0));
+    assert_eq!(snapshot::calls_gone_below(&world.hosts[0].disk, CALLS_TOPIC), Height(0));
     assert!(blocks_below(&world, 0, snapshot.height) > 20);
-    assert_sound(world);
+    assert_no_violations(world);
 }
 
 #[test]
@@ -213,14 +214,14 @@ fn old_calls_go_and_a_host_that_jumps_gets_all_other_records() {
         run_to(&mut world, 52);
         let disk = &world.hosts[NODES - 1].disk;
         assert_eq!(
-            snapshot::snapshots(disk, CALLS).collect::<Vec<_>>(),
+            snapshot::snapshots(disk, CALLS_TOPIC).collect::<Vec<_>>(),
             std::slice::from_ref(&snapshot)
         );
         assert_eq!(
-            (world.checks.jumps, snapshot::calls_gone_below(disk, CALLS)),
+            (world.checks.jumps, snapshot::calls_gone_below(disk, CALLS_TOPIC)),
             (1, snapshot.height)
         );
-        assert_sound(world);
+        assert_no_violations(world);
     }
 }
 
@@ -247,5 +248,5 @@ fn record_that_is_left_out_among_gone_calls_is_missed() {
     assert!(pruned::missing_records(&world.hosts[NODES - 1].disk).is_some());
     (1..4).for_each(|host| world.hosts[host].script = None);
     run_to(&mut world, 54);
-    assert_sound(world);
+    assert_no_violations(world);
 }

@@ -11,18 +11,27 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
-use super::quiet::{NODES, assert_sound, health, run_to, switched};
-use crate::honest_network::{adopted, all_sealed_round, round_ms, run_while, state_of};
+use super::quiet::{NODES, assert_no_violations, health, network_with_settings, run_to};
+use crate::honest_network::{adopted_seal_index, all_sealed_round, round_ms, run_while, state_of};
 use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
-pub(crate) fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
+pub(crate) fn paced_network(
+    seed: &str,
+    slot_seconds: u64,
+    beat_rounds: u64,
+    pace_ms: u64,
+) -> World {
     let setting = |(parameter, value)| Setting { parameter, value };
-    switched(seed, slot_seconds, &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting))
+    network_with_settings(
+        seed,
+        slot_seconds,
+        &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting),
+    )
 }
 
 /// How many records are final at a host.
-pub(crate) fn final_records(world: &World, host: usize) -> usize {
+pub(crate) fn final_record_count(world: &World, host: usize) -> usize {
     assert_eq!(world.checks.violations, []);
     let height = world.hosts[host].node().unwrap().sealed_height();
     let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
@@ -30,11 +39,11 @@ pub(crate) fn final_records(world: &World, host: usize) -> usize {
 }
 
 /// Writes one record, and returns the milliseconds until it is final there.
-pub(crate) fn write(world: &mut World, host: usize) -> u64 {
-    let (since, before) = (world.now, final_records(world, host));
+pub(crate) fn time_write_ms(world: &mut World, host: usize) -> u64 {
+    let (since, before) = (world.now, final_record_count(world, host));
     world.write_texts(host, world.round().unwrap(), 1);
     let until = since + 3 * round_ms(world);
-    assert!(run_while(world, until, 5, |world| final_records(world, host) == before));
+    assert!(run_while(world, until, 5, |world| final_record_count(world, host) == before));
     world.now.max(world.hosts[host].flushed_at) - since
 }
 
@@ -45,7 +54,7 @@ fn write_latencies(world: &mut World, hosts: usize) -> Vec<u64> {
     let mut rng = Rng::from_text("writes");
     let one = |_| {
         world.run_until(world.now + 1_000 + rng.below(9_000));
-        write(world, rng.index(hosts))
+        time_write_ms(world, rng.index(hosts))
     };
     let mut waits: Vec<u64> = (0..100).map(one).collect();
     waits.sort_unstable();
@@ -59,31 +68,31 @@ fn write_latencies(world: &mut World, hosts: usize) -> Vec<u64> {
 
 #[test]
 fn write_among_friends_is_final_within_a_second() {
-    let mut world = paced("friends", 10, 30, 1_000);
+    let mut world = paced_network("friends", 10, 30, 1_000);
     assert!(write_latencies(&mut world, NODES)[50] < 1_000);
     assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
-    assert_sound(world);
+    assert_no_violations(world);
 }
 
 #[test]
 fn write_after_an_empty_block_does_not_wait_for_the_next_slot() {
-    let mut world = paced("empty", 10, 1, 1);
+    let mut world = paced_network("empty", 10, 1, 1);
     run_to(&mut world, 16);
-    assert!(write(&mut world, 0) < 2_000);
-    assert_sound(world);
+    assert!(time_write_ms(&mut world, 0) < 2_000);
+    assert_no_violations(world);
 }
 
 #[test]
 fn writes_go_on_with_a_dead_member() {
-    let mut world = paced("dead", 10, 30, 1_000);
+    let mut world = paced_network("dead", 10, 30, 1_000);
     world.switch_off(NODES - 1);
     assert!(write_latencies(&mut world, NODES - 1)[99] < round_ms(&world));
-    assert_sound(world);
+    assert_no_violations(world);
 }
 
 #[test]
 fn seal_that_skips_an_absent_proposer_is_not_late() {
-    let mut world = paced("skips", 10, 30, 1_000);
+    let mut world = paced_network("skips", 10, 30, 1_000);
     world.switch_off(NODES - 1);
     run_to(&mut world, 20);
     let mut later_views = 0;
@@ -101,7 +110,7 @@ fn seal_that_skips_an_absent_proposer_is_not_late() {
 
 #[test]
 fn slot_needs_a_block_only_while_a_record_waits() {
-    let mut world = paced("needed", 10, 30, 1_000);
+    let mut world = paced_network("needed", 10, 30, 1_000);
     world.switch_off(NODES - 1);
     let absent = world.participants.keys[NODES - 1].public();
     let needed =
@@ -114,7 +123,7 @@ fn slot_needs_a_block_only_while_a_record_waits() {
             let at = status.round.zip(status.slot).filter(|at| !slots_of_absent.contains(at));
             at.filter(|_| status.juror == Some(absent) && !status.seal_slot)
         };
-        world.run_until(world.start_of(world.round().unwrap().0 + 1) + 500);
+        world.run_until(world.round_start_time(world.round().unwrap().0 + 1) + 500);
         assert!(run_while(&mut world, until, 500, |world| is_its_turn(world).is_none()));
         let at = is_its_turn(&world).unwrap();
         writes.then(|| world.write_texts(1, at.0, 1));
@@ -129,9 +138,9 @@ fn slot_needs_a_block_only_while_a_record_waits() {
 
 #[test]
 fn proof_ends_with_a_time_that_the_voters_vouch_for() {
-    let mut world = paced("proof", 10, 30, 1_000);
+    let mut world = paced_network("proof", 10, 30, 1_000);
     let asked = world.hosts[0].clock.now(world.now).wall;
-    let waited = write(&mut world, 0);
+    let waited = time_write_ms(&mut world, 0);
     let (host, network) = (&world.hosts[0], &world.participants.network);
     let point = world.checks.tips[0];
     let id = tables::body(&host.disk, &point).unwrap()[0].id();
@@ -143,7 +152,7 @@ fn proof_ends_with_a_time_that_the_voters_vouch_for() {
 
 #[test]
 fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
-    let mut world = paced("programs", 1, 1, 1);
+    let mut world = paced_network("programs", 1, 1, 1);
     world.net.set_latency(1);
     let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
     let begun = world.now;
@@ -151,7 +160,7 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
         // A second record comes while the block of the first is not sealed yet.
         world.write_texts(1, world.round().unwrap(), 1);
         world.run_until(world.now + 1 + number % 8);
-        write(&mut world, 0);
+        time_write_ms(&mut world, 0);
         if number % 50 == 25 {
             world.restart(2 + rng.index(NODES - 2), 10);
         }
@@ -159,17 +168,21 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     assert!(world.now - begun < 20_000, "writes have waited for slots: {} ms", world.now - begun);
     let last = world.round().unwrap().0;
     run_to(&mut world, last + 3);
-    assert!(world.checks.oracle.quick_counts().1 > 150, "{:?}", world.checks.oracle.quick_counts());
+    assert!(
+        world.checks.oracle.count_quick_seals_and_blocks().1 > 150,
+        "{:?}",
+        world.checks.oracle.count_quick_seals_and_blocks()
+    );
     let after = state_of(&world, 0).unwrap().figures;
     let [old, new] = [&before, &after].map(|it| it.members.iter().map(|it| it.blocks).sum::<u64>());
     assert!(new - old <= 5 * (after.rounds - before.rounds));
-    assert_eq!(final_records(&world, 4), 400);
-    assert_sound(world);
+    assert_eq!(final_record_count(&world, 4), 400);
+    assert_no_violations(world);
 }
 
 #[test]
 fn chain_ends_at_the_bound_until_the_voters_return() {
-    let mut world = paced("bound", 10, 1, 0);
+    let mut world = paced_network("bound", 10, 1, 0);
     let sealed = world.hosts[0].node().unwrap().sealed_height();
     [3, 4].into_iter().for_each(|host| world.switch_off(host));
     run_to(&mut world, 40);
@@ -177,7 +190,7 @@ fn chain_ends_at_the_bound_until_the_voters_return() {
     [3, 4].into_iter().for_each(|host| world.start_at(host, world.now));
     run_to(&mut world, 45);
     assert!(all_sealed_round(&world, 0..NODES, 44));
-    assert_sound(world);
+    assert_no_violations(world);
 }
 
 /// A host that learns of no other chain, but can fetch a block by its hash.
@@ -191,24 +204,28 @@ impl Script for IgnoresForks {
 
 #[test]
 fn seals_go_on_although_forks_never_come_together() {
-    let mut world = paced("apart", 10, 1, 0);
+    let mut world = paced_network("apart", 10, 1, 0);
     world.hosts.iter_mut().for_each(|host| host.script = Some(Box::new(IgnoresForks)));
     run_to(&mut world, 16);
-    let before = adopted(&world, 0);
+    let before = adopted_seal_index(&world, 0);
     run_to(&mut world, 40);
-    assert!(adopted(&world, 0) > before + 10, "{before} to {}", adopted(&world, 0));
-    assert_sound(world);
+    assert!(
+        adopted_seal_index(&world, 0) > before + 10,
+        "{before} to {}",
+        adopted_seal_index(&world, 0)
+    );
+    assert_no_violations(world);
 }
 
 #[test]
 fn newcomer_jumps_over_quick_seals_and_proves_all_records() {
-    let mut world = paced("jump", 10, 1, 1);
+    let mut world = paced_network("jump", 10, 1, 1);
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
     (0..NODES).for_each(|host| world.restart(host, 100));
     for round in 14..50 {
         run_to(&mut world, round);
         for host in 0..4 {
-            write(&mut world, host);
+            time_write_ms(&mut world, host);
         }
         match round {
             15 => world.switch_off(4),
@@ -222,5 +239,5 @@ fn newcomer_jumps_over_quick_seals_and_proves_all_records() {
             && world.checks.prunings > 0
             && all_sealed_round(&world, 0..NODES, 52)
     );
-    assert_sound(world);
+    assert_no_violations(world);
 }

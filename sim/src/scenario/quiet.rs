@@ -13,20 +13,20 @@ use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
 
-use crate::honest_network::{adopted, honest_network, state_of};
+use crate::honest_network::{adopted_seal_index, honest_network, state_of};
 use crate::participants::NetworkSpec;
 use crate::world::World;
 
 pub(crate) const NODES: usize = 5;
-const BEAT: u64 = 10;
+const ROUNDS_PER_BEAT: u64 = 10;
 
 /// Five members that have decided on a beat every ten rounds.
-fn quiet(seed: &str) -> World {
-    switched(seed, 10, &[Setting { parameter: BEAT_ROUNDS, value: BEAT }])
+fn quiet_network(seed: &str) -> World {
+    network_with_settings(seed, 10, &[Setting { parameter: BEAT_ROUNDS, value: ROUNDS_PER_BEAT }])
 }
 
 /// Five members in round 12, which have voted for `settings` in round 2.
-pub(crate) fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
+pub(crate) fn network_with_settings(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
     let mut spec = NetworkSpec { record_bytes: 1 << 20, strangers: 1, ..NetworkSpec::new(NODES) };
     (spec.slots, spec.slot_seconds) = (5, slot_seconds);
     (spec.activity_rounds, spec.voting_rounds) = (1, 3);
@@ -35,16 +35,18 @@ pub(crate) fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> W
     for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
         world.vote_on_setting(host, Round(2), setting);
     }
-    run_to(&mut world, BEAT + 2);
+    run_to(&mut world, ROUNDS_PER_BEAT + 2);
     world
 }
 
 /// Runs until the middle of the second slot of `round`.
 pub(crate) fn run_to(world: &mut World, round: u64) {
-    world.run_until(world.start_of(round) + world.participants.network.clock.slot_ms * 3 / 2);
+    world.run_until(
+        world.round_start_time(round) + world.participants.network.clock.slot_ms * 3 / 2,
+    );
 }
 
-fn decide(world: &mut World, value: u64) {
+fn vote_for_beat_rounds(world: &mut World, value: u64) {
     let round = world.round().unwrap();
     (0..NODES).for_each(|host| {
         world.vote_on_setting(host, round, Setting { parameter: BEAT_ROUNDS, value })
@@ -63,28 +65,28 @@ fn rounds_with_blocks(world: &World, from: u64) -> Vec<u64> {
     rounds
 }
 
-pub(crate) fn assert_sound(mut world: World) {
+pub(crate) fn assert_no_violations(mut world: World) {
     world.check_disks();
     assert_eq!(world.checks.violations, []);
 }
 
 #[test]
 fn idle_network_writes_nothing_between_beats_and_is_healthy() {
-    let (mut world, writes) = (quiet("idle"), Rc::new(RefCell::new(Vec::new())));
+    let (mut world, writes) = (quiet_network("idle"), Rc::new(RefCell::new(Vec::new())));
     let (seen, clock, start) =
-        (writes.clone(), world.participants.network.clock, world.start_of(0));
+        (writes.clone(), world.participants.network.clock, world.round_start_time(0));
     world.event_observer = Some(Box::new(move |event| {
         let written =
             event.effects.iter().filter(|it| matches!(it, Effect::Persist(_) | Effect::Guard(_)));
         seen.borrow_mut().extend(written.map(|_| (event.time + 1_000 - start) / clock.round_ms()));
     }));
-    for round in BEAT + 3..=5 * BEAT + 2 {
+    for round in ROUNDS_PER_BEAT + 3..=5 * ROUNDS_PER_BEAT + 2 {
         run_to(&mut world, round);
         assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy), "round {round}");
     }
     writes.borrow_mut().dedup();
     assert_eq!(*writes.borrow(), [20, 30, 40, 50]);
-    assert_eq!(rounds_with_blocks(&world, BEAT + 1), [20, 30, 40, 50]);
+    assert_eq!(rounds_with_blocks(&world, ROUNDS_PER_BEAT + 1), [20, 30, 40, 50]);
     let (status, figures) = (world.status(0).unwrap(), state_of(&world, 0).unwrap().figures);
     assert_eq!((status.duties.missed, status.seal.round), (0, Round(50)));
     assert!(figures.members.iter().all(|it| it.rounds == figures.rounds && it.tests.passed > 0));
@@ -93,12 +95,12 @@ fn idle_network_writes_nothing_between_beats_and_is_healthy() {
         beat.filter(|block| block.reveal.is_some()).count() == 5,
         "secrets outlast the silence"
     );
-    assert_sound(world);
+    assert_no_violations(world);
 }
 
 #[test]
 fn record_between_beats_is_sealed_in_its_round_and_earns_nothing() {
-    let mut world = quiet("record");
+    let mut world = quiet_network("record");
     let (before, weight) = (state_of(&world, 0).unwrap(), world.status(0).unwrap().tip.weight);
     run_to(&mut world, 17);
     world.write_texts(3, Round(17), 1);
@@ -113,13 +115,13 @@ fn record_between_beats_is_sealed_in_its_round_and_earns_nothing() {
         (before.beacon, before.figures, before.full_seals)
     );
     assert_eq!(world.status(0).unwrap().tip.weight, weight);
-    assert_sound(world);
+    assert_no_violations(world);
 }
 
 #[test]
 fn seal_is_late_when_a_beat_or_a_record_has_none() {
     for writes in [false, true] {
-        let mut world = quiet("late");
+        let mut world = quiet_network("late");
         (1..NODES).skip(2).for_each(|host| world.switch_off(host));
         writes.then(|| world.write_texts(0, Round(12), 1));
         let is_late = |world: &World| {
@@ -136,7 +138,7 @@ fn seal_is_late_when_a_beat_or_a_record_has_none() {
 
 #[test]
 fn voters_that_only_seem_away_are_no_reason_to_go_on_without_them() {
-    let mut world = quiet("away");
+    let mut world = quiet_network("away");
     (3..NODES).for_each(|host| world.switch_off(host));
     run_to(&mut world, 17);
     let reasons = judge(&world.status(0).unwrap()).reasons;
@@ -146,7 +148,7 @@ fn voters_that_only_seem_away_are_no_reason_to_go_on_without_them() {
 
 #[test]
 fn node_that_may_have_a_twin_listens_through_a_beat() {
-    let mut world = quiet("twin");
+    let mut world = quiet_network("twin");
     world.switch_off(1);
     world.hosts[1].disk.signed.protection = ProtectionState::Waiting;
     world.start_at(1, world.now);
@@ -159,10 +161,11 @@ fn node_that_may_have_a_twin_listens_through_a_beat() {
 #[test]
 fn members_come_and_go_and_write_while_the_beat_changes() {
     for seed in 0..4 {
-        let (mut world, mut rng) = (quiet(&seed.to_string()), Rng::from_text(&seed.to_string()));
+        let (mut world, mut rng) =
+            (quiet_network(&seed.to_string()), Rng::from_text(&seed.to_string()));
         let mut away = None;
-        for round in BEAT + 3..80 {
-            world.run_until(world.start_of(round) + rng.below(60_000));
+        for round in ROUNDS_PER_BEAT + 3..80 {
+            world.run_until(world.round_start_time(round) + rng.below(60_000));
             match (rng.below(12), away) {
                 (0, None) => {
                     away = Some(1 + rng.index(NODES - 1)).inspect(|host| world.switch_off(*host))
@@ -170,17 +173,20 @@ fn members_come_and_go_and_write_while_the_beat_changes() {
                 (1, Some(_)) => {
                     away.take().into_iter().for_each(|host| world.start_at(host, world.now))
                 }
-                (2, _) => decide(&mut world, [1, 2, 3, 7, 10][rng.index(5)]),
+                (2, _) => vote_for_beat_rounds(&mut world, [1, 2, 3, 7, 10][rng.index(5)]),
                 (3 | 4, _) => world.write_texts(0, Round(round), 1),
                 _ => {}
             }
         }
         away.into_iter().for_each(|host| world.start_at(host, world.now));
         run_to(&mut world, 104);
-        assert!((0..NODES).all(|host| adopted(&world, host) == adopted(&world, 0)
-            && health(&world, host) == Health::Healthy));
+        assert!(
+            (0..NODES)
+                .all(|host| adopted_seal_index(&world, host) == adopted_seal_index(&world, 0)
+                    && health(&world, host) == Health::Healthy)
+        );
         assert_eq!(state_of(&world, 0).unwrap().active().count(), NODES, "seed {seed}");
-        world.check_records(Round(100));
-        assert_sound(world);
+        world.check_acked_writes(Round(100));
+        assert_no_violations(world);
     }
 }

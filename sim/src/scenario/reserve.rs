@@ -11,22 +11,23 @@ use hypernode_core::monitor::health::judge;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::cold_key::{self, ColdOrder, Role};
 use hypernode_core::types::decision::Decision;
-use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::reserve::Refused;
 use hypernode_core::types::key::SecretKey;
 
-use super::quick::paced;
-use super::quiet::{NODES, assert_sound};
+use super::quick::paced_network;
+use super::quiet::{NODES, assert_no_violations};
 use crate::honest_network::{round_ms, state_of};
 use crate::world::World;
 
 /// The host that writes without pause.
-const HOG: usize = NODES - 1;
+const HEAVY_WRITER: usize = NODES - 1;
 
-/// Five members, of which `HOG` has stored most. The disks of `hosts` are down to their reserve.
-fn short_of_space(seed: &str, hosts: &[usize]) -> World {
-    let mut world = paced(seed, 10, 30, 1_000);
-    world.write_padded(HOG, world.round().unwrap(), 50_000);
+/// Five members, of which `HEAVY_WRITER` has stored most. The disks of `hosts` are down to their
+/// reserve.
+fn network_with_low_disks(seed: &str, hosts: &[usize]) -> World {
+    let mut world = paced_network(seed, 10, 30, 1_000);
+    world.write_padded(HEAVY_WRITER, world.round().unwrap(), 50_000);
     flood(&mut world, 1);
     set_reserve(&mut world, hosts, DiskReserve::InUse);
     world
@@ -34,15 +35,15 @@ fn short_of_space(seed: &str, hosts: &[usize]) -> World {
 
 fn set_reserve(world: &mut World, hosts: &[usize], level: DiskReserve) {
     hosts.iter().for_each(|host| world.deliver(*host, Input::DiskReserve(level), 0));
-    pass(world, 1);
+    run_rounds(world, 1);
 }
 
-fn pass(world: &mut World, rounds: u64) {
-    run(world, rounds * round_ms(world) / 1_000);
+fn run_rounds(world: &mut World, rounds: u64) {
+    run_seconds(world, rounds * round_ms(world) / 1_000);
 }
 
 /// Lets time pass. The simulator's checks do not know that a node may decline a better chain.
-fn run(world: &mut World, seconds: u64) {
+fn run_seconds(world: &mut World, seconds: u64) {
     for _ in 0..seconds {
         world.run_until(world.now + 1_000);
         world.checks.violations.retain(|it| !it.what.contains("holds the better"));
@@ -52,34 +53,34 @@ fn run(world: &mut World, seconds: u64) {
 /// Lets the hog write every five seconds.
 fn flood(world: &mut World, rounds: u64) {
     for _ in 0..rounds * round_ms(world) / 5_000 {
-        world.write_padded(HOG, world.round().unwrap(), 1_000);
-        run(world, 5);
+        world.write_padded(HEAVY_WRITER, world.round().unwrap(), 1_000);
+        run_seconds(world, 5);
     }
 }
 
 /// How many records of a writer a round seal covers at host 0.
-fn sealed_of(world: &World, writer: usize) -> u64 {
+fn sealed_record_count(world: &World, writer: usize) -> u64 {
     assert_eq!(world.checks.violations, []);
     state_of(world, 0).unwrap().last_record(&world.participants.keys[writer].public())
 }
 
 /// Lets host 0 write during the flood, and returns the seconds until its record is final.
-fn seconds_of_a_write(world: &mut World) -> u64 {
-    let (since, number) = (world.now, sealed_of(world, 0) + 1);
+fn time_write_seconds(world: &mut World) -> u64 {
+    let (since, number) = (world.now, sealed_record_count(world, 0) + 1);
     world.write_texts(0, world.round().unwrap(), 1);
     while !world.hosts[0].node().unwrap().is_sealed_record(&world.hosts[0].disk, number) {
         assert!(world.now < since + 10 * round_ms(world), "seals have stopped");
-        world.write_padded(HOG, world.round().unwrap(), 100);
-        run(world, 1);
+        world.write_padded(HEAVY_WRITER, world.round().unwrap(), 100);
+        run_seconds(world, 1);
     }
     let seconds = (world.now - since) / 1_000;
     flood(world, 3);
     seconds
 }
 
-fn codes(world: &World, host: usize) -> Vec<String> {
+fn health_reason_codes(world: &World, host: usize) -> Vec<String> {
     let mut verdict = judge(&world.status(host).unwrap());
-    world.hosts[host].node().unwrap().explain_reserve(&mut verdict);
+    world.hosts[host].node().unwrap().explain_low_disk_space(&mut verdict);
     verdict.reasons.into_iter().map(|it| it.code).collect()
 }
 
@@ -97,99 +98,109 @@ fn vote_out(world: &mut World, hosts: std::ops::Range<usize>, member: Address) {
 }
 
 /// Makes the hog's node forget what the others refuse, like a node that was changed or is too old.
-fn make_hog_deaf(world: &mut World) {
+fn make_writer_ignore_refusals(world: &mut World) {
     for peer in (0..500).map(PeerId) {
-        let message = Rc::new(Extension::Reserve(Refused::Nobody));
-        world.deliver(HOG, Input::Received { peer, message, bytes: 6 }, 0);
+        let message = Rc::new(ExtensionMessage::Reserve(Refused::Nobody));
+        world.deliver(HEAVY_WRITER, Input::Received { peer, message, bytes: 6 }, 0);
     }
 }
 
 #[test]
 fn largest_writer_is_refused_and_can_be_voted_out_although_it_forges_its_records() {
-    let mut world = short_of_space("two low", &[0, 1]);
-    make_hog_deaf(&mut world);
-    let before = sealed_of(&world, HOG);
+    let mut world = network_with_low_disks("two low", &[0, 1]);
+    make_writer_ignore_refusals(&mut world);
+    let before = sealed_record_count(&world, HEAVY_WRITER);
     for _ in 0..3 {
-        assert!(seconds_of_a_write(&mut world) <= 30);
+        assert!(time_write_seconds(&mut world) <= 30);
     }
-    assert_eq!(sealed_of(&world, HOG), before);
-    assert_eq!([codes(&world, 0), codes(&world, 2)], [["disk_reserve"], ["records_refused"]]);
-    let hog = address(&world, &world.participants.keys[HOG]);
-    vote_out(&mut world, 0..HOG, hog);
+    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
+    assert_eq!(
+        [health_reason_codes(&world, 0), health_reason_codes(&world, 2)],
+        [["disk_reserve"], ["records_refused"]]
+    );
+    let hog = address(&world, &world.participants.keys[HEAVY_WRITER]);
+    vote_out(&mut world, 0..HEAVY_WRITER, hog);
     flood(&mut world, 4);
     assert!(!is_member(&world, &hog));
-    assert_eq!(sealed_of(&world, HOG), before);
+    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
 }
 
 #[test]
 fn one_low_node_that_is_not_needed_delays_no_seal() {
-    let mut world = short_of_space("one low", &[0]);
-    let before = sealed_of(&world, HOG);
-    assert!(seconds_of_a_write(&mut world) <= 3);
-    assert!(sealed_of(&world, HOG) > before);
-    assert_eq!((codes(&world, 0), codes(&world, 1).len()), (vec!["disk_reserve".to_owned()], 0));
-    assert_sound(world);
+    let mut world = network_with_low_disks("one low", &[0]);
+    let before = sealed_record_count(&world, HEAVY_WRITER);
+    assert!(time_write_seconds(&mut world) <= 3);
+    assert!(sealed_record_count(&world, HEAVY_WRITER) > before);
+    assert_eq!(
+        (health_reason_codes(&world, 0), health_reason_codes(&world, 1).len()),
+        (vec!["disk_reserve".to_owned()], 0)
+    );
+    assert_no_violations(world);
 }
 
 #[test]
 fn one_low_node_that_is_needed_stops_only_the_largest_writer_until_it_has_room() {
-    let mut world = short_of_space("needed", &[1]);
+    let mut world = network_with_low_disks("needed", &[1]);
     world.switch_off(2);
-    pass(&mut world, 3);
-    let before = sealed_of(&world, HOG);
-    assert!(seconds_of_a_write(&mut world) <= 30);
-    assert_eq!(sealed_of(&world, HOG), before);
+    run_rounds(&mut world, 3);
+    let before = sealed_record_count(&world, HEAVY_WRITER);
+    assert!(time_write_seconds(&mut world) <= 30);
+    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
     set_reserve(&mut world, &[1], DiskReserve::Untouched);
-    pass(&mut world, 3);
-    assert!(sealed_of(&world, HOG) > before + 30, "the records that have waited are written");
-    assert_sound(world);
+    run_rounds(&mut world, 3);
+    assert!(
+        sealed_record_count(&world, HEAVY_WRITER) > before + 30,
+        "the records that have waited are written"
+    );
+    assert_no_violations(world);
 }
 
 #[test]
 fn seals_go_on_although_a_needed_voter_follows_the_refused_blocks() {
-    let mut world = short_of_space("deaf and needed", &[1]);
+    let mut world = network_with_low_disks("deaf and needed", &[1]);
     world.switch_off(2);
-    pass(&mut world, 3);
-    make_hog_deaf(&mut world);
-    let before = sealed_of(&world, HOG);
+    run_rounds(&mut world, 3);
+    make_writer_ignore_refusals(&mut world);
+    let before = sealed_record_count(&world, HEAVY_WRITER);
     flood(&mut world, 2);
-    println!("a write takes {} s", seconds_of_a_write(&mut world));
-    assert_eq!(sealed_of(&world, HOG), before);
+    println!("a write takes {} s", time_write_seconds(&mut world));
+    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
 }
 
 #[test]
 fn half_of_the_reserve_is_kept_from_all_writers_for_ballots() {
-    let mut world = short_of_space("half", &[0, 1]);
+    let mut world = network_with_low_disks("half", &[0, 1]);
     set_reserve(&mut world, &[0, 1], DiskReserve::HalfUsed);
     world.write_texts(2, world.round().unwrap(), 1);
-    let hog = address(&world, &world.participants.keys[HOG]);
-    vote_out(&mut world, 0..HOG, hog);
-    pass(&mut world, 4);
-    assert_eq!((sealed_of(&world, 2), is_member(&world, &hog)), (0, false));
+    let hog = address(&world, &world.participants.keys[HEAVY_WRITER]);
+    vote_out(&mut world, 0..HEAVY_WRITER, hog);
+    run_rounds(&mut world, 4);
+    assert_eq!((sealed_record_count(&world, 2), is_member(&world, &hog)), (0, false));
 }
 
 #[test]
 fn vote_to_drop_a_member_follows_its_seat_to_a_new_key() {
-    let mut world = paced("cold key", 10, 30, 1_000);
+    let mut world = paced_network("cold key", 10, 30, 1_000);
     let (cold, new) = (SecretKey::from_seed([71; 32]), SecretKey::from_seed([72; 32]));
-    let (board, id) = (world.participants.keys[HOG].clone(), world.participants.network.id());
+    let (board, id) =
+        (world.participants.keys[HEAVY_WRITER].clone(), world.participants.network.id());
     let (former, present) = (address(&world, &board), address(&world, &new));
     // Only a member with a name can change its key.
     let named = Decision::Admit { member: former, name: "hog".parse().unwrap(), weight: 1 };
     (0..NODES).for_each(|host| world.vote(host, world.round().unwrap(), named, true));
-    pass(&mut world, 4);
+    run_rounds(&mut world, 4);
     vote_out(&mut world, 0..1, former);
     for (number, named) in [(1, &board), (2, &new)] {
         let content = ColdOrder::sign(Role::Board, number, [&cold, named], &id).to_text();
         let order =
             WriteOrder { topic: cold_key::TOPIC.to_owned(), content, number: None, key: None };
-        world.request(HOG, world.round().unwrap(), Request::Write(Box::new(order)));
+        world.send_request(HEAVY_WRITER, world.round().unwrap(), Request::Write(Box::new(order)));
     }
-    pass(&mut world, 6);
+    run_rounds(&mut world, 6);
     assert!(is_member(&world, &present) && !is_member(&world, &former));
     // Of the four voters that are left, three are needed. The first has voted before the change of
     // keys.
     vote_out(&mut world, 1..3, present);
-    pass(&mut world, 4);
+    run_rounds(&mut world, 4);
     assert!(!is_member(&world, &present));
 }

@@ -23,17 +23,17 @@ use crate::script::ObservedEvent;
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.
-const LEAD_MS: u64 = 20_000;
+const WARM_UP_MS: u64 = 20_000;
 /// The extra slots that the seal of the last round may take.
-const LAST_SEAL_SLOTS: u64 = 5;
+const LAST_SEAL_GRACE_SLOTS: u64 = 5;
 /// How often participants are drawn at most, to find a network that suits the scenario.
-const DRAWS_MAX: u32 = 200;
+const PARTICIPANT_DRAWS_MAX: u32 = 200;
 
 /// What the hosts received and did during an attack.
 #[derive(Default)]
 pub(crate) struct Observations {
     /// The host behind each disconnect or ban for misbehaviour.
-    pub charged: Vec<usize>,
+    pub punishing_hosts: Vec<usize>,
     /// For each block, the hosts that have stored it.
     pub stored: BTreeMap<BlockHash, BTreeSet<usize>>,
     /// For each block, the hosts that have had it as their tip.
@@ -43,7 +43,7 @@ pub(crate) struct Observations {
     /// Hosts that heard a proposal of a value.
     pub proposals: BTreeMap<Hash, BTreeSet<usize>>,
     /// For each block, the hosts to which it was announced.
-    pub announced: BTreeMap<BlockHash, BTreeSet<usize>>,
+    pub announced_to: BTreeMap<BlockHash, BTreeSet<usize>>,
     /// For each block, the hosts that received its header as the last one of an answer.
     pub headers: BTreeMap<BlockHash, BTreeSet<usize>>,
     /// Hosts that sent a prepare of their own, by index, view and value.
@@ -66,7 +66,7 @@ impl Observations {
                     self.headers.entry(last.hash()).or_default().insert(seen.host);
                 }
             } else if let Message::NewBlock { header, .. } = &**message {
-                self.announced.entry(header.hash()).or_default().insert(seen.host);
+                self.announced_to.entry(header.hash()).or_default().insert(seen.host);
             }
         }
         for effect in seen.effects {
@@ -90,7 +90,7 @@ impl Observations {
         let host = seen.host;
         if let Note::PeerClosed { reason, .. } | Note::PeerBanned { reason, .. } = note {
             if is_misbehaviour(*reason) {
-                self.charged.push(host);
+                self.punishing_hosts.push(host);
             }
         } else if let Note::BlockStored { point, .. } | Note::Forged { point, .. } = note {
             self.stored.entry(point.hash).or_default().insert(host);
@@ -112,24 +112,24 @@ impl Observations {
     }
 
     /// How often honest hosts have disconnected or banned a peer for misbehaviour.
-    pub(crate) fn charges(&self, world: &World) -> u64 {
-        self.charged.iter().filter(|host| world.hosts[**host].honest).count() as u64
+    pub(crate) fn count_punishments(&self, world: &World) -> u64 {
+        self.punishing_hosts.iter().filter(|host| world.hosts[**host].honest).count() as u64
     }
 }
 
 /// A network with short slots. With as many slots as nodes, every member is a juror in each round.
-pub(crate) fn spec(nodes: usize, slots: u32) -> NetworkSpec {
+pub(crate) fn short_slot_spec(nodes: usize, slots: u32) -> NetworkSpec {
     NetworkSpec { slots, slot_seconds: 20, ..NetworkSpec::new(nodes) }
 }
 
 /// The first network of the seed that suits a scenario.
-pub(crate) fn participants(
+pub(crate) fn find_participants(
     seed: &str,
     spec: &NetworkSpec,
     suits: impl Fn(&Participants) -> bool,
 ) -> Rc<Participants> {
     let mut rng = Rng::from_text(seed);
-    let mut draws = (0..DRAWS_MAX).map(|_| {
+    let mut draws = (0..PARTICIPANT_DRAWS_MAX).map(|_| {
         let mut draw = Rng::from_text(&format!("{seed} {}", rng.next_u64()));
         Participants::new(spec, &mut draw)
     });
@@ -138,12 +138,12 @@ pub(crate) fn participants(
 
 /// Creates a world without faults, and the observations that it fills. All hosts but the first
 /// `absent` start shortly before round 0.
-pub(crate) fn world(
+pub(crate) fn observed_world(
     seed: &str,
     participants: Rc<Participants>,
     absent: usize,
 ) -> (World, Rc<RefCell<Observations>>) {
-    let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
+    let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let keys = participants.keys.iter().map(|key| key.public()).collect();
     let mut rng = Rng::from_text(seed).fork("world");
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
@@ -151,10 +151,10 @@ pub(crate) fn world(
     let taken = notes.clone();
     world.event_observer = Some(Box::new(move |seen| taken.borrow_mut().record(seen)));
     for host in absent..world.participants.nodes {
-        let at = rng.below(LEAD_MS / 4);
+        let at = rng.below(WARM_UP_MS / 4);
         world.start_at(host, at);
     }
-    world.add(LEAD_MS, Task::Inspect);
+    world.schedule_task(WARM_UP_MS, Task::Inspect);
     (world, notes)
 }
 
@@ -170,11 +170,11 @@ pub(crate) fn first_proposer(participants: &Participants) -> usize {
 
 /// Runs until every honest host has sealed the last round, or a few slots longer at most, and then
 /// checks seals and disks.
-pub(crate) fn finish(world: &mut World, rounds: u64) {
+pub(crate) fn finish_and_check(world: &mut World, rounds: u64) {
     let clock = world.participants.network.clock;
     let last = Round(rounds - 1);
-    world.run_until(world.start_of(rounds) - clock.slot_ms / 2);
-    let late = world.start_of(rounds) + LAST_SEAL_SLOTS * clock.slot_ms;
+    world.run_until(world.round_start_time(rounds) - clock.slot_ms / 2);
+    let late = world.round_start_time(rounds) + LAST_SEAL_GRACE_SLOTS * clock.slot_ms;
     while world.now < late && !world.checks.should_stop() && !world.all_have_sealed(last) {
         world.run_until(world.now + clock.slot_ms / 4);
     }
@@ -185,11 +185,12 @@ pub(crate) fn finish(world: &mut World, rounds: u64) {
 }
 
 /// The seals of the first honest host, from genesis on.
-pub(crate) fn seals(world: &World) -> Vec<Checkpoint> {
+pub(crate) fn honest_seals(world: &World) -> Vec<Checkpoint> {
     let honest = world.hosts.iter().position(|host| host.honest);
-    let mut at = honest.and_then(|host| world.checks.seals.adopted(host)).map(Checkpoint::id);
+    let mut at =
+        honest.and_then(|host| world.checks.seals.newest_adopted(host)).map(Checkpoint::id);
     let mut list = Vec::new();
-    while let Some(sealed) = at.and_then(|id| world.checks.oracle.sealed(&id)) {
+    while let Some(sealed) = at.and_then(|id| world.checks.oracle.seal_by_id(&id)) {
         list.push(sealed.checkpoint);
         at = (sealed.checkpoint.index > 0).then_some(sealed.before);
     }

@@ -12,17 +12,17 @@ use hypernode_core::types::rng::Rng;
 use crate::checks::Violation;
 use crate::clock::HostClock;
 use crate::participants::{NetworkSpec, Participants};
-use crate::traffic::{Traffic, VOTING_KINDS};
+use crate::traffic::{Traffic, VOTING_FRAME_KINDS};
 use crate::world::World;
 
 /// The resolution of the measured times.
-const STEP_MS: u64 = 10;
+const RESOLUTION_MS: u64 = 10;
 /// The virtual time between two progress reports.
-const PROGRESS_MS: u64 = 10_000;
+const PROGRESS_INTERVAL_MS: u64 = 10_000;
 /// The rounds at the start that are not measured. In them, hosts find each other and first appear
 /// in a block.
-const LEAD_ROUNDS: u64 = 1;
-const LEAD_SLOTS: u32 = 3;
+const WARM_UP_ROUNDS: u64 = 1;
+const WARM_UP_SLOTS: u32 = 3;
 
 /// The latency and traffic of sealing in a network without faults.
 #[derive(Debug)]
@@ -88,12 +88,12 @@ pub fn sealing_with_loss(
     let spec = NetworkSpec { slots, tests_per_slot, ..NetworkSpec::new(nodes) };
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let clock = participants.network.clock;
-    let start = clock.start_of(Round(0), Slot(clock.slots.saturating_sub(LEAD_SLOTS)));
+    let start = clock.start_of(Round(0), Slot(clock.slots.saturating_sub(WARM_UP_SLOTS)));
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     world.net.set_latency(link_ms);
     for host in 0..nodes {
         // The losses of both ends of a link add up.
-        world.net.impairments[host].loss = loss / 2;
+        world.net.impairments[host].loss_per_mille = loss / 2;
         if has_exact_clocks {
             world.hosts[host].clock = HostClock::exact(start);
         }
@@ -112,18 +112,18 @@ pub fn sealing_with_loss(
         votes: 0,
         violations: Vec::new(),
     };
-    let (begin, last) = (world.now, world.start_of(LEAD_ROUNDS + rounds));
+    let (begin, last) = (world.now, world.round_start_time(WARM_UP_ROUNDS + rounds));
     let mut pass = |world: &mut World, until: u64| {
         while world.now < until {
-            world.run_until(until.min(world.now + PROGRESS_MS));
+            world.run_until(until.min(world.now + PROGRESS_INTERVAL_MS));
             on_progress(100 * (world.now - begin) / (last - begin));
         }
     };
-    let lead = world.start_of(LEAD_ROUNDS);
+    let lead = world.round_start_time(WARM_UP_ROUNDS);
     pass(&mut world, lead);
     let before = Traffic::sum(&world.traffic);
-    for round in LEAD_ROUNDS..LEAD_ROUNDS + rounds {
-        let end = world.start_of(round) + forging_ms;
+    for round in WARM_UP_ROUNDS..WARM_UP_ROUNDS + rounds {
+        let end = world.round_start_time(round) + forging_ms;
         // Start measuring early, because a host whose clock is ahead ends the round early.
         pass(&mut world, end - clock.slot_ms / 4);
         let times = measure_seal_times(&mut world, nodes, Round(round), end);
@@ -135,13 +135,14 @@ pub fn sealing_with_loss(
     let after = Traffic::sum(&world.traffic);
     let per_host =
         |of: &dyn Fn(&Traffic) -> u64| (of(&after) - of(&before)) / (nodes as u64 * rounds);
-    let of_voting =
-        |traffic: &Traffic| traffic.received.range(VOTING_KINDS).map(|(_, it)| it.bytes).sum();
+    let of_voting = |traffic: &Traffic| {
+        traffic.received.range(VOTING_FRAME_KINDS).map(|(_, it)| it.bytes).sum()
+    };
     found.votes = per_host(&|traffic| traffic.votes_received);
     found.vote_bytes = per_host(&of_voting);
     found.bytes = per_host(&Traffic::bytes_received);
-    found.views = world.checks.seals.views();
-    found.seals = world.seals();
+    found.views = world.checks.seals.total_views();
+    found.seals = world.common_seal_index();
     found.violations = world.checks.violations;
     found
 }
@@ -152,9 +153,9 @@ fn measure_seal_times(world: &mut World, nodes: usize, round: Round, end: u64) -
     let mut held: BTreeMap<usize, u64> = BTreeMap::new();
     let until = end + world.participants.network.clock.slot_ms;
     while world.now < until && held.len() < nodes {
-        world.run_until(world.now + STEP_MS);
+        world.run_until(world.now + RESOLUTION_MS);
         for host in 0..nodes {
-            let newest = world.checks.seals.adopted(host);
+            let newest = world.checks.seals.newest_adopted(host);
             if newest.is_some_and(|seal| seal.round >= round) {
                 held.entry(host).or_insert(world.now.saturating_sub(end));
             }

@@ -12,7 +12,7 @@ use crate::participants::NetworkSpec;
 pub fn stored(nodes: usize, rounds: u64) -> Vec<Batch> {
     let mut world = honest_network("stored", &NetworkSpec::new(nodes));
     let after = |round: u64| {
-        world.run_until(world.start_of(round) - 1_000);
+        world.run_until(world.round_start_time(round) - 1_000);
         let disk = &world.hosts[0].disk;
         let rows = |table| {
             disk.rows(table).map(move |(key, value)| ((table, key.clone()), Some(value.clone())))

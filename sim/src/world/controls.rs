@@ -11,13 +11,13 @@ use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
 use super::World;
-use super::injection::{GRACE_MS, paths_across};
-use crate::host::Crash;
+use super::injection::{FAULT_GRACE_MS, paths_across};
+use crate::host::ScheduledCrash;
 use crate::network::other_end;
 
 /// A rule that drops the votes of one step while the connections stay open.
 #[derive(Debug, Clone)]
-pub(crate) struct Loss {
+pub(crate) struct VoteDropRule {
     pub index: u64,
     pub step: Step,
     /// For each host, whether the votes sent to it are dropped.
@@ -31,29 +31,29 @@ pub(crate) struct Loss {
 impl World {
     /// Cuts a host's power. It stays off until it is started again.
     pub(crate) fn switch_off(&mut self, host: usize) {
-        self.trace.mark(self.now, host, "off");
+        self.trace.record_world_action(self.now, host, "off");
         self.hosts[host].should_run = false;
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, true);
         }
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     /// Ends a host's process, and starts it again after `after_ms`.
     pub(crate) fn restart(&mut self, host: usize, after_ms: u64) {
-        self.trace.mark(self.now, host, "restart");
+        self.trace.record_world_action(self.now, host, "restart");
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, false);
         }
         self.start_at(host, self.now + after_ms);
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     /// The operator stops a node, which says goodbye to its peers. It stays off until it is started
     /// again.
     pub(crate) fn stop(&mut self, host: usize) {
-        self.trace.mark(self.now, host, "stop");
-        self.note_down(host, true);
+        self.trace.record_world_action(self.now, host, "stop");
+        self.record_member_down(host, true);
         self.hosts[host].should_run = false;
         self.deliver(host, Input::Stopping, 0);
         let now = self.hosts[host].clock.now(self.now);
@@ -63,22 +63,22 @@ impl World {
         self.send(host, &self.net.connections(host), Rc::new(Message::Bye(ByeReason::Stopping)));
         self.net.connections(host).into_iter().for_each(|peer| self.close(peer, Fault::None));
         self.kill(host, false);
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     /// Takes a host's internet connection down or up. The host keeps running, and no node is
     /// notified.
-    pub(crate) fn set_line_dead(&mut self, host: usize, is_dead: bool) {
-        if std::mem::replace(&mut self.hosts[host].is_line_dead, is_dead) == is_dead {
+    pub(crate) fn set_internet_down(&mut self, host: usize, is_dead: bool) {
+        if std::mem::replace(&mut self.hosts[host].is_internet_down, is_dead) == is_dead {
             return;
         }
         let sides: Vec<_> = (0..self.hosts.len()).map(|other| usize::from(other == host)).collect();
         if is_dead {
-            self.note_down(host, false);
-            self.split(&sides, false);
+            self.record_member_down(host, false);
+            self.partition(&sides, false);
         } else {
-            self.rejoin(&sides);
-            self.note_up(host);
+            self.heal_partition(&sides);
+            self.record_member_up(host);
         }
     }
 
@@ -90,61 +90,61 @@ impl World {
 
     /// Gives a host a new IP address. Its old connections fall silent, and neither end is notified.
     pub(crate) fn change_address(&mut self, host: usize, ip: IpAddr) {
-        self.trace.mark(self.now, host, "move");
+        self.trace.record_world_action(self.now, host, "move");
         self.hosts[host].endpoint.ip = ip;
         for peer in self.net.connections(host) {
             self.net.drop_frames(peer);
             self.net.drop_frames(other_end(peer));
         }
         self.net.relayed_by(host).into_iter().for_each(|peer| self.net.drop_frames(peer));
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     pub(crate) fn deliver_ledger_news(&mut self, host: usize, news: LedgerNews) {
         self.deliver(host, Event::Ledger(news), 0);
     }
 
-    pub(crate) fn schedule_crash(&mut self, host: usize, crash: Crash) {
+    pub(crate) fn schedule_crash(&mut self, host: usize, crash: ScheduledCrash) {
         self.hosts[host].crash = Some(crash);
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     /// Partitions the network. `sides` has the side of each host. If `resets` is set, connections
     /// across the partition end at once and lose their frames in flight. Otherwise they time out.
-    pub(crate) fn split(&mut self, sides: &[usize], resets: bool) {
-        self.trace.mark(self.now, 0, "split");
+    pub(crate) fn partition(&mut self, sides: &[usize], resets: bool) {
+        self.trace.record_world_action(self.now, 0, "split");
         let paths = paths_across(sides);
         self.cut_paths(&paths);
         if resets {
             self.reset_paths(&paths);
         }
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     /// Heals a partition that `split` has made.
-    pub(crate) fn rejoin(&mut self, sides: &[usize]) {
-        self.trace.mark(self.now, 0, "rejoin");
+    pub(crate) fn heal_partition(&mut self, sides: &[usize]) {
+        self.trace.record_world_action(self.now, 0, "rejoin");
         self.heal_paths(&paths_across(sides));
-        self.excuse_all_hosts();
+        self.excuse_all_lateness();
     }
 
     /// Excuses late answers of all hosts for the next `GRACE_MS`.
-    fn excuse_all_hosts(&mut self) {
-        let until = self.now + GRACE_MS;
+    fn excuse_all_lateness(&mut self) {
+        let until = self.now + FAULT_GRACE_MS;
         for host in &mut self.hosts {
-            host.excused_until = host.excused_until.max(until);
+            host.lateness_excused_until = host.lateness_excused_until.max(until);
         }
     }
 
     /// Whether a scenario drops this message on the connection `peer`.
-    pub(super) fn is_lost(&mut self, message: &Message, peer: PeerId) -> bool {
-        if self.losses.is_empty() {
+    pub(super) fn should_drop(&mut self, message: &Message, peer: PeerId) -> bool {
+        if self.vote_drop_rules.is_empty() {
             return false;
         }
-        let (to, now) = (self.net.host_of(peer), self.now);
+        let (to, now) = (self.net.remote_host(peer), self.now);
         let mut lost = 0;
-        for loss in &mut self.losses {
-            let votes = votes_in(message, loss);
+        for loss in &mut self.vote_drop_rules {
+            let votes = count_matching_votes(message, loss);
             if votes == 0 {
                 continue;
             }
@@ -159,7 +159,7 @@ impl World {
 }
 
 /// Counts the votes in a message that match `loss`, including those in a prepare quorum.
-fn votes_in(message: &Message, loss: &Loss) -> u64 {
+fn count_matching_votes(message: &Message, loss: &VoteDropRule) -> u64 {
     let ours = |index: u64, step: Step| (index, step) == (loss.index, loss.step);
     let mut quorum = None;
     if let Message::Prepared(prepared) = message {

@@ -8,14 +8,14 @@ use super::{Task, World};
 
 /// A partition that the first message of a voting step triggers.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct StepCut {
+pub(crate) struct VotePartition {
     /// The index of the fault in the plan.
     pub fault: usize,
-    step: CutTrigger,
+    trigger: CutTrigger,
     /// Whether the partition begins only after the triggering message was sent.
-    after: bool,
+    starts_after_send: bool,
     /// Whether connections across the partition are reset, and lose their frames in flight.
-    resets: bool,
+    resets_connections: bool,
     length_ms: u64,
     /// When the partition ends. `None` until it is triggered.
     until: Option<u64>,
@@ -43,54 +43,57 @@ fn trigger_of(message: &Message) -> Option<CutTrigger> {
 
 impl World {
     /// Makes the `VoteCut` fault with this index wait for its trigger.
-    pub(super) fn arm_step_cut(&mut self, index: usize) {
+    pub(super) fn arm_vote_partition(&mut self, index: usize) {
         let mut rng = World::rng_of(&self.plan[index]);
         let clock = self.participants.network.clock;
         let round = clock.round_ms();
         let lengths = [2_000, 20_000, 70_000, clock.slot_ms, 5 * clock.slot_ms, round];
         let steps =
             [CutTrigger::Proposal, CutTrigger::Prepare, CutTrigger::Commit, CutTrigger::Seal];
-        let cut = StepCut {
+        let cut = VotePartition {
             fault: index,
-            step: steps[rng.index(steps.len())],
-            after: rng.one_in(2),
-            resets: rng.one_in(2),
+            trigger: steps[rng.index(steps.len())],
+            starts_after_send: rng.one_in(2),
+            resets_connections: rng.one_in(2),
             length_ms: lengths[rng.index(lengths.len())],
             until: None,
         };
-        self.step_cuts.push(cut);
+        self.vote_partitions.push(cut);
     }
 
     /// Ends the `VoteCut` fault with this index if its time is up, and heals its partition.
-    pub(super) fn end_step_cut(&mut self, index: usize) {
-        let Some(at) = self.step_cuts.iter().position(|cut| cut.fault == index) else { return };
-        let cut = self.step_cuts[at];
+    pub(super) fn end_vote_partition(&mut self, index: usize) {
+        let Some(at) = self.vote_partitions.iter().position(|cut| cut.fault == index) else {
+            return;
+        };
+        let cut = self.vote_partitions[at];
         let over = cut.until.unwrap_or(self.plan[index].until) <= self.now;
         if !over {
             return;
         }
-        self.step_cuts.remove(at);
+        self.vote_partitions.remove(at);
         if cut.until.is_some() {
-            self.heal_paths(&self.paths_of(&self.plan[index]));
+            self.heal_paths(&self.paths_cut_by(&self.plan[index]));
         }
     }
 
     /// Partitions the network if a cut waits for this message. Called before and after sending, as
     /// `is_out` says.
-    pub(super) fn trigger_step_cut(&mut self, message: &Message, is_out: bool) {
+    pub(super) fn trigger_vote_partition(&mut self, message: &Message, is_out: bool) {
         let Some(trigger) = trigger_of(message) else { return };
-        let waits =
-            |cut: &StepCut| cut.until.is_none() && cut.step == trigger && cut.after == is_out;
-        let Some(at) = self.step_cuts.iter().position(waits) else { return };
-        let cut = self.step_cuts[at];
+        let waits = |cut: &VotePartition| {
+            cut.until.is_none() && cut.trigger == trigger && cut.starts_after_send == is_out
+        };
+        let Some(at) = self.vote_partitions.iter().position(waits) else { return };
+        let cut = self.vote_partitions[at];
         let fault = self.plan[cut.fault];
         let until = (self.now + cut.length_ms).min(fault.until);
-        self.step_cuts[at].until = Some(until);
-        self.trace.mark(self.now, fault.host, "cut");
-        self.excuse_until(&fault, until);
-        self.cut_paths(&self.paths_of(&fault));
-        if cut.resets {
-            self.reset_paths(&self.paths_of(&fault));
+        self.vote_partitions[at].until = Some(until);
+        self.trace.record_world_action(self.now, fault.host, "cut");
+        self.excuse_lateness_until(&fault, until);
+        self.cut_paths(&self.paths_cut_by(&fault));
+        if cut.resets_connections {
+            self.reset_paths(&self.paths_cut_by(&fault));
         }
         self.queue.add(until, Task::FaultEnds(cut.fault));
     }

@@ -16,35 +16,35 @@ use super::submit::BLOCKING_REQUEST;
 use super::{Task, World};
 use crate::disk::DiskError;
 use crate::host::effects_of;
-use crate::participants::ORIGIN;
+use crate::participants::ORIGIN_UNIX_SECONDS;
 use crate::queue::NEVER;
 use crate::script::ObservedEvent;
 
-/// A node is in a busy loop if it handles this many events within `SPIN_WINDOW_MS`, plus
-/// `SPIN_EVENTS_PER_HOST` for the votes and probes of each host. That is more than a long
+/// A node is in a busy loop if it handles this many events within `BUSY_LOOP_WINDOW_MS`, plus
+/// `BUSY_LOOP_EVENTS_PER_HOST` for the votes and probes of each host. That is more than a long
 /// reorganisation or a full backlog needs.
-const SPIN_EVENTS: u32 = 30_000;
-const SPIN_EVENTS_PER_HOST: u32 = 60;
-const SPIN_WINDOW_MS: u64 = 40_000;
+const BUSY_LOOP_EVENTS: u32 = 30_000;
+const BUSY_LOOP_EVENTS_PER_HOST: u32 = 60;
+const BUSY_LOOP_WINDOW_MS: u64 = 40_000;
 /// How long a DNS lookup takes.
 const DNS_LOOKUP_MS: u64 = 200;
 
 impl World {
     /// Starts a host's process on its disk, or opens a node again in one whose node has failed.
-    pub(super) fn start(&mut self, index: usize, incarnation: u32) {
+    pub(super) fn start_node(&mut self, index: usize, incarnation: u32) {
         let host = &mut self.hosts[index];
         if host.incarnation != incarnation || host.node().is_some() || !host.should_run {
             return;
         }
         if host.supervisor.is_none() {
-            host.clock.boot(self.now);
+            host.clock.reset_monotonic(self.now);
         }
         if !host.honest {
             // An attacker knows that its key signs elsewhere, and overrides the protection.
             host.disk.signed.protection = ProtectionState::Proven;
         }
         host.forget_clock_steps();
-        let built = Timestamp::from_secs(ORIGIN - 24 * 3_600);
+        let built = Timestamp::from_secs(ORIGIN_UNIX_SECONDS - 24 * 3_600);
         let setup = Setup {
             network: host.network.as_ref().unwrap_or(&self.participants.network).clone(),
             key: host.key.clone(),
@@ -61,7 +61,7 @@ impl World {
             contact: Contact::parse("mailto:owner@example.org").ok(),
             is_metered: host.is_metered,
         };
-        self.trace.mark(self.now, index, "start");
+        self.trace.record_world_action(self.now, index, "start");
         match Node::open(setup, host.clock.now(self.now), &host.disk) {
             Ok(mut node) => {
                 node.set_retention(host.retention, false);
@@ -70,11 +70,11 @@ impl World {
                     None => host.supervisor = Some(Supervisor::new(node)),
                 }
                 self.checks.on_started(self.now, index, &self.hosts[index]);
-                self.note_up(index);
+                self.record_member_up(index);
             }
             Err(error) => {
                 host.supervisor = None;
-                self.checks.violation(self.now, Some(index), format!("{error}"));
+                self.checks.report_violation(self.now, Some(index), format!("{error}"));
             }
         }
         self.set_timer(index);
@@ -96,12 +96,12 @@ impl World {
         let Some(node) = host.supervisor.as_mut().and_then(Supervisor::node_mut) else {
             let (now, incarnation) = (host.clock.now(time).mono, host.incarnation);
             if host.supervisor.as_ref().is_some_and(|supervisor| now >= supervisor.next_wake()) {
-                self.start(index, incarnation);
+                self.start_node(index, incarnation);
             }
             return;
         };
-        self.trace.input(time, index, &input, frame);
-        let answer = host.byzantine.as_mut().and_then(|wrapper| wrapper.intercept(event));
+        self.trace.record_input(time, index, &input, frame);
+        let answer = host.byzantine.as_mut().and_then(|wrapper| wrapper.intercept_event(event));
         let is_tampered = host.byzantine.is_some() || host.script.is_some();
         let overheard = is_tampered || self.event_observer.is_some();
         let heard = overheard.then(|| event.clone());
@@ -120,7 +120,7 @@ impl World {
                 observe(&ObservedEvent { time, host: index, outputs, event, effects });
             }
         }
-        self.carry_out(index, outputs);
+        self.apply_outputs(index, outputs);
         self.set_timer(index);
     }
 
@@ -132,8 +132,8 @@ impl World {
         let mut effects: Vec<Effect> =
             effects.into_iter().filter_map(Output::into_effect).collect();
         if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
-            effects = wrapper.tamper(effects, &self.view(index));
-            effects.extend(wrapper.extra_replies(event, &self.view(index)));
+            effects = wrapper.tamper(effects, &self.host_view(index));
+            effects.extend(wrapper.extra_replies(event, &self.host_view(index)));
             self.hosts[index].byzantine = Some(wrapper);
             if self.coalition.take_new_attack() {
                 (0..self.hosts.len())
@@ -150,18 +150,18 @@ impl World {
     pub(super) fn set_timer(&mut self, index: usize) {
         let host = &self.hosts[index];
         let wake = match &host.supervisor {
-            Some(supervisor) => host.clock.virtual_at(supervisor.next_wake()).max(self.now),
+            Some(supervisor) => host.clock.virtual_time_at(supervisor.next_wake()).max(self.now),
             None => NEVER,
         };
-        self.queue.arm(index, wake);
+        self.queue.set_timer(index, wake);
     }
 
     /// Counts an event. If the node is in a busy loop, reports that, kills it and returns true.
     fn kill_if_spinning(&mut self, index: usize) -> bool {
-        let allowed =
-            SPIN_EVENTS + SPIN_EVENTS_PER_HOST * u32::try_from(self.hosts.len()).unwrap_or(0);
-        let (since, events) = &mut self.event_counts[index];
-        if self.now >= *since + SPIN_WINDOW_MS {
+        let allowed = BUSY_LOOP_EVENTS
+            + BUSY_LOOP_EVENTS_PER_HOST * u32::try_from(self.hosts.len()).unwrap_or(0);
+        let (since, events) = &mut self.busy_loop_counters[index];
+        if self.now >= *since + BUSY_LOOP_WINDOW_MS {
             (*since, *events) = (self.now, 0);
         }
         *events += 1;
@@ -169,18 +169,18 @@ impl World {
             return false;
         }
         *events = 0;
-        self.checks.violation(self.now, Some(index), "spins");
+        self.checks.report_violation(self.now, Some(index), "spins");
         self.kill(index, false);
         true
     }
 
     /// Carries out effects that the host's node has not asked for.
     pub(crate) fn inject_effects(&mut self, index: usize, effects: Vec<Effect>) {
-        self.carry_out(index, effects.into_iter().map(Output::Effect).collect());
+        self.apply_outputs(index, effects.into_iter().map(Output::Effect).collect());
     }
 
     /// Carries out a node's outputs in order. The host may crash before or after each.
-    pub(crate) fn carry_out(&mut self, index: usize, outputs: Vec<Output>) {
+    pub(crate) fn apply_outputs(&mut self, index: usize, outputs: Vec<Output>) {
         if outputs.is_empty() || self.hosts[index].node().is_none() {
             return;
         }
@@ -197,7 +197,7 @@ impl World {
             let Some(supervisor) = &mut self.hosts[index].supervisor else { return };
             let Some(output) = supervisor.next_output() else { return };
             if let Err(error) = self.apply_output(index, output) {
-                self.barrier_failed(index, error);
+                self.on_disk_write_failed(index, error);
             }
         }
     }
@@ -207,15 +207,15 @@ impl World {
             Output::Effect(effect) => return self.apply_effect(index, effect),
             Output::Send { peers, message } => self.send_extension(index, &peers, message),
             Output::DialMember { endpoint } => {
-                self.trace.effect(index, &Effect::Dial { endpoint });
+                self.trace.record_effect(index, &Effect::Dial { endpoint });
                 self.dial(index, endpoint, true);
             }
             Output::OpenRelay { ticket, pair } => {
-                self.trace.ticket(index, ticket);
+                self.trace.record_relay_ticket(index, ticket);
                 self.open_relay(index, ticket, pair);
             }
             Output::DialRelay { endpoint, ticket, is_dialler } => {
-                self.trace.ticket(index, ticket);
+                self.trace.record_relay_ticket(index, ticket);
                 self.dial_relay(index, endpoint, ticket, is_dialler);
             }
             // The contract lets a driver skip what it does not know. `Punch` is skipped: these
@@ -228,7 +228,7 @@ impl World {
 
     fn apply_effect(&mut self, index: usize, effect: Effect) -> Result<(), DiskError> {
         let time = self.now;
-        self.trace.effect(index, &effect);
+        self.trace.record_effect(index, &effect);
         if matches!(effect, Effect::Guard(_) | Effect::Persist(_)) {
             // The sign state has two copies, and LMDB flushes its pages and then its root.
             let host = &mut self.hosts[index];
@@ -237,11 +237,11 @@ impl World {
         match effect {
             Effect::Guard(record) => {
                 if let SignRecord::Block(block) = &record {
-                    self.checks.on_block_guarded(time, index, &self.hosts[index], block);
+                    self.checks.on_block_sign_recorded(time, index, &self.hosts[index], block);
                 }
-                self.hosts[index].disk.guard(record)?;
+                self.hosts[index].disk.record_signature(record)?;
                 if let SignRecord::Vote(vote) = &record {
-                    self.checks.on_vote_guarded(time, index, &self.hosts[index], vote);
+                    self.checks.on_vote_sign_recorded(time, index, &self.hosts[index], vote);
                 }
             }
             Effect::Persist(batch) => {
@@ -254,12 +254,14 @@ impl World {
                 self.queue.add(time + DNS_LOOKUP_MS, Task::Resolved { host: index, name })
             }
             Effect::Close { peer, .. } => self.close(peer, PeerFault::None),
-            Effect::Reply { id: BLOCKING_REQUEST, answer } => self.answer = Some(answer),
+            Effect::Reply { id: BLOCKING_REQUEST, answer } => self.blocking_answer = Some(answer),
             Effect::Reply { id, answer } => {
                 let round = usize::try_from(id.0).ok().and_then(|at| self.request_rounds.get(at));
                 let round = round.copied().unwrap_or_default();
                 self.checks.on_replied(time, index, &self.hosts[index], &answer, round);
-                if let (Answer::Written(Ok(_)), Some(text)) = (&answer, self.texts.get(&id)) {
+                if let (Answer::Written(Ok(_)), Some(text)) =
+                    (&answer, self.write_request_texts.get(&id))
+                {
                     self.checks.acked_writes.push((index, round, text.clone()));
                 }
             }

@@ -8,16 +8,16 @@ use hypernode_core::types::rng::Rng;
 use super::{Task, World};
 use crate::disk::DiskError;
 use crate::faults::{Fault, FaultKind};
-use crate::host::{Crash, CrashTrigger};
+use crate::host::{CrashTrigger, ScheduledCrash};
 use crate::network::{CUT_TIMEOUT_MS, other_end};
 use crate::queue::NEVER;
 
 /// How long after a fault a host may still be late because of it.
-pub(super) const GRACE_MS: u64 = 180_000;
+pub(super) const FAULT_GRACE_MS: u64 = 180_000;
 /// How long after healing the operators first look at the network.
 const OPERATOR_DELAY_MS: u64 = 10_000;
 /// A host that holds a better chain must switch to it within this time.
-const TIP_SWITCH_MS: u64 = 10_000;
+const TIP_SWITCH_DEADLINE_MS: u64 = 10_000;
 
 impl World {
     /// Puts the faults of the plan into the queue.
@@ -35,20 +35,20 @@ impl World {
 
     pub(super) fn start_fault(&mut self, index: usize) {
         let fault = self.plan[index];
-        self.trace.mark(self.now, fault.host, fault.kind.name());
+        self.trace.record_world_action(self.now, fault.host, fault.kind.name());
         // A `VoteCut` delays nobody until it is triggered.
         if fault.kind != FaultKind::VoteCut {
-            self.excuse_until(&fault, fault.until);
+            self.excuse_lateness_until(&fault, fault.until);
         }
         let amount = fault.amount.unsigned_abs();
         let host = &mut self.hosts[fault.host];
         match fault.kind {
-            FaultKind::Loss => self.net.impairments[fault.host].loss += amount,
+            FaultKind::Loss => self.net.impairments[fault.host].loss_per_mille += amount,
             FaultKind::Delay => self.net.impairments[fault.host].delay_ms += amount,
-            FaultKind::Duplicate => self.net.impairments[fault.host].duplicate += amount,
+            FaultKind::Duplicate => self.net.impairments[fault.host].duplicates_per_mille += amount,
             FaultKind::Slow => self.net.impairments[fault.host].rate = amount,
-            FaultKind::Partition | FaultKind::OneWay => self.cut_paths(&self.paths_of(&fault)),
-            FaultKind::VoteCut => self.arm_step_cut(index),
+            FaultKind::Partition | FaultKind::OneWay => self.cut_paths(&self.paths_cut_by(&fault)),
+            FaultKind::VoteCut => self.arm_vote_partition(index),
             FaultKind::Crash => host.crash = Some(draw_crash(&fault)),
             FaultKind::Restore => {
                 host.disk.back_up();
@@ -80,19 +80,19 @@ impl World {
         let amount = fault.amount.unsigned_abs();
         let impairments = &mut self.net.impairments[fault.host];
         match fault.kind {
-            FaultKind::Loss => impairments.loss -= amount,
+            FaultKind::Loss => impairments.loss_per_mille -= amount,
             FaultKind::Delay => impairments.delay_ms -= amount,
-            FaultKind::Duplicate => impairments.duplicate -= amount,
+            FaultKind::Duplicate => impairments.duplicates_per_mille -= amount,
             FaultKind::Slow => {
                 impairments.rate = 0;
                 // The backlog of a slow link would take days to drain, so such connections are
                 // closed.
-                for peer in self.net.congested(fault.host, self.now) {
+                for peer in self.net.congested_connections(fault.host, self.now) {
                     self.on_connection_lost(peer, PeerFault::None);
                 }
             }
-            FaultKind::Partition | FaultKind::OneWay => self.heal_paths(&self.paths_of(&fault)),
-            FaultKind::VoteCut => self.end_step_cut(index),
+            FaultKind::Partition | FaultKind::OneWay => self.heal_paths(&self.paths_cut_by(&fault)),
+            FaultKind::VoteCut => self.end_vote_partition(index),
             // A crash has its own expiry, and clocks are corrected when the network heals.
             FaultKind::Crash | FaultKind::Restore | FaultKind::Skew | FaultKind::Step => {}
             FaultKind::Ahead => self.correct_clock(fault.host),
@@ -111,12 +111,12 @@ impl World {
         }
     }
 
-    pub(super) fn excuse_until(&mut self, fault: &Fault, until: u64) {
-        let until = until + GRACE_MS;
+    pub(super) fn excuse_lateness_until(&mut self, fault: &Fault, until: u64) {
+        let until = until + FAULT_GRACE_MS;
         let all = matches!(fault.kind, FaultKind::Partition | FaultKind::VoteCut);
         for (index, host) in self.hosts.iter_mut().enumerate() {
             if all || index == fault.host {
-                host.excused_until = host.excused_until.max(until);
+                host.lateness_excused_until = host.lateness_excused_until.max(until);
             }
         }
     }
@@ -137,7 +137,7 @@ impl World {
     }
 
     /// The paths that a fault cuts, as ordered pairs of hosts.
-    pub(super) fn paths_of(&self, fault: &Fault) -> Vec<(usize, usize)> {
+    pub(super) fn paths_cut_by(&self, fault: &Fault) -> Vec<(usize, usize)> {
         let mut rng = World::rng_of(fault);
         let hosts = self.hosts.len();
         if matches!(fault.kind, FaultKind::Partition | FaultKind::VoteCut) {
@@ -157,26 +157,26 @@ impl World {
     }
 
     pub(crate) fn step_clock(&mut self, index: usize, ms: i64) {
-        self.hosts[index].clock.step(ms);
+        self.hosts[index].clock.step_wall_clock(ms);
         self.hosts[index].record_clock_step(self.now, ms);
     }
 
     fn correct_clock(&mut self, index: usize) {
         if let Some(ms) = self.hosts[index].clock.correct(&mut self.rng) {
-            self.trace.mark(self.now, index, "clock");
+            self.trace.record_world_action(self.now, index, "clock");
             self.hosts[index].record_clock_step(self.now, ms);
         }
     }
 
     /// Ends the faulty phase: corrects all clocks, starts all hosts, and records the messages that
     /// must reach the chain.
-    pub(super) fn heal(&mut self) {
+    pub(super) fn end_fault_phase(&mut self) {
         let round = self.round();
-        self.checks.expect_messages(&self.hosts, round.unwrap_or_default());
+        self.checks.record_expected_messages(&self.hosts, round.unwrap_or_default());
         for index in 0..self.hosts.len() {
             self.correct_clock(index);
             self.hosts[index].crash = None;
-            self.hosts[index].excused_until = self.now + GRACE_MS;
+            self.hosts[index].lateness_excused_until = self.now + FAULT_GRACE_MS;
             self.start_at(index, self.now);
         }
         self.queue.add(self.now + OPERATOR_DELAY_MS, Task::RecoverByOperators);
@@ -185,14 +185,14 @@ impl World {
     /// Ends a host's process and all its connections. `power` says whether the cause is a power
     /// cut.
     pub(super) fn kill(&mut self, index: usize, power: bool) {
-        self.note_down(index, false);
+        self.record_member_down(index, false);
         self.hosts[index].supervisor = None;
-        self.queue.arm(index, NEVER);
-        self.disconnect(index, power);
+        self.queue.set_timer(index, NEVER);
+        self.end_incarnation(index, power);
     }
 
     /// Ends the current incarnation of a host's node, and closes its connections.
-    fn disconnect(&mut self, index: usize, power: bool) {
+    fn end_incarnation(&mut self, index: usize, power: bool) {
         let now = self.now;
         self.hosts[index].incarnation += 1;
         for peer in self.net.connections(index) {
@@ -203,14 +203,14 @@ impl World {
             self.queue
                 .add(at, Task::ConnectionLost { peer: other_end(peer), fault: PeerFault::None });
         }
-        self.end_relayed(index, power);
+        self.end_relayed_connections(index, power);
         if power {
-            self.holes.forget(self.hosts[index].endpoint);
+            self.nat_holes.close_all_at(self.hosts[index].endpoint);
         }
     }
 
-    pub(super) fn crash(&mut self, index: usize, crash: Crash) {
-        self.trace.mark(self.now, index, "crash");
+    pub(super) fn crash(&mut self, index: usize, crash: ScheduledCrash) {
+        self.trace.record_world_action(self.now, index, "crash");
         self.kill(index, crash.power);
         if crash.restore {
             self.hosts[index].disk.restore();
@@ -220,10 +220,10 @@ impl World {
 
     /// Drops the node and its connections after a failed write. The process keeps running, and its
     /// supervisor decides when to reopen the node.
-    pub(super) fn barrier_failed(&mut self, index: usize, error: DiskError) {
-        self.trace.mark(self.now, index, "barrier");
-        self.note_down(index, false);
-        self.disconnect(index, false);
+    pub(super) fn on_disk_write_failed(&mut self, index: usize, error: DiskError) {
+        self.trace.record_world_action(self.now, index, "barrier");
+        self.record_member_down(index, false);
+        self.end_incarnation(index, false);
         let host = &mut self.hosts[index];
         let now = host.clock.now(self.now).mono;
         let Some(supervisor) = &mut host.supervisor else { return };
@@ -245,7 +245,7 @@ impl World {
         if let Some(node) = self.hosts[index].node() {
             let ready = self.ready_peers(index);
             effects =
-                wrapper.send_unsolicited(node.status(now).tip.point, ready, &self.view(index));
+                wrapper.send_unsolicited(node.status(now).tip.point, ready, &self.host_view(index));
         }
         self.hosts[index].byzantine = Some(wrapper);
         self.inject_effects(index, effects);
@@ -264,7 +264,7 @@ impl World {
     pub(super) fn send_fork_attack(&mut self, index: usize) {
         let ready = self.ready_peers(index);
         let Some(mut wrapper) = self.hosts[index].byzantine.take() else { return };
-        let effects = wrapper.send_fork_attack(&ready, &self.view(index));
+        let effects = wrapper.send_fork_attack(&ready, &self.host_view(index));
         self.hosts[index].byzantine = Some(wrapper);
         self.inject_effects(index, effects);
         self.set_timer(index);
@@ -272,7 +272,7 @@ impl World {
 
     /// Checks periodically that each honest node stays within its limits and follows its best
     /// chain.
-    pub(super) fn inspect(&mut self) {
+    pub(super) fn check_limits_and_tips(&mut self) {
         for index in 0..self.hosts.len() {
             let host = &self.hosts[index];
             let Some(node) = host.node().filter(|_| host.honest) else { continue };
@@ -280,8 +280,8 @@ impl World {
             self.checks.check_limits(self.now, index, &status);
             if self.checks.find_better_tip(index, host, self.now).is_some() {
                 let than = self.checks.tips[index];
-                let task = Task::CheckTipSwitched { process: self.process(index), than };
-                self.queue.add(self.now + TIP_SWITCH_MS, task);
+                let task = Task::CheckTipSwitched { process: self.current_process(index), than };
+                self.queue.add(self.now + TIP_SWITCH_DEADLINE_MS, task);
             }
         }
         let next = self.now + self.participants.network.clock.slot_ms / 3;
@@ -290,12 +290,12 @@ impl World {
 }
 
 /// Draws the details of the crash that a fault causes.
-fn draw_crash(fault: &Fault) -> Crash {
+fn draw_crash(fault: &Fault) -> ScheduledCrash {
     let mut rng = World::rng_of(fault);
     let restore = fault.kind == FaultKind::Restore;
     let moments = [CrashTrigger::Forging, CrashTrigger::Voting, CrashTrigger::Any];
     let trigger = moments[rng.index(moments.len())];
-    Crash {
+    ScheduledCrash {
         trigger: if restore { CrashTrigger::Forging } else { trigger },
         // A backup is restored only after the block was sent. Other crashes come within the event
         // or soon after it.

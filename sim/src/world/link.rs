@@ -6,7 +6,7 @@ use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};
@@ -17,11 +17,11 @@ use crate::network::{Content, DIAL_TIMEOUT_MS, Delivery, Frame, Process, other_e
 use crate::router::Router;
 
 /// One in this many frames is decoded again, to check that a peer could read it.
-const DECODED_ONE_IN: u64 = 61;
+const DECODE_CHECK_ONE_IN: u64 = 61;
 
 /// How a connection was established.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Origin {
+pub(crate) enum ConnectionOrigin {
     /// By a dial to this endpoint, whose port is open.
     Dialled(Endpoint),
     /// By a dial from the listening port, through a hole in the router of this endpoint.
@@ -38,13 +38,13 @@ impl World {
     /// Dials `endpoint` from a host. If `punches` is set, it also dials from its listening port, to
     /// punch a hole.
     pub(super) fn dial(&mut self, index: usize, endpoint: Endpoint, punches: bool) {
-        let (now, process) = (self.now, self.process(index));
+        let (now, process) = (self.now, self.current_process(index));
         let Host { incarnation, endpoint: own, router, .. } = self.hosts[index];
         let punches = punches && router != Router::Random;
         let entry = |target: usize| match self.hosts[target].router {
-            Router::Open => Some((target, Origin::Dialled(endpoint))),
-            Router::Ordinary if punches && self.holes.lets_in(endpoint, own, now) => {
-                Some((target, Origin::Punched(endpoint)))
+            Router::Open => Some((target, ConnectionOrigin::Dialled(endpoint))),
+            Router::Ordinary if punches && self.nat_holes.lets_in(endpoint, own, now) => {
+                Some((target, ConnectionOrigin::Punched(endpoint)))
             }
             Router::Ordinary | Router::Random => None,
         };
@@ -56,14 +56,14 @@ impl World {
                 if self.hosts[target].node().is_none() {
                     return self.queue.add(now + round_trip, failed(DialFailure::Refused));
                 }
-                let ends = [process, self.process(target)];
+                let ends = [process, self.current_process(target)];
                 let peer = self.net.connect(ends, None);
                 // One round trip for TCP, one for the first two messages of the handshake.
                 return self.queue.add(now + 2 * round_trip, Task::Open { peer, origin });
             }
         }
-        if punches && !self.hosts[index].is_line_dead {
-            self.holes.punch(own, endpoint, incarnation, now);
+        if punches && !self.hosts[index].is_internet_down {
+            self.nat_holes.punch(own, endpoint, incarnation, now);
             let task = Task::PunchFailed { process, endpoint };
             return self.queue.add(now + DIAL_TIMEOUT_MS, task);
         }
@@ -72,29 +72,29 @@ impl World {
 
     /// A dial from the listening port has timed out, unless the other side's dial has ended it
     /// before.
-    pub(super) fn punch_failed(&mut self, process: Process, endpoint: Endpoint) {
-        if self.process(process.host) == process {
-            self.end_punch(process.host, endpoint, self.now - DIAL_TIMEOUT_MS);
+    pub(super) fn on_hole_punch_timeout(&mut self, process: Process, endpoint: Endpoint) {
+        if self.current_process(process.host) == process {
+            self.fail_pending_hole_punch(process.host, endpoint, self.now - DIAL_TIMEOUT_MS);
         }
     }
 
     /// Tells a host that its dial from the listening port has failed, if it still waits for one
     /// that began by this time.
-    fn end_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
+    fn fail_pending_hole_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
         let Host { incarnation, endpoint: own, .. } = self.hosts[host];
-        if self.holes.end_dial(own, endpoint, incarnation, dialled_by) {
+        if self.nat_holes.end_dial(own, endpoint, incarnation, dialled_by) {
             self.deliver(host, Event::DialFailed { endpoint, why: DialFailure::Silent }, 0);
         }
     }
 
     /// The current incarnation of a host's node.
-    pub(super) fn process(&self, host: usize) -> Process {
+    pub(super) fn current_process(&self, host: usize) -> Process {
         Process { host, incarnation: self.hosts[host].incarnation }
     }
 
     /// Whether this incarnation of a host's node is still running.
     fn is_running(&self, process: Process) -> bool {
-        self.hosts[process.host].node().is_some() && self.process(process.host) == process
+        self.hosts[process.host].node().is_some() && self.current_process(process.host) == process
     }
 
     /// Whether the node that owns this end is still running, and so is its relay.
@@ -104,28 +104,30 @@ impl World {
             && self.net.relay(peer).is_none_or(|it| self.is_running(it))
     }
 
-    pub(super) fn open(&mut self, peer: PeerId, origin: Origin) {
+    pub(super) fn open_dialling_end(&mut self, peer: PeerId, origin: ConnectionOrigin) {
         if !self.is_end_alive(peer) {
             return;
         }
-        if self.net.is_broken(peer) || !self.is_end_alive(other_end(peer)) {
-            if let Origin::Dialled(endpoint) | Origin::Punched(endpoint) = origin {
+        if self.net.is_cut_either_way(peer) || !self.is_end_alive(other_end(peer)) {
+            if let ConnectionOrigin::Dialled(endpoint) | ConnectionOrigin::Punched(endpoint) =
+                origin
+            {
                 let event = Event::DialFailed { endpoint, why: DialFailure::Handshake };
                 self.deliver(self.net.end(peer).host, event, 0);
             }
             return;
         }
-        let stands = self.now + self.net.delay(peer);
+        let stands = self.now + self.net.draw_one_way_ms(peer);
         self.net.open(peer, self.now);
         self.net.hold_frames_until(other_end(peer), stands);
         self.queue.add(stands, Task::Accept { peer: other_end(peer), origin });
         self.notify_connected(peer, origin, true);
     }
 
-    pub(super) fn accept(&mut self, peer: PeerId, origin: Origin) {
-        if matches!(origin, Origin::Punched(_)) && self.is_end_alive(peer) {
-            let dialler = self.hosts[self.net.host_of(peer)].endpoint;
-            self.end_punch(self.net.end(peer).host, dialler, self.now);
+    pub(super) fn accept(&mut self, peer: PeerId, origin: ConnectionOrigin) {
+        if matches!(origin, ConnectionOrigin::Punched(_)) && self.is_end_alive(peer) {
+            let dialler = self.hosts[self.net.remote_host(peer)].endpoint;
+            self.fail_pending_hole_punch(self.net.end(peer).host, dialler, self.now);
         }
         if !self.is_end_alive(peer) {
             return self
@@ -136,7 +138,7 @@ impl World {
         self.notify_connected(peer, origin, false);
     }
 
-    fn notify_connected(&mut self, peer: PeerId, origin: Origin, dialled: bool) {
+    fn notify_connected(&mut self, peer: PeerId, origin: ConnectionOrigin, dialled: bool) {
         // The same two incarnations always get the same handshake hash. Their signatures of it are
         // then cached, and signing would otherwise dominate a run.
         let end = self.net.end(PeerId(peer.0 & !1));
@@ -147,13 +149,17 @@ impl World {
         let channel = hash("channel", &[&ends.concat(), &lives.concat()]);
         let (host, dialler) = (self.net.end(peer).host, self.hosts[end.host].endpoint);
         let endpoint = match origin {
-            Origin::Relayed(ticket) => {
+            ConnectionOrigin::Relayed(ticket) => {
                 let channel = hash("relayed", &[&channel.0]);
                 return self.deliver(host, Input::Relayed { peer, ticket, channel }, 0);
             }
-            Origin::Dialled(endpoint) | Origin::Punched(endpoint) if dialled => endpoint,
-            Origin::Punched(_) => dialler,
-            Origin::Dialled(_) => {
+            ConnectionOrigin::Dialled(endpoint) | ConnectionOrigin::Punched(endpoint)
+                if dialled =>
+            {
+                endpoint
+            }
+            ConnectionOrigin::Punched(_) => dialler,
+            ConnectionOrigin::Dialled(_) => {
                 let port = 40_000 + u16::try_from((peer.0 >> 1) % 20_000).expect("below 20,000");
                 Endpoint { port, ..dialler }
             }
@@ -161,19 +167,19 @@ impl World {
         self.deliver(host, Event::Connected { peer, endpoint, dialled, channel }, 0);
     }
 
-    pub(super) fn arrive(&mut self, peer: PeerId, frame: Frame) {
-        if !self.net.reaches(peer) {
+    pub(super) fn on_frame_arrived(&mut self, peer: PeerId, frame: Frame) {
+        if !self.net.can_receive(peer) {
             self.votes_lost += frame.content.message().map_or(0, |it| it.votes().len() as u64);
             return;
         }
         let (host, bytes) = (self.net.end(peer).host, frame.bytes);
         self.traffic[host].received(&frame);
         if let Some(relay) = self.net.relay(peer) {
-            self.traffic[relay.host].relayed(&frame);
+            self.traffic[relay.host].count_relayed(&frame);
         }
         let input = match frame.content {
             Content::Message(message) => {
-                if self.hosts[host].honest && !self.hosts[self.net.host_of(peer)].honest {
+                if self.hosts[host].honest && !self.hosts[self.net.remote_host(peer)].honest {
                     self.checks.on_byzantine_message(&message);
                 }
                 Event::Received { peer, message, bytes }.into()
@@ -202,7 +208,7 @@ impl World {
 
     /// Ends a connection that is still cut when TCP's timeout expires.
     pub(super) fn time_out(&mut self, peer: PeerId) {
-        if self.net.is_broken(peer) {
+        if self.net.is_cut_either_way(peer) {
             self.on_connection_lost(peer, Fault::None);
             self.on_connection_lost(other_end(peer), Fault::None);
         }
@@ -210,16 +216,16 @@ impl World {
 
     pub(super) fn send(&mut self, index: usize, peers: &[PeerId], message: Rc<Message>) {
         let bytes = message.to_frame();
-        let frame = self.frame(index, peers, Content::Message(message.clone()), &bytes);
+        let frame = self.make_traced_frame(index, peers, Content::Message(message.clone()), &bytes);
         self.checks.on_sent(self.now, index, &self.hosts, &message);
-        if frame.number % DECODED_ONE_IN == 0 || bytes.len() > 16 * 1024 {
+        if frame.number % DECODE_CHECK_ONE_IN == 0 || bytes.len() > 16 * 1024 {
             self.check_frame(index, &message, &bytes);
         }
-        self.trigger_step_cut(&message, false);
-        let drops =
-            self.hosts[index].drops_after_bodies && matches!(&*message, Message::Bodies { .. });
+        self.trigger_vote_partition(&message, false);
+        let drops = self.hosts[index].disconnects_after_bodies
+            && matches!(&*message, Message::Bodies { .. });
         for peer in peers.iter().copied() {
-            if self.is_lost(&message, peer) {
+            if self.should_drop(&message, peer) {
                 continue;
             }
             self.traffic[index].sent(&frame);
@@ -228,7 +234,7 @@ impl World {
                 self.queue.add(self.now, Task::ConnectionLost { peer, fault: Fault::None });
             }
         }
-        self.trigger_step_cut(&message, true);
+        self.trigger_vote_partition(&message, true);
     }
 
     /// Sends an extension frame. These are rare, so each one is decoded again as a check.
@@ -236,15 +242,15 @@ impl World {
         &mut self,
         index: usize,
         peers: &[PeerId],
-        message: Rc<Extension>,
+        message: Rc<ExtensionMessage>,
     ) {
         let (kind, bytes) = (message.kind(), message.to_frame());
-        let read = Extension::from_body(kind, &bytes[FRAME_HEAD..]);
+        let read = ExtensionMessage::from_body(kind, &bytes[FRAME_HEAD..]);
         if self.hosts[index].honest && !read.is_ok_and(|read| read.as_ref() == Some(&message)) {
             let what = format!("sends a frame of kind {kind} that no peer reads");
-            self.checks.violation(self.now, Some(index), what);
+            self.checks.report_violation(self.now, Some(index), what);
         }
-        let frame = self.frame(index, peers, Content::Extension(message), &bytes);
+        let frame = self.make_traced_frame(index, peers, Content::Extension(message), &bytes);
         for peer in peers {
             self.traffic[index].sent(&frame);
             self.transmit(*peer, &frame);
@@ -252,11 +258,17 @@ impl World {
     }
 
     /// Numbers a frame, and adds it to the trace.
-    fn frame(&mut self, index: usize, peers: &[PeerId], content: Content, bytes: &[u8]) -> Frame {
-        self.frames += 1;
-        self.trace.frame(index, peers, self.frames, bytes);
+    fn make_traced_frame(
+        &mut self,
+        index: usize,
+        peers: &[PeerId],
+        content: Content,
+        bytes: &[u8],
+    ) -> Frame {
+        self.frame_count += 1;
+        self.trace.record_frame(index, peers, self.frame_count, bytes);
         let bytes = u32::try_from(bytes.len()).expect("frames are far below 4 GiB");
-        Frame { content, bytes, number: self.frames }
+        Frame { content, bytes, number: self.frame_count }
     }
 
     /// Checks that an encoded frame is within its size limit and decodes to the same message.
@@ -267,7 +279,7 @@ impl World {
         let same = Message::from_body(kind, body).is_ok_and(|read| read.as_ref() == Some(message));
         if !fits || !same {
             let what = format!("sends a frame of kind {kind} that no peer reads");
-            self.checks.violation(self.now, Some(index), what);
+            self.checks.report_violation(self.now, Some(index), what);
         }
     }
 

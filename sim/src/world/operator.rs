@@ -26,7 +26,7 @@ use crate::host::Host;
 
 /// The voters of a listed checkpoint are the members that were heard within this many rounds before
 /// it.
-const SEEN_ROUNDS: u64 = 3;
+const VOTER_ACTIVITY_ROUNDS: u64 = 3;
 /// A peer may still have a lost prepare quorum in memory, or the voters may agree without it.
 /// Operators wait this many slots for that.
 const OPERATOR_WAIT_SLOTS: u64 = 10;
@@ -36,19 +36,20 @@ impl World {
     /// slot later if there is no block to list yet, or if a further seal is lost.
     pub(crate) fn recover_by_operators(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
-            let is_stuck = |host| self.has_lost_its_quorum(host) || self.has_lost_certificate(host);
-            if !self.needs_one_of(is_stuck) {
+            let is_stuck =
+                |host| self.has_lost_prepare_quorum(host) || self.has_lost_certificate(host);
+            if !self.quorum_needs_any(is_stuck) {
                 return;
             }
             let patience = OPERATOR_WAIT_SLOTS * self.participants.network.clock.slot_ms;
-            let until = *self.quorum_lost_since.get_or_insert(self.now) + patience;
+            let until = *self.prepare_quorum_lost_since.get_or_insert(self.now) + patience;
             if self.now < until {
                 return self.queue.add(until, Task::RecoverByOperators);
             }
         }
         self.make_founder_forget_lost_seal();
         if let Some(listed) = self.checkpoint_to_list() {
-            self.checks.oracle.list(&listed);
+            self.checks.oracle.add_listed_checkpoint(&listed);
             self.all_restarted_at = Some(self.now);
             (0..self.hosts.len()).for_each(|host| self.restart_with_checkpoint(host, &listed));
             if !self.has_voted_beyond(listed.checkpoint.index) {
@@ -65,7 +66,7 @@ impl World {
     fn make_founder_forget_lost_seal(&mut self) {
         let [founder] = self.honest_hosts().collect::<Vec<_>>()[..] else { return };
         let host = &self.hosts[founder];
-        let adopted = self.checks.seals.adopted(founder);
+        let adopted = self.checks.seals.newest_adopted(founder);
         let (index, height) = adopted.map_or((0, 0), |seal| (seal.index, seal.height.0));
         let is_waiting = host.disk.get(Table::Seals, &tables::index_key(index + 1)).is_some();
         let has_block_to_list = host.disk.get(Table::Main, &(height + 1).to_be_bytes()).is_some();
@@ -131,7 +132,7 @@ impl World {
             return false;
         }
         let key = tables::index_key(vote.index);
-        let quorum = host.disk.prepared(vote.index);
+        let quorum = host.disk.prepare_quorum(vote.index);
         let has_block =
             |quorum: &Quorum| tables::header(&host.disk, &quorum.checkpoint.point()).is_some();
         let is_sealed = host.disk.get(Table::Seals, &key).is_some();
@@ -141,13 +142,13 @@ impl World {
     /// Whether a host with an old database is locked in an open instance, and no honest host has
     /// stored a prepare quorum that it could follow. A node that loses its quorum in any other way
     /// has a fault, which operators must not hide.
-    fn has_lost_its_quorum(&self, host: usize) -> bool {
+    fn has_lost_prepare_quorum(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
-        let Some(vote) = disk.signed.vote.filter(|_| disk.restores > 0) else { return false };
+        let Some(vote) = disk.signed.vote.filter(|_| disk.restore_count > 0) else { return false };
         let Some(lock) = vote.lock else { return false };
         let key = tables::index_key(vote.index);
         let can_help = |host: &Host| {
-            host.disk.prepared(vote.index).is_some_and(|it| it.view >= lock.view)
+            host.disk.prepare_quorum(vote.index).is_some_and(|it| it.view >= lock.view)
                 || host.disk.get(Table::Seals, &key).is_some()
         };
         !self.hosts.iter().filter(|host| host.honest).any(can_help)
@@ -157,7 +158,7 @@ impl World {
     /// certificate of the seal before.
     fn has_lost_certificate(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
-        let vote = disk.signed.vote.filter(|vote| disk.restores > 0 && vote.index > 1);
+        let vote = disk.signed.vote.filter(|vote| disk.restore_count > 0 && vote.index > 1);
         let Some(key) = vote.map(|vote| tables::index_key(vote.index - 1)) else { return false };
         !self.hosts.iter().any(|host| host.honest && host.disk.get(Table::Seals, &key).is_some())
     }
@@ -169,7 +170,7 @@ impl World {
         let over = Round(self.round()?.0.checked_sub(1)?);
         self.honest_hosts().find_map(|index| {
             let last = self.status(index)?.tip.round.map_or(over, |tip| tip.min(over));
-            let since = Round(last.0.saturating_sub(SEEN_ROUNDS));
+            let since = Round(last.0.saturating_sub(VOTER_ACTIVITY_ROUNDS));
             self.hosts[index].node()?.listing(last, since, &[], &self.hosts[index].disk)
         })
     }
@@ -180,25 +181,25 @@ mod tests {
     use hypernode_core::types::seal::Step;
 
     use super::*;
-    use crate::honest_network::{adopted, honest_network, round_ms, small};
-    use crate::world::Loss;
+    use crate::honest_network::{adopted_seal_index, honest_network, round_ms, small_spec};
+    use crate::world::VoteDropRule;
 
     /// A network of one member in round 5, whose database has lost `seals` seals after the second
     /// one.
     fn lone_founder_that_lost(seals: u64) -> World {
-        let mut world = honest_network("alone", &small(1));
+        let mut world = honest_network("alone", &small_spec(1));
         // Make a backup without the last block of round 2, and restore it when that block is
         // sealed.
         world.run_until(world.end_of_forging(2) - 70_000);
         world.hosts[0].disk.back_up();
         world.run_until(world.end_of_forging(1 + seals) + 30_000);
-        assert_eq!(adopted(&world, 0), 2 + seals);
+        assert_eq!(adopted_seal_index(&world, 0), 2 + seals);
         world.switch_off(0);
         world.hosts[0].disk.restore();
         world.start_at(0, world.now);
         // The founder is bound to a block that nobody has, so it forges but seals nothing.
         world.run_until(world.end_of_forging(5));
-        assert_eq!(adopted(&world, 0), 2);
+        assert_eq!(adopted_seal_index(&world, 0), 2);
         world
     }
 
@@ -207,7 +208,7 @@ mod tests {
         let mut world = lone_founder_that_lost(1);
         world.recover_by_operators();
         world.run_until(world.now + 2 * round_ms(&world));
-        let newest = world.checks.seals.adopted(0).expect("it was sealed before").round;
+        let newest = world.checks.seals.newest_adopted(0).expect("it was sealed before").round;
         assert!(newest >= Round(6), "the newest seal is of round {newest}");
         assert_eq!(world.checks.violations, []);
     }
@@ -217,7 +218,7 @@ mod tests {
     fn lone_founder_seals_again_after_two_seals_were_lost() {
         let mut world = lone_founder_that_lost(2);
         world.recover_by_operators();
-        world.run_until(world.start_of(9));
+        world.run_until(world.round_start_time(9));
         let network = world.hosts[0].network.as_ref().expect("the file was changed");
         let listed: Vec<u64> = network.checkpoints.iter().map(|it| it.checkpoint.index).collect();
         assert_eq!(listed, [3, 4]);
@@ -239,21 +240,27 @@ mod tests {
 
     #[test]
     fn two_members_seal_again_after_the_only_prepare_quorum_was_lost() {
-        let mut world = honest_network("two", &small(2));
+        let mut world = honest_network("two", &small_spec(2));
         world.run_until(world.end_of_forging(2) - 5_000);
         world.hosts[0].disk.back_up();
         // Only host 0 sees both prepares, and locks the checkpoint.
         let to = vec![false, true];
-        world.losses.push(Loss { index: 3, step: Step::Prepare, to, for_ms: 10_000, since: None });
+        world.vote_drop_rules.push(VoteDropRule {
+            index: 3,
+            step: Step::Prepare,
+            to,
+            for_ms: 10_000,
+            since: None,
+        });
         world.run_until(world.end_of_forging(2) + 3_000);
         world.switch_off(0);
         world.hosts[0].disk.restore();
         // When host 0 is back, another round is over, and both would seal a later block.
-        world.start_at(0, world.start_of(4));
-        world.run_until(world.start_of(7));
-        assert_eq!([adopted(&world, 0), adopted(&world, 1)], [2, 2]);
+        world.start_at(0, world.round_start_time(4));
+        world.run_until(world.round_start_time(7));
+        assert_eq!([adopted_seal_index(&world, 0), adopted_seal_index(&world, 1)], [2, 2]);
         world.recover_by_operators();
-        world.run_until(world.start_of(11));
+        world.run_until(world.round_start_time(11));
         world.check_seals(Round(10));
         assert_eq!(world.checks.violations, []);
     }

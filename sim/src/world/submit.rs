@@ -19,7 +19,7 @@ impl World {
     /// A client of some host submits made-up reports on that host's tests of a round. If the client
     /// is faster than the node with its own reports, they get into the chain. So the figures are
     /// compared for all that the two sides of a test can say.
-    pub(super) fn submit(&mut self, round: Round, draw: u64) {
+    pub(super) fn submit_random_reports(&mut self, round: Round, draw: u64) {
         let mut rng = Rng::from_text(&draw.to_string());
         let host = rng.index(self.participants.nodes);
         self.submit_reports(host, round, |_| {
@@ -41,7 +41,7 @@ impl World {
         let Some(plan) = self.checks.oracle.draw(&tip.hash, round) else { return };
         let Participants { network, keys, verifier, .. } = &*self.participants;
         let address = network.address_of(&keys[host].public());
-        let tests = plan.all_tests().filter(|(id, _)| plan.takes_part(&address, *id));
+        let tests = plan.all_tests().filter(|(id, _)| plan.takes_part_in_test(&address, *id));
         let reports = tests.filter_map(|(id, test)| {
             let role = if test.tester == address { TestRole::Tester } else { TestRole::Tested };
             let (outcome, took_ms) = say(role)?;
@@ -52,12 +52,12 @@ impl World {
         }
         let tx =
             Tx::sign(round, Body::TestReports(reports.collect()), &keys[host], network, verifier);
-        self.request(host, round, Request::Submit(Box::new(tx)));
+        self.send_request(host, round, Request::Submit(Box::new(tx)));
     }
 
     /// The operator of a host votes on a decision, or takes a vote back.
     pub(crate) fn vote(&mut self, host: usize, round: Round, decision: Decision, is_for: bool) {
-        self.request(host, round, Request::Vote { decision, is_for });
+        self.send_request(host, round, Request::Vote { decision, is_for });
     }
 
     /// The operator of a host votes for a value of a parameter.
@@ -86,20 +86,20 @@ impl World {
     pub(crate) fn write_padded(&mut self, host: usize, round: Round, bytes: usize) {
         let id = RequestId(self.request_rounds.len() as u64);
         let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
-        self.texts.insert(id, content.clone());
+        self.write_request_texts.insert(id, content.clone());
         let (topic, number, key) = ("sim".to_owned(), None, None);
         let order = WriteOrder { topic, content, number, key };
-        self.request(host, round, Request::Write(Box::new(order)));
+        self.send_request(host, round, Request::Write(Box::new(order)));
     }
 
     /// Sends a request to a host's node. Returns `None` unless the node answers at once.
-    pub(crate) fn ask(&mut self, host: usize, request: Request) -> Option<Answer> {
+    pub(crate) fn request_blocking(&mut self, host: usize, request: Request) -> Option<Answer> {
         self.hosts[host].node()?;
         self.deliver(host, Event::Request { id: BLOCKING_REQUEST, request }, 0);
-        self.answer.take()
+        self.blocking_answer.take()
     }
 
-    pub(crate) fn request(&mut self, host: usize, round: Round, request: Request) {
+    pub(crate) fn send_request(&mut self, host: usize, round: Round, request: Request) {
         let id = RequestId(self.request_rounds.len() as u64);
         self.request_rounds.push(round);
         self.deliver(host, Event::Request { id, request }, 0);

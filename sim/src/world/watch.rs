@@ -7,7 +7,7 @@ use hypernode_core::node::Node;
 use hypernode_core::types::watch::{Notice, Occasion, WATCHERS_MAX, WatchCall};
 
 use super::{Task, World};
-use crate::alarms::{Alarms, Mail, Witness};
+use crate::alarms::{AlertChecker, ConnectedWatcher, Mail};
 use crate::router::Router;
 use crate::watch_client::WatchClient;
 
@@ -21,9 +21,9 @@ const CUT_OFF_REASONS: [&str; 2] = ["no_peers", "few_peers"];
 impl World {
     /// Starts a watch client for each member. Their alerts are checked from `checked_from` on. Call
     /// this before any host runs.
-    pub(crate) fn watch_members(&mut self, checked_from: u64) {
+    pub(crate) fn start_watch_clients(&mut self, checked_from: u64) {
         let nodes = self.participants.nodes;
-        self.alarms = Alarms::new(nodes, checked_from);
+        self.alarms = AlertChecker::new(nodes, checked_from);
         self.clients = (0..nodes).map(|_| WatchClient::default()).collect();
         for host in 0..nodes {
             let at = self.now + self.rng.below(POLL_MS);
@@ -33,47 +33,48 @@ impl World {
 
     /// The relay of the connection between two hosts, or `Some(None)` if it is direct. Nothing if
     /// they are not connected.
-    pub(crate) fn route(&self, from: usize, to: usize) -> Option<Option<usize>> {
+    pub(crate) fn relay_between(&self, from: usize, to: usize) -> Option<Option<usize>> {
         let ready = self.ready_peers(from);
-        let peers = self.net.between(from, to).into_iter().filter(|peer| ready.contains(peer));
+        let peers =
+            self.net.connections_between(from, to).into_iter().filter(|peer| ready.contains(peer));
         peers.map(|peer| self.net.relay(peer).map(|relay| relay.host)).min()
     }
 
     /// Records that a member is up, if its node runs and its internet connection works.
-    pub(super) fn note_up(&mut self, host: usize) {
-        if self.hosts[host].node().is_some() && !self.hosts[host].is_line_dead {
-            self.alarms.came_up(host, self.now);
+    pub(super) fn record_member_up(&mut self, host: usize) {
+        if self.hosts[host].node().is_some() && !self.hosts[host].is_internet_down {
+            self.alarms.on_member_up(host, self.now);
         }
     }
 
     /// Records that a member is about to go down, and who witnesses that. `is_leaving` says whether
     /// the node says goodbye.
-    pub(super) fn note_down(&mut self, host: usize, is_leaving: bool) {
+    pub(super) fn record_member_down(&mut self, host: usize, is_leaving: bool) {
         let watchers = self.watchers_of(host);
         let witness = |(turn, &watcher): (usize, &usize)| {
             let router = self.hosts[watcher].router;
             let is_unheard = |other: &usize| !router.connects_with(self.hosts[*other].router);
             let unheard = watchers[..turn].iter().copied().filter(is_unheard).collect();
-            Some(Witness { watcher, relay: self.route(watcher, host)?, unheard })
+            Some(ConnectedWatcher { watcher, relay: self.relay_between(watcher, host)?, unheard })
         };
         let witnesses = watchers.iter().enumerate().filter_map(witness).collect();
-        self.alarms.went_down(host, self.now, is_leaving, witnesses);
+        self.alarms.on_member_down(host, self.now, is_leaving, witnesses);
     }
 
     /// Runs one poll of a host's watch client, and schedules the next.
-    pub(super) fn watch(&mut self, host: usize) {
+    pub(super) fn poll_watch_client(&mut self, host: usize) {
         self.queue.add(self.now + POLL_MS, Task::Watch(host));
         let is_open = |host: &usize| self.hosts[*host].router == Router::Open;
         let open_ports: Vec<usize> = (0..self.participants.nodes).filter(is_open).collect();
         let untold = self.alarms.check_deadline(host, self.now, &open_ports);
-        self.report_once(host, untold);
+        self.report_violation_once(host, untold);
         let is_isolated = self.is_isolated(host);
-        self.clients[host].on_poll(is_isolated, !self.hosts[host].is_line_dead, self.now);
+        self.clients[host].on_poll(is_isolated, !self.hosts[host].is_internet_down, self.now);
         self.alert_other_owners(host);
         self.alert_own_owner(host);
-        if self.hosts[host].honest && self.alarms.are_all_settled(self.now) {
+        if self.hosts[host].honest && self.alarms.are_all_up_long_enough(self.now) {
             let wrong = self.check_connectivity(host);
-            self.report_once(host, wrong);
+            self.report_violation_once(host, wrong);
         }
     }
 
@@ -81,23 +82,31 @@ impl World {
         let call = |sent| {
             Request::Watch(Box::new(WatchCall { can_tell: true, sent, ..WatchCall::default() }))
         };
-        let Some(Answer::Watched(notices)) = self.ask(host, call(Vec::new())) else { return };
-        let has_line = !self.hosts[host].is_line_dead;
+        let Some(Answer::Watched(notices)) = self.request_blocking(host, call(Vec::new())) else {
+            return;
+        };
+        let has_line = !self.hosts[host].is_internet_down;
         for Notice { member, occasion, .. } in notices {
-            let Some(about) = self.participants.host_of(&member) else { continue };
-            if self.clients[host].send(about, occasion, has_line, self.now) {
-                self.deliver_mail(Mail { at: self.now, by: host, to: about, about, occasion });
-                self.ask(host, call(vec![(member, occasion)]));
+            let Some(subject_host) = self.participants.host_of(&member) else { continue };
+            if self.clients[host].try_send_alert(subject_host, occasion, has_line, self.now) {
+                self.deliver_mail(Mail {
+                    at: self.now,
+                    by: host,
+                    to: subject_host,
+                    subject_host,
+                    occasion,
+                });
+                self.request_blocking(host, call(vec![(member, occasion)]));
             }
         }
     }
 
     /// Tells the owner of a host which other members its node calls away, and which are back.
     fn alert_own_owner(&mut self, host: usize) {
-        let (has_line, now) = (!self.hosts[host].is_line_dead, self.now);
+        let (has_line, now) = (!self.hosts[host].is_internet_down, self.now);
         for about in 0..self.participants.nodes {
             let Some(presence) = self.hosts[host].node().map(Node::presence) else { return };
-            let (key, client) = (self.hosts[about].public(), &mut self.clients[host]);
+            let (key, client) = (self.hosts[about].public_key(), &mut self.clients[host]);
             let occasion = if client.called_away.contains(&about) {
                 (presence.is_there(&key) && has_line).then_some(Occasion::Back)
             } else {
@@ -109,13 +118,13 @@ impl World {
             if !client.called_away.remove(&about) {
                 client.called_away.insert(about);
             }
-            self.deliver_mail(Mail { at: now, by: host, to: host, about, occasion });
+            self.deliver_mail(Mail { at: now, by: host, to: host, subject_host: about, occasion });
         }
     }
 
     /// Whether a host's node is connected with no member, or calls itself cut off.
     fn is_isolated(&self, host: usize) -> bool {
-        let is_member = |peer| self.net.host_of(peer) < self.participants.nodes;
+        let is_member = |peer| self.net.remote_host(peer) < self.participants.nodes;
         let cut_off = self.hosts[host].node().and_then(|node| node.presence().cut_off());
         cut_off.is_some() || !self.ready_peers(host).into_iter().any(is_member)
     }
@@ -123,7 +132,7 @@ impl World {
     fn deliver_mail(&mut self, mail: Mail) {
         let wrong = self.alarms.record_mail(mail);
         // A Byzantine host may be banned, and then it rightly counts as away.
-        self.report_once(mail.by, wrong.filter(|_| self.hosts[mail.about].honest));
+        self.report_violation_once(mail.by, wrong.filter(|_| self.hosts[mail.subject_host].honest));
     }
 
     /// Returns a violation if a host lacks connections or watchers, or says so, although all
@@ -145,7 +154,8 @@ impl World {
         }
         let others =
             (0..self.participants.nodes).filter(|it| *it != host && self.hosts[*it].honest);
-        if let Some(other) = others.clone().find(|other| self.route(host, *other).is_none()) {
+        if let Some(other) = others.clone().find(|other| self.relay_between(host, *other).is_none())
+        {
             return Some(format!("is not connected with host {other} while all are up"));
         }
         let watchers = self.watchers_of(host).len();
@@ -161,11 +171,11 @@ impl World {
     }
 
     /// Notes a violation by an honest host, unless it is the same as the last one of that host.
-    fn report_once(&mut self, host: usize, what: Option<String>) {
+    fn report_violation_once(&mut self, host: usize, what: Option<String>) {
         let Some(what) = what.filter(|_| self.hosts[host].honest) else { return };
         let last = self.checks.violations.iter().rfind(|it| it.host == Some(host));
         if last.is_none_or(|last| last.what != what) {
-            self.checks.violation(self.now, Some(host), what);
+            self.checks.report_violation(self.now, Some(host), what);
         }
     }
 }

@@ -10,7 +10,7 @@ use super::{Finding, Level};
 
 /// The temperature at which boards throttle, in thousandths of a degree Celsius.
 const HOT_MILLIDEGREES: i64 = 80_000;
-const POWER_ACTION: &str =
+const POWER_SUPPLY_ADVICE: &str =
     "use the power supply made for the board: databases break when power is short";
 
 /// Checks temperature and power supply. `sys` is where sysfs is mounted.
@@ -21,15 +21,15 @@ pub(crate) fn check(sys: &Path) -> Vec<Finding> {
         let finding = Finding::warning(subject, message, action);
         is_board.then_some(Finding { level: Level::Note, ..finding })
     };
-    let temperature = temperature(sys).or_else(|| {
+    let temperature = check_temperature(sys).or_else(|| {
         let message = "unknown: this kernel shows no temperature for this board";
         note("temperature", message, "give the board a heat sink and free air")
     });
-    let power = voltage_alarm(sys).or_else(|| firmware_voltage(sys)).or_else(|| {
+    let power = check_voltage_alarm(sys).or_else(|| check_firmware_voltage(sys)).or_else(|| {
         note(
             "power",
             "unknown: this kernel does not report low voltage on this board",
-            POWER_ACTION,
+            POWER_SUPPLY_ADVICE,
         )
     });
     temperature.into_iter().chain(power).collect()
@@ -44,7 +44,7 @@ fn read(device: &Path, attribute: &str) -> Option<String> {
 }
 
 /// Checks the hottest thermal zone.
-fn temperature(sys: &Path) -> Option<Finding> {
+fn check_temperature(sys: &Path) -> Option<Finding> {
     let zones = entries(sys.join("class/thermal"));
     let hottest: i64 = zones.filter_map(|zone| read(&zone, "temp")?.parse().ok()).max()?;
     let message = format!("{} °C", hottest / 1000);
@@ -58,12 +58,12 @@ fn temperature(sys: &Path) -> Option<Finding> {
 
 /// The alarm of the driver raspberrypi-hwmon, which covers the last two seconds. Debian builds its
 /// kernels without that driver.
-fn voltage_alarm(sys: &Path) -> Option<Finding> {
+fn check_voltage_alarm(sys: &Path) -> Option<Finding> {
     let mut monitors = entries(sys.join("class/hwmon"));
     let monitor = monitors.find(|it| read(it, "name").as_deref() == Some("rpi_volt"))?;
     match read(&monitor, "in0_lcrit_alarm")?.as_str() {
         "0" => Some(Finding::good("power", "the voltage is high enough now")),
-        "1" => Some(Finding::critical("power", "the voltage is too low now", POWER_ACTION)),
+        "1" => Some(Finding::critical("power", "the voltage is too low now", POWER_SUPPLY_ADVICE)),
         _ => None,
     }
 }
@@ -71,15 +71,17 @@ fn voltage_alarm(sys: &Path) -> Option<Finding> {
 /// The bits of a Raspberry Pi's firmware: 0 if the voltage is too low now, 16 if it has been. Only
 /// Raspberry Pi's own kernels show them. Those that also have the alarm call this file deprecated,
 /// and log a kernel warning when it is read.
-fn firmware_voltage(sys: &Path) -> Option<Finding> {
+fn check_firmware_voltage(sys: &Path) -> Option<Finding> {
     let mut devices = entries(sys.join("bus/platform/drivers/raspberrypi-firmware"));
     let text = devices.find_map(|device| read(&device, "get_throttled"))?;
     let bits = u32::from_str_radix(text.trim_start_matches("0x"), 16).ok()?;
     Some(match (bits & 1, bits >> 16 & 1) {
-        (1, _) => Finding::critical("power", "the voltage is too low now", POWER_ACTION),
-        (_, 1) => {
-            Finding::warning("power", "the voltage was too low since the start", POWER_ACTION)
-        }
+        (1, _) => Finding::critical("power", "the voltage is too low now", POWER_SUPPLY_ADVICE),
+        (_, 1) => Finding::warning(
+            "power",
+            "the voltage was too low since the start",
+            POWER_SUPPLY_ADVICE,
+        ),
         _ => Finding::good("power", "no low voltage since the start"),
     })
 }

@@ -15,54 +15,61 @@ use serde::{Deserialize, Serialize};
 
 use super::config::Layers;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::output::Output;
-use crate::shell::disk::tokens::Tokens;
+use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::api::SOCKET_PATH_MAX;
-use crate::shell::http::client::{self, Answer, ClientError, Remote};
+use crate::shell::http::client::{self, Answer, ClientError, RemoteNode};
 use crate::shell::http::document::{HeadersDocument, StatusDocument};
 
 const BAD_REQUEST: u16 = 400;
-const DENIED: [u16; 2] = [401, 403];
+const DENIED_STATUSES: [u16; 2] = [401, 403];
 /// The environment variable with the token for `--api http://…`.
-pub(crate) const TOKEN: &str = "HYPERNODE_TOKEN";
+pub(crate) const TOKEN_ENV_VAR: &str = "HYPERNODE_TOKEN";
 
 /// A command's client for the API of one node.
 #[derive(Debug)]
-pub(crate) struct Api {
+pub(crate) struct ApiClient {
     /// The path of the node's socket. For a remote node it holds the URL, for use in error
     /// messages.
     socket: PathBuf,
-    remote: Option<Remote>,
+    remote: Option<RemoteNode>,
     /// The time limit of a whole request.
-    time: Duration,
+    timeout: Duration,
 }
 
 /// The JSON body of an error answer from the API.
 #[derive(Deserialize)]
 struct Refusal {
-    error: Reason,
+    error: ErrorDetails,
 }
 
 #[derive(Deserialize)]
-struct Reason {
+struct ErrorDetails {
     code: String,
     message: String,
     action: Option<String>,
 }
 
-impl Api {
+impl ApiClient {
     /// Makes a client for the node that `--api` or `--config` names, or else for the installed
     /// node.
-    pub(crate) fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Api, Failure> {
+    pub(crate) fn from_options(
+        api: Option<&Path>,
+        config: Option<&Path>,
+    ) -> Result<ApiClient, Failure> {
         if let (Some(url), None) =
             (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
         {
-            let remote = remote("--api", url, variable(TOKEN))?;
+            let remote = parse_remote("--api", url, non_empty_env_var(TOKEN_ENV_VAR))?;
             let socket = format!("http://{}", remote.host).into();
-            return Ok(Api { socket, remote: Some(remote), time: client::DEFAULT_TIMEOUT });
+            return Ok(ApiClient {
+                socket,
+                remote: Some(remote),
+                timeout: client::DEFAULT_TIMEOUT,
+            });
         }
-        let local = |socket| Api { socket, remote: None, time: client::DEFAULT_TIMEOUT };
+        let local = |socket| ApiClient { socket, remote: None, timeout: client::DEFAULT_TIMEOUT };
         match (api, config) {
             (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
             (Some(socket), None) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
@@ -79,47 +86,52 @@ impl Api {
     }
 
     /// Sends a GET, and returns the JSON text of the answer without a line end.
-    pub(crate) fn text(&self, path: &str) -> Result<String, Failure> {
-        self.ask(path, None, None)
+    pub(crate) fn fetch_text(&self, path: &str) -> Result<String, Failure> {
+        self.send_request(path, None, None)
     }
 
     /// Sends a POST with a JSON body, and returns the JSON text of the answer without a line end.
     pub(crate) fn post<T: Serialize>(&self, path: &str, body: &T) -> Result<String, Failure> {
-        self.post_once(path, None, body)
+        self.post_idempotent(path, None, body)
     }
 
     /// Like [`Api::post`], with an idempotency key: the node carries out requests with the same key
     /// only once.
-    pub(crate) fn post_once<T: Serialize>(
+    pub(crate) fn post_idempotent<T: Serialize>(
         &self,
         path: &str,
         key: Option<&str>,
         body: &T,
     ) -> Result<String, Failure> {
-        self.ask(path, key, Some(&serde_json::to_vec(body).expect("plain data")))
+        self.send_request(path, key, Some(&serde_json::to_vec(body).expect("plain data")))
     }
 
     /// Sets the time limit of each request.
-    pub(crate) fn waiting(self, time: Duration) -> Api {
-        Api { time, ..self }
+    pub(crate) fn with_timeout(self, timeout: Duration) -> ApiClient {
+        ApiClient { timeout, ..self }
     }
 
-    fn ask(&self, path: &str, key: Option<&str>, body: Option<&[u8]>) -> Result<String, Failure> {
+    fn send_request(
+        &self,
+        path: &str,
+        key: Option<&str>,
+        body: Option<&[u8]>,
+    ) -> Result<String, Failure> {
         let answer = match &self.remote {
-            Some(remote) => remote.ask(path, key, body, self.time),
-            None => client::ask(&self.socket, path, key, body, self.time),
+            Some(remote) => remote.send_request(path, key, body, self.timeout),
+            None => client::send_request(&self.socket, path, key, body, self.timeout),
         };
-        answer_text(answer.map_err(|error| self.unreachable(&error))?)
+        answer_text(answer.map_err(|error| self.unreachable_failure(&error))?)
     }
 
     /// Sends a GET, and parses the answer.
-    pub(crate) fn value<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        parse(&self.text(path)?)
+    pub(crate) fn fetch_json<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        parse(&self.fetch_text(path)?)
     }
 
     /// The status of the node. Fails with the node's reasons if its storage has failed.
     pub(crate) fn status(&self) -> Result<Status, Failure> {
-        let StatusDocument { status, verdict, .. } = self.value("/v1/status")?;
+        let StatusDocument { status, verdict, .. } = self.fetch_json("/v1/status")?;
         status.ok_or_else(|| {
             let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
             Failure::new(Exit::Storage, "storage", texts.join("; "))
@@ -128,7 +140,7 @@ impl Api {
 
     /// Why no seal can be expected at present, if the node says so.
     pub(crate) fn why_no_seal(&self) -> Option<String> {
-        let StatusDocument { verdict, .. } = self.value("/v1/status").ok()?;
+        let StatusDocument { verdict, .. } = self.fetch_json("/v1/status").ok()?;
         health::why_no_seal(&verdict).map(str::to_owned)
     }
 
@@ -143,38 +155,39 @@ impl Api {
 
     /// Sends the node SIGHUP, so that it reads its configuration and its network file again.
     pub(crate) fn reload(&self) -> Result<(), Failure> {
-        let process = client::server_pid(&self.socket).map_err(|error| self.unreachable(&error))?;
+        let process =
+            client::server_pid(&self.socket).map_err(|error| self.unreachable_failure(&error))?;
         kill_process(process, Signal::HUP).map_err(|error| {
             Failure::new(
                 Exit::Permission,
                 "permission",
                 "the node cannot be told to read its files again",
             )
-            .because(&error)
+            .with_cause(&error)
             .action("give the command again with sudo, or restart the node")
         })
     }
 
     /// The version of the program that the node runs.
     pub(crate) fn version(&self) -> Result<String, Failure> {
-        self.value("/v1/status").map(|StatusDocument { version, .. }| version)
+        self.fetch_json("/v1/status").map(|StatusDocument { version, .. }| version)
     }
 
     /// The height and hash of the best chain's block at `height`. `None` above the tip.
     pub(crate) fn point_at(&self, height: Height) -> Result<Option<Point>, Failure> {
         let path = format!("/v1/headers?start={height}&count=1");
-        let answer: HeadersDocument = self.value(&path)?;
+        let answer: HeadersDocument = self.fetch_json(&path)?;
         let hash = answer.headers.first().and_then(|header| header.hash);
         Ok(hash.map(|hash| Point { height, hash }))
     }
 
     /// Sends a GET and prints the answer unchanged, which is the `--json` output of most commands.
-    pub(crate) fn print(&self, path: &str, out: &mut Output) -> Outcome {
-        out.line(self.text(path)?)?;
+    pub(crate) fn fetch_and_print(&self, path: &str, out: &mut Output) -> CommandResult {
+        out.line(self.fetch_text(path)?)?;
         Ok(Exit::Done)
     }
 
-    fn unreachable(&self, error: &ClientError) -> Failure {
+    fn unreachable_failure(&self, error: &ClientError) -> Failure {
         let message = format!("no answer from the node at {}", self.socket.display());
         match error {
             // The user has named an ordinary file or a directory instead of the socket.
@@ -206,13 +219,13 @@ impl Api {
             )
             .action("start one with `hypernode run`, or name another with --config or --api"),
             ClientError::Permission => Failure::new(Exit::Permission, "permission", message)
-                .because(error)
+                .with_cause(error)
                 .action("run it as the user of the node, or as a member of its group"),
             ClientError::Timeout
             | ClientError::TooLong
             | ClientError::Malformed
             | ClientError::Io(_) => Failure::new(Exit::Unreachable, "unreachable", message)
-                .because(error)
+                .with_cause(error)
                 .action("look at its log; start it again when it stays so"),
         }
     }
@@ -223,13 +236,17 @@ impl Api {
     clippy::disallowed_methods,
     reason = "a secret must not stand on a command line, where all users see it"
 )]
-pub(crate) fn variable(name: &str) -> Option<String> {
+pub(crate) fn non_empty_env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|it| !it.trim().is_empty())
 }
 
 /// Parses the URL of a node's port, given with `option`. A token at its end, as in the links of
 /// `hypernode page`, overrides `token`.
-pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<Remote, Failure> {
+pub(crate) fn parse_remote(
+    option: &str,
+    url: &str,
+    token: Option<String>,
+) -> Result<RemoteNode, Failure> {
     let (address, linked) =
         url.split_once("#token=").map_or((url, None), |(it, token)| (it, Some(token)));
     let (scheme, host) = address.split_once("://").unwrap_or_default();
@@ -244,50 +261,50 @@ pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<R
         return Err(Failure::usage(format!(
             "{option} takes http://HOST:PORT, without a user or a path"
         ))
-        .action(format!("put the token into the environment variable {TOKEN}")));
+        .action(format!("put the token into the environment variable {TOKEN_ENV_VAR}")));
     }
     let token = linked.map(str::to_owned).or(token);
-    let token = token.map(|it| Tokens::unquoted(&it).to_owned()).filter(|it| !it.is_empty());
+    let token = token.map(|it| TokenFile::unquoted(&it).to_owned()).filter(|it| !it.is_empty());
     if token.as_ref().is_some_and(|it| !it.bytes().all(|byte| byte.is_ascii_graphic())) {
-        return Err(Failure::usage(format!("{TOKEN} holds more than a token"))
+        return Err(Failure::usage(format!("{TOKEN_ENV_VAR} holds more than a token"))
             .action("it is the last line that `hypernode token new` prints"));
     }
-    Ok(Remote { host, token })
+    Ok(RemoteNode { host, token })
 }
 
 fn answer_text(answer: Answer) -> Result<String, Failure> {
     if answer.status >= 300 {
         return Err(failure_from_answer(&answer));
     }
-    let text = String::from_utf8(answer.body).map_err(|_| malformed())?;
+    let text = String::from_utf8(answer.body).map_err(|_| malformed_answer_failure())?;
     Ok(text.trim_end().to_owned())
 }
 
 /// Parses the JSON text of a node's answer.
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
-    serde_json::from_str(text).map_err(|error| malformed().because(&error))
+    serde_json::from_str(text).map_err(|error| malformed_answer_failure().with_cause(&error))
 }
 
-fn malformed() -> Failure {
+fn malformed_answer_failure() -> Failure {
     Failure::new(Exit::Unreachable, "malformed", "the node's answer is not understood")
         .action("use the same version for commands and node")
 }
 
 fn failure_from_answer(answer: &Answer) -> Failure {
     match serde_json::from_slice(&answer.body) {
-        Ok(Refusal { error: Reason { code, message, action } }) => {
+        Ok(Refusal { error: ErrorDetails { code, message, action } }) => {
             let exit = match code.as_str() {
                 "storage_failed" => Exit::Storage,
                 "fetching_records" | "rules_1" | "unavailable" => Exit::Later,
                 // The request was built from the user's arguments, so a bad request is a usage
                 // error.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
-                _ if DENIED.contains(&answer.status) => Exit::Permission,
+                _ if DENIED_STATUSES.contains(&answer.status) => Exit::Permission,
                 _ => Exit::Failed,
             };
-            let action = match answer.status == DENIED[0] {
+            let action = match answer.status == DENIED_STATUSES[0] {
                 true => Some(format!(
-                    "make one with `hypernode token new NAME` on the node's machine, and set {TOKEN} to it"
+                    "make one with `hypernode token new NAME` on the node's machine, and set {TOKEN_ENV_VAR} to it"
                 )),
                 false => action,
             };
@@ -297,6 +314,6 @@ fn failure_from_answer(answer: &Answer) -> Failure {
                 None => failure,
             }
         }
-        Err(_) => malformed(),
+        Err(_) => malformed_answer_failure(),
     }
 }

@@ -18,15 +18,17 @@ use super::{home, network_file};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::disk::directory::folder_of;
-use crate::shell::http::api::{HttpPort, SOCKET_PATH_MAX};
+use crate::shell::http::api::{HttpPortConfig, SOCKET_PATH_MAX};
 use crate::shell::memory::{Bounds, MemoryClass};
 use crate::shell::net::discovery::DiscoveryOptions;
-use crate::shell::telemetry::parts::Levels;
+use crate::shell::telemetry::parts::LogLevels;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 use value::{
-    AUTO, contact, endpoint, etcd, http, http_names, is_metered, is_on, keep, level, lives_with,
-    map_size, memory, peers, public,
+    AUTO, parse_block_retention, parse_bool, parse_default_log_level, parse_etcd_listen,
+    parse_host_names, parse_http_port, parse_is_metered, parse_listen, parse_map_size,
+    parse_memory_class, parse_optional_contact, parse_parent_pid, parse_peers,
+    parse_public_address,
 };
 
 pub(crate) mod fault;
@@ -37,7 +39,7 @@ pub(crate) mod value;
 /// The configuration file of an installed node.
 pub const FILE: &str = "/etc/hypernode/hypernode.toml";
 /// The name of the configuration file in a node's own directory.
-pub(crate) const NAME: &str = "hypernode.toml";
+pub(crate) const CONFIG_FILE_NAME: &str = "hypernode.toml";
 /// The Unix socket of an installed node.
 pub const API_SOCKET: &str = "/run/hypernode/api.sock";
 /// The key of an installed node.
@@ -49,7 +51,7 @@ pub const SIGN_DIR: &str = "/var/lib/hypernode-sign";
 /// The default port of the peer protocol.
 pub const PORT: u16 = host_port::PORT;
 /// Where a node listens: at every address, IPv4 and IPv6.
-const LISTEN: &str = "[::]:6969";
+const DEFAULT_LISTEN: &str = "[::]:6969";
 
 /// The validated configuration of a node.
 #[derive(Debug, Clone)]
@@ -111,29 +113,29 @@ impl Config {
 /// keys that are newer than it.
 pub(crate) struct NodeSettings {
     pub config: Config,
-    pub levels: Levels,
-    pub http: Option<HttpPort>,
+    pub log_levels: LogLevels,
+    pub http: Option<HttpPortConfig>,
     pub keep: Keep,
-    pub etcd: Option<Endpoint>,
+    pub etcd_listen: Option<Endpoint>,
 }
 
 impl NodeSettings {
     pub(crate) fn read(layers: &Layers) -> Result<NodeSettings, Failure> {
         Ok(NodeSettings {
             config: layers.validate()?,
-            levels: layers.value(Key::Log, value::levels)?,
+            log_levels: layers.parse_value(Key::Log, value::parse_log_levels)?,
             http: layers.http()?,
-            keep: layers.keep()?,
-            etcd: layers.etcd()?,
+            keep: layers.block_retention()?,
+            etcd_listen: layers.etcd_listen()?,
         })
     }
 
     /// All keys whose values differ and take effect only after a restart, not on SIGHUP.
-    pub(crate) fn changed(&self, other: &NodeSettings) -> Vec<&'static str> {
+    pub(crate) fn changes_needing_restart(&self, other: &NodeSettings) -> Vec<&'static str> {
         let mut keys = self.config.changed(&other.config);
         keys.extend((self.http != other.http).then(|| Key::Http.name()));
         keys.extend((self.keep != other.keep).then(|| Key::Keep.name()));
-        keys.extend((self.etcd != other.etcd).then(|| Key::Etcd.name()));
+        keys.extend((self.etcd_listen != other.etcd_listen).then(|| Key::Etcd.name()));
         keys
     }
 }
@@ -146,7 +148,7 @@ pub struct Layers {
     /// The main configuration file, if one was found.
     pub(crate) file: Option<PathBuf>,
     /// The directory against which relative paths are resolved.
-    base: PathBuf,
+    base_dir: PathBuf,
 }
 
 impl Layers {
@@ -163,7 +165,7 @@ impl Layers {
     /// Like [`Layers::read`], but keeps errors in the files for [`Layers::faults`] instead of
     /// failing.
     pub(crate) fn read_leniently(file: Option<&Path>) -> Result<Layers, Failure> {
-        let file = choose_file(file, Path::new(FILE), Path::new(NAME));
+        let file = choose_file(file, Path::new(FILE), Path::new(CONFIG_FILE_NAME));
         let file = file.as_deref();
         let mut raw = match file {
             Some(file) => Raw::read(file)?,
@@ -178,11 +180,11 @@ impl Layers {
     pub fn of(raw: Raw, file: Option<&Path>) -> Result<Layers, Failure> {
         let path = std::path::absolute(file.unwrap_or(Path::new(FILE))).map_err(|error| {
             Failure::new(Exit::Failed, "directory", "the working directory is gone")
-                .because(&error)
+                .with_cause(&error)
                 .action("change to a directory that exists")
         })?;
-        let base = path.parent().unwrap_or(&path).to_owned();
-        Ok(Layers { raw, file: file.map(Path::to_owned), base })
+        let base_dir = path.parent().unwrap_or(&path).to_owned();
+        Ok(Layers { raw, file: file.map(Path::to_owned), base_dir })
     }
 
     /// The path of the key file.
@@ -201,7 +203,7 @@ impl Layers {
     }
 
     /// The directory of the sign state.
-    pub(crate) fn sign_dir(&self) -> PathBuf {
+    pub(crate) fn sign_state_dir(&self) -> PathBuf {
         self.path(Key::SignDir)
     }
 
@@ -220,48 +222,51 @@ impl Layers {
     /// Parses all values, and fails on the first invalid one.
     pub fn validate(&self) -> Result<Config, Failure> {
         self.http()?;
-        self.keep()?;
-        self.etcd()?;
-        let memory = self.value(Key::Memory, memory)?;
+        self.block_retention()?;
+        self.etcd_listen()?;
+        let memory = self.parse_value(Key::Memory, parse_memory_class)?;
         let mut bounds = memory.bounds();
-        bounds.map_bytes = self.value(Key::MapSize, map_size)?.unwrap_or(bounds.map_bytes);
+        bounds.map_bytes =
+            self.parse_value(Key::MapSize, parse_map_size)?.unwrap_or(bounds.map_bytes);
         Ok(Config {
             network: self.network()?,
             key: self.key(),
-            listen: self.value(Key::Listen, endpoint)?,
-            peers: self.value(Key::Peers, peers)?,
-            public: self.value(Key::Public, public)?,
+            listen: self.parse_value(Key::Listen, parse_listen)?,
+            peers: self.parse_value(Key::Peers, parse_peers)?,
+            public: self.parse_value(Key::Public, parse_public_address)?,
             discovery: DiscoveryOptions {
-                port_mapping: self.value(Key::PortMapping, is_on)?,
-                local_discovery: self.value(Key::LocalDiscovery, is_on)?,
+                port_mapping: self.parse_value(Key::PortMapping, parse_bool)?,
+                local_discovery: self.parse_value(Key::LocalDiscovery, parse_bool)?,
             },
-            contact: self.contact()?,
-            is_metered: self.value(Key::Line, is_metered)?,
+            contact: self.alert_contact()?,
+            is_metered: self.parse_value(Key::Line, parse_is_metered)?,
             data_dir: self.data_dir(),
-            sign_dir: self.sign_dir(),
+            sign_dir: self.sign_state_dir(),
             api_socket: self.api_socket()?,
             ledger: self.ledger(),
             bounds,
             memory,
-            log: self.value(Key::Log, level)?,
-            lives_with: self.value(Key::LivesWith, lives_with)?,
+            log: self.parse_value(Key::Log, parse_default_log_level)?,
+            lives_with: self.parse_value(Key::LivesWith, parse_parent_pid)?,
         })
     }
 
     /// The TCP port of the API, if there is to be one.
-    pub(crate) fn http(&self) -> Result<Option<HttpPort>, Failure> {
-        let names = self.value(Key::HttpNames, http_names)?;
-        Ok(self.value(Key::Http, http)?.map(|port| HttpPort { names, ..port }))
+    pub(crate) fn http(&self) -> Result<Option<HttpPortConfig>, Failure> {
+        let names = self.parse_value(Key::HttpNames, parse_host_names)?;
+        Ok(self
+            .parse_value(Key::Http, parse_http_port)?
+            .map(|port| HttpPortConfig { names, ..port }))
     }
 
     /// The address on which the key-value store serves etcd's clients, if that is enabled.
-    pub(crate) fn etcd(&self) -> Result<Option<Endpoint>, Failure> {
-        self.value(Key::Etcd, etcd)
+    pub(crate) fn etcd_listen(&self) -> Result<Option<Endpoint>, Failure> {
+        self.parse_value(Key::Etcd, parse_etcd_listen)
     }
 
     /// For how long blocks without records are kept.
-    pub(crate) fn keep(&self) -> Result<Keep, Failure> {
-        self.value(Key::Keep, keep)
+    pub(crate) fn block_retention(&self) -> Result<Keep, Failure> {
+        self.parse_value(Key::Keep, parse_block_retention)
     }
 
     /// All errors in the configuration. [`Layers::validate`] returns only the first.
@@ -269,21 +274,21 @@ impl Layers {
         let values = Key::ALL.into_iter().filter_map(|key| {
             let failure = match key {
                 Key::Network => self.network().err(),
-                Key::Listen => self.value(key, endpoint).err(),
-                Key::Peers => self.value(key, peers).err(),
-                Key::Public => self.value(key, public).err(),
-                Key::PortMapping | Key::LocalDiscovery => self.value(key, is_on).err(),
-                Key::Contact => self.value(key, contact).err(),
-                Key::Line => self.value(key, is_metered).err(),
+                Key::Listen => self.parse_value(key, parse_listen).err(),
+                Key::Peers => self.parse_value(key, parse_peers).err(),
+                Key::Public => self.parse_value(key, parse_public_address).err(),
+                Key::PortMapping | Key::LocalDiscovery => self.parse_value(key, parse_bool).err(),
+                Key::Contact => self.parse_value(key, parse_optional_contact).err(),
+                Key::Line => self.parse_value(key, parse_is_metered).err(),
                 Key::ApiSocket => self.api_socket().err(),
-                Key::Http => self.value(key, http).err(),
-                Key::HttpNames => self.value(key, http_names).err(),
-                Key::Keep => self.keep().err(),
-                Key::Etcd => self.etcd().err(),
-                Key::Memory => self.value(key, memory).err(),
-                Key::MapSize => self.value(key, map_size).err(),
-                Key::Log => self.value(key, level).err(),
-                Key::LivesWith => self.value(key, lives_with).err(),
+                Key::Http => self.parse_value(key, parse_http_port).err(),
+                Key::HttpNames => self.parse_value(key, parse_host_names).err(),
+                Key::Keep => self.block_retention().err(),
+                Key::Etcd => self.etcd_listen().err(),
+                Key::Memory => self.parse_value(key, parse_memory_class).err(),
+                Key::MapSize => self.parse_value(key, parse_map_size).err(),
+                Key::Log => self.parse_value(key, parse_default_log_level).err(),
+                Key::LivesWith => self.parse_value(key, parse_parent_pid).err(),
                 Key::Secret | Key::DataDir | Key::SignDir | Key::Ledger => None,
             }?;
             // Defaults are valid, so an invalid value always has a source.
@@ -340,18 +345,18 @@ impl Layers {
     }
 
     /// Where alerts for the owner are sent.
-    pub(crate) fn contact(&self) -> Result<Option<Contact>, Failure> {
-        self.value(Key::Contact, contact)
+    pub(crate) fn alert_contact(&self) -> Result<Option<Contact>, Failure> {
+        self.parse_value(Key::Contact, parse_optional_contact)
     }
 
     /// The configured text of a key, or its default.
     fn text(&self, key: Key) -> Option<&str> {
-        self.raw.setting(key).map(|setting| setting.text.as_str()).or(built_in(key))
+        self.raw.setting(key).map(|setting| setting.text.as_str()).or(default_value(key))
     }
 
     fn path(&self, key: Key) -> PathBuf {
         let text = self.text(key).unwrap_or_default();
-        home::expand(text, &self.base).unwrap_or_else(|_| self.base.join(text))
+        home::expand_path(text, &self.base_dir).unwrap_or_else(|_| self.base_dir.join(text))
     }
 
     /// Errors for paths whose `~` cannot be expanded.
@@ -360,7 +365,7 @@ impl Layers {
             [Key::Network, Key::Secret, Key::DataDir, Key::SignDir, Key::ApiSocket, Key::Ledger];
         keys.into_iter().filter_map(|key| {
             let setting = self.raw.setting(key)?;
-            let why = home::expand(&setting.text, &self.base).err()?;
+            let why = home::expand_path(&setting.text, &self.base_dir).err()?;
             Some(Fault::invalid_value(
                 setting.source.clone(),
                 key,
@@ -370,7 +375,7 @@ impl Layers {
     }
 
     /// Parses the value of a key. An error says where the value came from.
-    fn value<T>(&self, key: Key, parse: fn(&str) -> Result<T, String>) -> Result<T, Failure> {
+    fn parse_value<T>(&self, key: Key, parse: fn(&str) -> Result<T, String>) -> Result<T, Failure> {
         parse(self.text(key).unwrap_or_default().trim()).map_err(|why| {
             let setting = self.raw.setting(key);
             let source =
@@ -383,11 +388,11 @@ impl Layers {
 }
 
 /// The default value of a key, if it has one.
-pub(crate) fn built_in(key: Key) -> Option<&'static str> {
+pub(crate) fn default_value(key: Key) -> Option<&'static str> {
     match key {
         Key::Network => Some("main"),
         Key::Secret => Some(KEY_FILE),
-        Key::Listen => Some(LISTEN),
+        Key::Listen => Some(DEFAULT_LISTEN),
         Key::DataDir => Some(DATA_DIR),
         Key::SignDir => Some(SIGN_DIR),
         Key::ApiSocket => Some(API_SOCKET),
@@ -407,7 +412,7 @@ pub(crate) fn built_in(key: Key) -> Option<&'static str> {
 fn choose_file(named: Option<&Path>, installed: &Path, here: &Path) -> Option<PathBuf> {
     match named {
         // Whoever has made a node with --dir may name that directory.
-        Some(dir) if dir.is_dir() => Some(dir.join(NAME)),
+        Some(dir) if dir.is_dir() => Some(dir.join(CONFIG_FILE_NAME)),
         Some(file) => Some(file.to_owned()),
         // If we lack permission to check, assume that the file exists. Reading it then reports the
         // error.
@@ -433,7 +438,7 @@ mod tests {
 
     #[test]
     fn built_in_configuration_is_valid() {
-        let layers = Layers { raw: Raw::default(), file: None, base: "/".into() };
+        let layers = Layers { raw: Raw::default(), file: None, base_dir: "/".into() };
         let config = layers.validate().expect("it is right");
         assert_eq!(config.listen, Endpoint { ip: Ipv6Addr::UNSPECIFIED.into(), port: PORT });
         assert_eq!(config.memory, MemoryClass::of_machine());
@@ -444,7 +449,8 @@ mod tests {
     #[test]
     fn file_that_is_here_counts_only_if_none_is_named_or_installed() {
         let dir = tempfile::tempdir().unwrap();
-        let [named, installed, here] = ["named", "installed", NAME].map(|it| dir.path().join(it));
+        let [named, installed, here] =
+            ["named", "installed", CONFIG_FILE_NAME].map(|it| dir.path().join(it));
         assert_eq!(choose_file(None, &installed, &here), None);
         fs::write(&here, "").unwrap();
         assert_eq!(choose_file(None, &installed, &here), Some(here.clone()));
@@ -456,7 +462,7 @@ mod tests {
     #[test]
     fn file_of_another_user_does_not_count_where_anybody_can_write() {
         let dir = tempfile::tempdir().unwrap();
-        let here = dir.path().join(NAME);
+        let here = dir.path().join(CONFIG_FILE_NAME);
         fs::write(&here, "").unwrap();
         let owner = fs::metadata(&here).unwrap().uid();
         assert!(is_trusted(&here, owner + 1));

@@ -16,7 +16,7 @@ pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure
 }
 
 /// Like [`read`], but accepts any encoding. It is for files in which only ASCII matters.
-pub(crate) fn read_leniently(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+pub(crate) fn read_any_encoding(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
     read_as(path, most, what, |bytes| Ok(text_encoding::decode_leniently(&bytes)))
 }
 
@@ -26,7 +26,7 @@ fn read_as(
     what: &str,
     decode: fn(Vec<u8>) -> io::Result<String>,
 ) -> Result<String, Failure> {
-    let read = File::open(path).and_then(|file| bytes(file, most + 1));
+    let read = File::open(path).and_then(|file| read_limited(file, most + 1));
     let is_long = read.as_ref().is_ok_and(|bytes| bytes.len() as u64 > most);
     if is_long {
         let message = format!("{what} {} is larger than {most} bytes", path.display());
@@ -43,11 +43,11 @@ fn read_as(
             _ => (Exit::Configuration, "file", "look at its name, and at the disk"),
         };
         let message = format!("{what} {} cannot be read", path.display());
-        Failure::new(exit, code, message).because(&error).action(action)
+        Failure::new(exit, code, message).with_cause(&error).action(action)
     })
 }
 
-fn bytes(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
+fn read_limited(from: impl Read, most: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     from.take(most).read_to_end(&mut bytes).map(|_| bytes)
 }
@@ -62,12 +62,12 @@ pub(crate) fn exists(path: &Path) -> Result<bool, Failure> {
 
 /// Reads at most `most` bytes of text from standard input.
 pub(crate) fn read_stdin(most: u64) -> Result<String, Failure> {
-    text_encoding::decode(read_stdin_bytes(most)?).map_err(|error| unreadable_input(&error))
+    text_encoding::decode(read_stdin_bytes(most)?).map_err(|error| stdin_failure(&error))
 }
 
 /// Reads standard input, and fails if it has more than `most` bytes.
 pub(crate) fn read_stdin_bytes(most: u64) -> Result<Vec<u8>, Failure> {
-    let bytes = bytes(io::stdin(), most + 1).map_err(|error| unreadable_input(&error))?;
+    let bytes = read_limited(io::stdin(), most + 1).map_err(|error| stdin_failure(&error))?;
     if bytes.len() as u64 > most {
         let message = format!("standard input has more than {most} bytes");
         return Err(
@@ -77,9 +77,9 @@ pub(crate) fn read_stdin_bytes(most: u64) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-fn unreadable_input(error: &io::Error) -> Failure {
+fn stdin_failure(error: &io::Error) -> Failure {
     Failure::new(Exit::Failed, "input", "standard input cannot be read")
-        .because(error)
+        .with_cause(error)
         .action("it has to be a text: pipe it in")
 }
 
@@ -94,18 +94,18 @@ pub(crate) fn check_creatable(path: &Path, what: &str) -> Result<(), Failure> {
     let is_free =
         is_free.and_then(|()| if is_folder { Err(ErrorKind::NotFound.into()) } else { Ok(()) });
     is_free
-        .and_then(|()| Draft::beside(path).map(drop))
+        .and_then(|()| Draft::create_beside(path).map(drop))
         .map_err(|error| create_failure(path, what, &error))
 }
 
 /// Atomically replaces a file's contents. Owner and mode are kept, and a symlink is followed.
-pub(crate) fn rewrite(path: &Path, text: &str) -> Result<(), Failure> {
+pub(crate) fn replace_keeping_mode(path: &Path, text: &str) -> Result<(), Failure> {
     let written = std::fs::canonicalize(path).and_then(|path| {
         let mut draft = Draft::with_permissions_of(&path, &path)?;
         draft.file().write_all(text.as_bytes())?;
-        draft.replace(&path)
+        draft.persist(&path)
     });
-    written.map_err(|error| unwritable(path, &error))
+    written.map_err(|error| write_failure(path, &error))
 }
 
 /// Creates a file and syncs it. Fails if it exists, and leaves no file behind if writing fails.
@@ -127,7 +127,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failur
         file.write_all(bytes)?;
         file.set_permissions(Permissions::from_mode(mode))
     });
-    written.map_err(|error| unwritable(path, &error))
+    written.map_err(|error| write_failure(path, &error))
 }
 
 fn create_failure(path: &Path, what: &str, error: &io::Error) -> Failure {
@@ -160,11 +160,11 @@ pub(crate) fn io_failure(code: &'static str, message: String, error: &io::Error)
         _ => Failure::new(Exit::Failed, code, message)
             .action("look at the disk, or choose another place"),
     };
-    failure.because(error)
+    failure.with_cause(error)
 }
 
 /// The failure for a file that could not be written.
-pub(crate) fn unwritable(path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn write_failure(path: &Path, error: &io::Error) -> Failure {
     io_failure("file", format!("{} cannot be written", path.display()), error)
 }
 

@@ -35,14 +35,14 @@ pub(crate) fn parse_name(text: &str) -> Result<Name, String> {
 /// The name of this machine. `option` is how the user could give another one.
 pub(crate) fn from_hostname(option: &str) -> Result<Name, Failure> {
     let system = rustix::system::uname();
-    name_of(&system.nodename().to_string_lossy()).ok_or_else(|| {
+    derive_member_name(&system.nodename().to_string_lossy()).ok_or_else(|| {
         Failure::usage(format!("this machine has no name that fits: give one with {option} NAME"))
     })
 }
 
 /// The name of this machine with the start of its key. Most boards have the name that came with the
 /// image, and members need different ones.
-pub(crate) fn with_key_suffix(key: &PublicKey, option: &str) -> Result<Name, Failure> {
+pub(crate) fn hostname_with_key_suffix(key: &PublicKey, option: &str) -> Result<Name, Failure> {
     let name = from_hostname(option)?.to_string();
     let start = name.get(..NAME_MAX - 5).unwrap_or(&name).trim_end_matches('-');
     let PublicKey([first, second, ..]) = key;
@@ -51,7 +51,7 @@ pub(crate) fn with_key_suffix(key: &PublicKey, option: &str) -> Result<Name, Fai
 
 /// Derives a member's name from a host name, without the domain. `None` if no letter or digit is
 /// left.
-fn name_of(host: &str) -> Option<Name> {
+fn derive_member_name(host: &str) -> Option<Name> {
     let host = host.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
     let text: String = host.chars().map(plain).take(NAME_MAX).collect();
@@ -73,7 +73,11 @@ mod tests {
             ("", None),
         ];
         for (host, expected) in cases {
-            assert_eq!(name_of(host).map(|name| name.to_string()).as_deref(), expected, "{host}");
+            assert_eq!(
+                derive_member_name(host).map(|name| name.to_string()).as_deref(),
+                expected,
+                "{host}"
+            );
         }
     }
 }

@@ -21,11 +21,11 @@ use crate::shell::disk::text_encoding;
 pub(crate) use crate::shell::http::document::{ENDPOINTS_MAX, Invitation, one_time_key};
 
 /// The longest text in which an invitation is looked for, in bytes.
-const TEXT_MAX: u64 = 1024 * 1024;
+const SEARCHED_TEXT_BYTES_MAX: u64 = 1024 * 1024;
 /// How many places in a text are tried as the beginning of an invitation.
-const STARTS_MAX: usize = 64;
+const START_POSITIONS_MAX: usize = 64;
 /// The largest size of an invitation in bytes, before bech32m encoding.
-const BYTES_MAX: usize = 1024;
+const INVITATION_BYTES_MAX: usize = 1024;
 
 impl Invitation {
     /// The invitation in these arguments, or in standard input if there are none.
@@ -33,7 +33,9 @@ impl Invitation {
         if !words.is_empty() || io::stdin().is_terminal() {
             return Invitation::parse(&words.join(" "));
         }
-        Invitation::parse(&text_encoding::decode_leniently(&file::read_stdin_bytes(TEXT_MAX)?))
+        Invitation::parse(&text_encoding::decode_leniently(&file::read_stdin_bytes(
+            SEARCHED_TEXT_BYTES_MAX,
+        )?))
     }
 
     /// The invitation in a text, such as the mail in which it came.
@@ -43,10 +45,10 @@ impl Invitation {
                 "copy the whole line that `hypernode invite` has printed, from hn1 to its end",
             )
         };
-        let word = find(&text.to_lowercase()).map_err(wrong)?;
+        let word = find_in_text(&text.to_lowercase()).map_err(wrong)?;
         let parsed = CheckedHrpstring::new::<Bech32m>(&word).expect("that is how it was found");
         let bytes: Vec<u8> = parsed.byte_iter().collect();
-        let invitation: Invitation = codec::decode(&bytes, BYTES_MAX)
+        let invitation: Invitation = codec::decode(&bytes, INVITATION_BYTES_MAX)
             .map_err(|_| wrong("another version of hypernode may have made it"))?;
         if invitation.endpoints.is_empty() || invitation.endpoints.len() > ENDPOINTS_MAX {
             return Err(wrong("it names no members"));
@@ -57,9 +59,9 @@ impl Invitation {
 
 /// The word in a text that begins with `hn1` and has its checksum. It may be in pieces, and end
 /// wherever one of them ends.
-fn find(text: &str) -> Result<String, &'static str> {
+fn find_in_text(text: &str) -> Result<String, &'static str> {
     let (mut found, mut error) = (BTreeSet::new(), "it does not begin with hn1");
-    for (start, _) in text.match_indices("hn1").take(STARTS_MAX) {
+    for (start, _) in text.match_indices("hn1").take(START_POSITIONS_MAX) {
         error = "a character is missing or wrong";
         // A page may hyphenate a long word.
         let pieces = mailed_words(&text[start..]).flat_map(|word| word.split('-'));

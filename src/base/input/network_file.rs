@@ -10,7 +10,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// The largest network file in bytes. 4,096 founders and 400 sets of parameters take 1 MiB.
-pub(crate) const FILE_MAX: u64 = 2 * 1024 * 1024;
+pub(crate) const FILE_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
 /// A network by its name or its file.
 pub(crate) fn load(choice: &str) -> Result<Network, Failure> {
@@ -28,20 +28,23 @@ pub(crate) fn load_file(path: &Path) -> Result<Network, Failure> {
     parse(&read(path)?).map_err(|error| {
         let message = format!("network file {} is wrong", path.display());
         let check = format!("see `hypernode network check {}`", path.display());
-        Failure::new(Exit::Configuration, "network", message).because(&error).action(check)
+        Failure::new(Exit::Configuration, "network", message).with_cause(&error).action(check)
     })
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, Failure> {
-    toml_text::read(path, FILE_MAX, "network file")
+    toml_text::read(path, FILE_BYTES_MAX, "network file")
 }
 
 /// Parses the text of a network file, and explains syntax errors in plain words.
 pub(crate) fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
-            let line = line.map(|line| toml_text::first_fault(text, line));
-            NetworkError::Syntax { line, why: toml_text::explain(text, line.unwrap_or(1), &why) }
+            let line = line.map(|line| toml_text::error_line_to_report(text, line));
+            NetworkError::Syntax {
+                line,
+                why: toml_text::explain_parse_error(text, line.unwrap_or(1), &why),
+            }
         }
         NetworkError::Value { .. } => error,
     })

@@ -11,7 +11,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// Passes our process id to a child, so that the child exits when we do.
-pub(crate) fn tie_child(command: &mut Command) {
+pub(crate) fn make_child_exit_with_us(command: &mut Command) {
     command.env("HYPERNODE_LIVES_WITH", std::process::id().to_string());
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn exit_with_parent(layers: &Layers) -> Result<(), Failure> {
     };
     let parent = Pid::from_raw(text.parse().map_err(|_| failure("not a process"))?);
     set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| failure("the kernel does not know it").because(&error))?;
+        .map_err(|error| failure("the kernel does not know it").with_cause(&error))?;
     match getppid() == parent {
         true => Ok(()),
         false => Err(failure("the process that started this one is gone")),

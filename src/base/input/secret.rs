@@ -10,11 +10,11 @@ use rustix::fs::{FileType, Mode, fchmod, fstat};
 use super::file;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 use crate::shell::disk::key_file;
 
 /// Owner reads and writes, nobody else anything.
-const MODE: u32 = 0o600;
+const KEY_FILE_MODE: u32 = 0o600;
 
 /// Bytes from the randomness of the system.
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], Failure> {
@@ -31,7 +31,7 @@ pub(crate) fn generate() -> Result<SecretKey, Failure> {
 
 /// Writes a key to a new file.
 pub(crate) fn create(path: &Path, key: &SecretKey) -> Result<(), Failure> {
-    file::create(path, &key.to_pem(), MODE, "key file")
+    file::create(path, &key.to_pem(), KEY_FILE_MODE, "key file")
 }
 
 /// Reads a key file that nobody else can read.
@@ -44,13 +44,13 @@ pub(crate) fn read(path: &Path) -> Result<SecretKey, Failure> {
 
 /// Sets mode 0600 on a regular file before a key is written to it. `> key.pem` creates a
 /// world-readable file, which a node would refuse.
-pub(crate) fn keep_private(to: impl AsFd) {
+pub(crate) fn restrict_to_owner(to: impl AsFd) {
     let is_wide = fstat(&to).is_ok_and(|found| {
         FileType::from_raw_mode(found.st_mode) == FileType::RegularFile
             && found.st_mode & 0o077 != 0
     });
     if is_wide {
-        note(match fchmod(&to, Mode::from_raw_mode(MODE)) {
+        print_stderr(match fchmod(&to, Mode::from_raw_mode(KEY_FILE_MODE)) {
             Ok(()) => "the file can be read by its owner only from now on: it holds the key",
             Err(_) => {
                 "others may read the file that the key goes to: `chmod 600` it, or no node takes it"
@@ -64,7 +64,7 @@ pub(crate) fn parse(text: &str, what: &str) -> Result<SecretKey, Failure> {
     SecretKey::from_pem(text).map_err(|error| {
         let message = format!("{what} holds no key");
         Failure::new(Exit::Configuration, "key_format", message)
-            .because(&error)
+            .with_cause(&error)
             .action("it has to be what `hypernode key export --secret` prints; a cold key is for `join --cold-key`")
     })
 }

@@ -15,14 +15,14 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// The error message for a value in which a backslash has become a control character.
-pub(crate) const BACKSLASH: &str = "between double quotes a backslash begins a code such as \\n: put this value in single quotes, '…'";
+pub(crate) const BACKSLASH_ERROR: &str = "between double quotes a backslash begins a code such as \\n: put this value in single quotes, '…'";
 const CURLY_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '«', '»'];
 /// The most characters of a parser's message.
-const MESSAGE_MAX: usize = 300;
+const ERROR_MESSAGE_CHARS_MAX: usize = 300;
 
 /// Which part of a TOML line a character belongs to. Quotes themselves count as code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Region {
+enum SyntaxRegion {
     Code,
     /// Inside a string that is delimited by this quote character.
     Text(char),
@@ -31,7 +31,7 @@ enum Region {
 
 /// Reads the text of a TOML file of at most `most` bytes. `what` names the file in error messages.
 pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
-    let text = file::read_leniently(path, most, what)?;
+    let text = file::read_any_encoding(path, most, what)?;
     let refused = |why: String| {
         let message = format!("{what} {} {why}", path.display());
         Failure::new(Exit::Configuration, "file", message).action("save it as plain text in UTF-8")
@@ -42,8 +42,9 @@ pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure
         ));
     }
     // In a comment any encoding does no harm.
-    let is_foreign =
-        |line: &str| regions(line).any(|it| it.0 == '\u{fffd}' && it.1 != Region::Comment);
+    let is_foreign = |line: &str| {
+        classify_chars(line).any(|it| it.0 == '\u{fffd}' && it.1 != SyntaxRegion::Comment)
+    };
     if let Some(at) = text.lines().position(is_foreign) {
         return Err(refused(format!("has a letter in line {} that is not saved in UTF-8", at + 1)));
     }
@@ -52,7 +53,7 @@ pub(crate) fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure
 
 /// Puts right what a word processor or a mail does to values: curly quotes around one, and line
 /// breaks in an invitation or a key. It is for files whose writer sees no error message.
-pub(crate) fn repair(text: &str) -> String {
+pub(crate) fn repair_pasted_text(text: &str) -> String {
     if DeTable::parse(text).is_ok() {
         return text.to_owned();
     }
@@ -77,41 +78,41 @@ pub(crate) fn line_of(text: &str, at: usize) -> usize {
 }
 
 /// An error of the parser as `line 3: what is wrong`.
-pub(crate) fn describe(text: &str, error: &toml::de::Error) -> String {
+pub(crate) fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     match error.span().filter(|span| span.end > 0).map(|span| line_of(text, span.start)) {
         Some(line) => {
-            let line = first_fault(text, line);
-            format!("line {line}: {}", explain(text, line, error.message()))
+            let line = error_line_to_report(text, line);
+            format!("line {line}: {}", explain_parse_error(text, line, error.message()))
         }
-        None => plain_words(error.message()),
+        None => simplify_error_message(error.message()),
     }
 }
 
 /// The line to report for a parse error in `line`. It is an earlier one if a quote was left open
 /// there.
-pub(crate) fn first_fault(text: &str, line: usize) -> usize {
+pub(crate) fn error_line_to_report(text: &str, line: usize) -> usize {
     let has_long_texts = text.contains("\"\"\"") || text.contains("'''");
     let open = text.lines().take(line).position(has_open_quote).filter(|_| !has_long_texts);
     open.map_or(line, |at| at + 1)
 }
 
 /// Explains the parser's `message` about a line in plain words.
-pub(crate) fn explain(text: &str, line: usize, message: &str) -> String {
+pub(crate) fn explain_parse_error(text: &str, line: usize, message: &str) -> String {
     let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
     let cause = DeTable::parse(text).is_err().then(|| guess_cause(line, message)).flatten();
-    cause.map_or_else(|| plain_words(message), str::to_owned)
+    cause.map_or_else(|| simplify_error_message(message), str::to_owned)
 }
 
 /// Whether a line has a backslash that makes a tab, a line end or the like of the next letter.
-pub(crate) fn has_control_code(line: &str) -> bool {
+pub(crate) fn has_control_escape(line: &str) -> bool {
     let text: String =
-        regions(line).filter(|it| it.1 == Region::Text('"')).map(|it| it.0).collect();
+        classify_chars(line).filter(|it| it.1 == SyntaxRegion::Text('"')).map(|it| it.0).collect();
     let text = text.replace(r"\\", "");
     [r"\b", r"\e", r"\f", r"\n", r"\r", r"\t"].iter().any(|code| text.contains(code))
 }
 
 /// A message about a key or a type, in the words of people who do not program.
-pub(crate) fn plain_words(message: &str) -> String {
+pub(crate) fn simplify_error_message(message: &str) -> String {
     let message = message.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "\"");
     let wanted = message.strip_prefix("invalid type").and_then(|it| it.rsplit_once(", expected "));
     let message = match wanted.map(|(_, wanted)| wanted) {
@@ -129,14 +130,15 @@ pub(crate) fn plain_words(message: &str) -> String {
             .replace("missing field", "missing key")
             .replace("unknown variant", "unknown value"),
     };
-    message.chars().take(MESSAGE_MAX).collect()
+    message.chars().take(ERROR_MESSAGE_CHARS_MAX).collect()
 }
 
 fn guess_cause(line: &str, message: &str) -> Option<&'static str> {
-    let code: String = regions(line).filter(|it| it.1 == Region::Code).map(|it| it.0).collect();
+    let code: String =
+        classify_chars(line).filter(|it| it.1 == SyntaxRegion::Code).map(|it| it.0).collect();
     let (key, value) =
         code.split_once('=').map_or((code.trim(), None), |(a, b)| (a.trim(), Some(b.trim())));
-    let has_backslash = regions(line).any(|it| it == ('\\', Region::Text('"')));
+    let has_backslash = classify_chars(line).any(|it| it == ('\\', SyntaxRegion::Text('"')));
     Some(match value {
         _ if message.contains("duplicate") => {
             "this key or section is there twice: delete one of them"
@@ -145,7 +147,7 @@ fn guess_cause(line: &str, message: &str) -> Option<&'static str> {
         _ if code.contains(CURLY_QUOTES) || has_open_quote(line) && line.contains(CURLY_QUOTES) => {
             "this line has curly quotes, as word processors make them: type straight ones, \"…\""
         }
-        _ if has_backslash => BACKSLASH,
+        _ if has_backslash => BACKSLASH_ERROR,
         _ if key.starts_with([';', '/']) => "a comment begins with #",
         _ if key.starts_with('>') => "this line is quoted as in a mail: delete the > in front",
         Some(value)
@@ -172,35 +174,42 @@ fn guess_cause(line: &str, message: &str) -> Option<&'static str> {
 }
 
 /// Classifies each character of a line as code, string or comment.
-fn regions(line: &str) -> impl Iterator<Item = (char, Region)> {
-    let (mut region, mut is_escaped) = (Region::Code, false);
+fn classify_chars(line: &str) -> impl Iterator<Item = (char, SyntaxRegion)> {
+    let (mut region, mut is_escaped) = (SyntaxRegion::Code, false);
     line.chars().map(move |letter| {
         let before = region;
         region = match (region, letter) {
-            (Region::Code, '"' | '\'') => Region::Text(letter),
-            (Region::Code, '#') => Region::Comment,
-            (Region::Text(quote), _) if letter == quote && !is_escaped => Region::Code,
+            (SyntaxRegion::Code, '"' | '\'') => SyntaxRegion::Text(letter),
+            (SyntaxRegion::Code, '#') => SyntaxRegion::Comment,
+            (SyntaxRegion::Text(quote), _) if letter == quote && !is_escaped => SyntaxRegion::Code,
             _ => region,
         };
-        is_escaped = !is_escaped && letter == '\\' && region == Region::Text('"');
-        (letter, if before == Region::Code && region != Region::Comment { before } else { region })
+        is_escaped = !is_escaped && letter == '\\' && region == SyntaxRegion::Text('"');
+        (
+            letter,
+            if before == SyntaxRegion::Code && region != SyntaxRegion::Comment {
+                before
+            } else {
+                region
+            },
+        )
     })
 }
 
 /// Whether a line ends between quotes.
 fn has_open_quote(line: &str) -> bool {
-    matches!(regions(&format!("{line} ")).last(), Some((_, Region::Text(_))))
+    matches!(classify_chars(&format!("{line} ")).last(), Some((_, SyntaxRegion::Text(_))))
 }
 
 /// Outside strings and comments, replaces Unicode spaces with plain ones and deletes invisible
 /// characters.
 fn with_plain_spaces(text: &str) -> String {
-    let plain = |(letter, region): (char, Region)| match region {
-        Region::Code if is_invisible(letter) => None,
-        Region::Code if letter.is_whitespace() => Some(' '),
+    let plain = |(letter, region): (char, SyntaxRegion)| match region {
+        SyntaxRegion::Code if is_invisible(letter) => None,
+        SyntaxRegion::Code if letter.is_whitespace() => Some(' '),
         _ => Some(letter),
     };
-    text.lines().flat_map(|line| regions(line).filter_map(plain).chain(['\n'])).collect()
+    text.lines().flat_map(|line| classify_chars(line).filter_map(plain).chain(['\n'])).collect()
 }
 
 /// Replaces curly quotes around a value with straight ones. A value with quotes inside is left
@@ -235,7 +244,7 @@ mod tests {
             (&format!("a = {}", "[".repeat(9_000)), "nested"),
         ] {
             let text = format!("first = 1\n{line}\n");
-            let said = describe(&text, &text.parse::<toml::Table>().unwrap_err());
+            let said = describe_parse_error(&text, &text.parse::<toml::Table>().unwrap_err());
             assert!(said.starts_with("line 2: ") && said.contains(words), "{line:.40}: {said}");
             assert!(!said.contains("secret"), "{said}");
         }
@@ -244,10 +253,13 @@ mod tests {
     #[test]
     fn what_has_one_meaning_is_repaired_and_lines_keep_their_numbers() {
         assert_eq!(with_plain_spaces("\u{200b}a\u{a0}= \"b\u{a0}c\""), "a = \"b\u{a0}c\"\n");
-        assert_eq!(repair("a = [“b”, “c”]"), "a = [\"b\", \"c\"]\n");
-        assert_eq!(repair("join = “hn1a\n b\nc”\nd = 1"), "join = \"hn1abc\"\n\n\nd = 1\n");
-        assert_eq!(repair("a = “Bob’s wifi”"), "a = “Bob’s wifi”\n");
-        assert!(has_control_code(r#"a = "C:\temp""#));
-        assert!(!has_control_code(r#"a = ["C:\\temp", 'C:\temp'] # \t"#));
+        assert_eq!(repair_pasted_text("a = [“b”, “c”]"), "a = [\"b\", \"c\"]\n");
+        assert_eq!(
+            repair_pasted_text("join = “hn1a\n b\nc”\nd = 1"),
+            "join = \"hn1abc\"\n\n\nd = 1\n"
+        );
+        assert_eq!(repair_pasted_text("a = “Bob’s wifi”"), "a = “Bob’s wifi”\n");
+        assert!(has_control_escape(r#"a = "C:\temp""#));
+        assert!(!has_control_escape(r#"a = ["C:\\temp", 'C:\temp'] # \t"#));
     }
 }

@@ -5,23 +5,23 @@ use time::OffsetDateTime;
 use time::macros::format_description;
 
 /// Formats a time as in `2026-12-17`.
-pub(crate) fn to_day(at: Timestamp) -> String {
+pub(crate) fn format_day(at: Timestamp) -> String {
     date_time(at).date().to_string()
 }
 
 /// Formats a time as in `2026-12-17 14:02:09Z`.
-pub(crate) fn to_second(at: Timestamp) -> String {
+pub(crate) fn format_to_second(at: Timestamp) -> String {
     let form = format_description!("[year]-[month]-[day] [hour]:[minute]:[second]Z");
     date_time(at).format(form).unwrap_or_default()
 }
 
 /// Formats a time as in the log: `2026-12-17T14:02:09.250Z`.
-pub(crate) fn to_millisecond(at: Timestamp) -> String {
-    format!("{}.{:03}Z", to_second(at).trim_end_matches('Z').replace(' ', "T"), at.0 % 1000)
+pub(crate) fn format_to_millisecond(at: Timestamp) -> String {
+    format!("{}.{:03}Z", format_to_second(at).trim_end_matches('Z').replace(' ', "T"), at.0 % 1000)
 }
 
 /// Formats a time as in `17 December 2026 at 14:02 UTC`.
-pub(crate) fn in_words(at: Timestamp) -> String {
+pub(crate) fn format_in_words(at: Timestamp) -> String {
     let form =
         format_description!("[day padding:none] [month repr:long] [year] at [hour]:[minute] UTC");
     date_time(at).format(form).unwrap_or_default()
@@ -29,7 +29,7 @@ pub(crate) fn in_words(at: Timestamp) -> String {
 
 /// Parses a day such as `2026-12-17` into its start and end in Unix seconds. If the text has a time
 /// of day, start and end are equal.
-pub(crate) fn parse_span(text: &str) -> Option<(u64, u64)> {
+pub(crate) fn parse_unix_range(text: &str) -> Option<(u64, u64)> {
     let seconds = |text: String| {
         let moment = humantime::parse_rfc3339_weak(&text).ok()?;
         moment.duration_since(std::time::UNIX_EPOCH).ok().map(|it| it.as_secs())

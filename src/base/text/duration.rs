@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use humantime::DurationError;
 
-use super::number::whole;
+use super::number::parse_unsigned;
 
 pub(crate) use hypernode_core::types::clock::words;
 
@@ -15,7 +15,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let parsed = humantime::parse_duration(&text.to_lowercase());
     let duration = parsed.map_err(|error| match error {
         DurationError::NumberOverflow => format!("{text} is too long"),
-        _ if whole(text).is_ok() => {
+        _ if parse_unsigned(text).is_ok() => {
             format!("{text:?} lacks its unit: {text}ms, {text}s, {text}m or {text}h")
         }
         _ => format!("{text:?} is not a duration such as 500ms, 2s, 3m or 1h30m"),
@@ -25,7 +25,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats a duration like [`words`], but in milliseconds below ten seconds: `1850 ms`.
-pub(crate) fn precise(ms: u64) -> String {
+pub(crate) fn format_precise(ms: u64) -> String {
     if ms < 10_000 { format!("{ms} ms") } else { words(ms) }
 }
 

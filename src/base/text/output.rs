@@ -18,17 +18,17 @@ use crate::shell::telemetry::logging;
 use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// A terminal with at least this many columns shows addresses in full.
-const WIDE_COLUMNS: usize = 120;
+const WIDE_TERMINAL_COLUMNS: usize = 120;
 /// How many characters a shortened address keeps.
-const ADDRESS_SHOWN: usize = 8;
+const SHORT_ADDRESS_CHARS: usize = 8;
 
 /// How long to wait for a blocked pipe or terminal before a message is dropped.
 pub(crate) const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Buffered standard output. Messages for people go to standard error, through [`note`].
+/// Buffered standard output. Messages for people go to standard error, through [`print_stderr`].
 pub struct Output {
     writer: BufWriter<StdoutLock<'static>>,
-    terminal: bool,
+    is_terminal: bool,
     style: Style,
 }
 
@@ -44,12 +44,16 @@ impl Output {
     /// Standard output of this process, held until the command ends.
     pub fn stdout() -> Output {
         let stdout = io::stdout().lock();
-        let terminal = stdout.is_terminal();
-        Output { writer: BufWriter::new(stdout), terminal, style: Style::for_terminal(terminal) }
+        let is_terminal = stdout.is_terminal();
+        Output {
+            writer: BufWriter::new(stdout),
+            is_terminal,
+            style: Style::for_terminal(is_terminal),
+        }
     }
 
     pub(crate) fn is_terminal(&self) -> bool {
-        self.terminal
+        self.is_terminal
     }
 
     /// The style for this output, which has colours only on a terminal.
@@ -59,18 +63,18 @@ impl Output {
 
     /// Whether it is a terminal that has no room for wide tables.
     pub fn is_narrow(&self) -> bool {
-        self.columns() < WIDE_COLUMNS
+        self.columns() < WIDE_TERMINAL_COLUMNS
     }
 
     /// The width of the terminal, or `usize::MAX` if the output is not a terminal.
     pub fn columns(&self) -> usize {
-        let size = self.terminal.then(|| tcgetwinsize(io::stdout()).ok()).flatten();
+        let size = self.is_terminal.then(|| tcgetwinsize(io::stdout()).ok()).flatten();
         size.map(|size| usize::from(size.ws_col)).filter(|it| *it > 0).unwrap_or(usize::MAX)
     }
 
     /// Formats an address for a table, shortened if the terminal is narrow.
     pub fn address(&self, address: &str) -> String {
-        if self.is_narrow() { shortened(address) } else { address.to_owned() }
+        if self.is_narrow() { shorten_address(address) } else { address.to_owned() }
     }
 
     /// A member in a table: by its name, or by its address if it has none.
@@ -96,7 +100,7 @@ impl Output {
 
     /// Clears a terminal, so that the next text does not scroll.
     pub fn clear(&mut self) -> Result<(), Failure> {
-        let code = if self.terminal { "\x1b[H\x1b[2J" } else { "" };
+        let code = if self.is_terminal { "\x1b[H\x1b[2J" } else { "" };
         self.writer.write_all(code.as_bytes()).map_err(|error| write_failure(&error))
     }
 
@@ -114,13 +118,13 @@ impl Output {
 }
 
 /// The first characters of an address, which tell it from others on a screen.
-pub(crate) fn shortened(address: &str) -> String {
-    format!("{}…", address.chars().take(ADDRESS_SHOWN).collect::<String>())
+pub(crate) fn shorten_address(address: &str) -> String {
+    format!("{}…", address.chars().take(SHORT_ADDRESS_CHARS).collect::<String>())
 }
 
 /// Writes a line to standard error. The line is dropped if writing fails or stays blocked, so that
 /// the process can always exit.
-pub(crate) fn note(text: impl Display) {
+pub(crate) fn print_stderr(text: impl Display) {
     if has_room(io::stderr(), BLOCKED_WRITE_TIMEOUT) {
         let _ = writeln!(
             io::stderr(),
@@ -131,13 +135,13 @@ pub(crate) fn note(text: impl Display) {
 }
 
 /// Formats a path with control characters escaped, since file names are untrusted.
-pub(crate) fn shown(path: &Path) -> String {
+pub(crate) fn escape_path(path: &Path) -> String {
     plain(&path.to_string_lossy()).into_owned()
 }
 
 /// A path as one word of a command that people copy into a shell.
 pub(crate) fn shell_quote(path: impl AsRef<Path>) -> String {
-    let path = shown(path.as_ref());
+    let path = escape_path(path.as_ref());
     match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
         true => path,
         false => format!("'{}'", path.replace('\'', r"'\''")),
@@ -150,7 +154,8 @@ fn escape_controls(mut text: &str, style: Style) -> String {
     let mut safe = String::with_capacity(text.len());
     while let Some(at) = text.find(|it| is_active(it) && !matches!(it, '\n' | '\t')) {
         let (before, rest) = text.split_at(at);
-        let (colour, code) = (style.code_at_start(rest), rest.chars().next().unwrap_or_default());
+        let (colour, code) =
+            (style.leading_colour_code(rest), rest.chars().next().unwrap_or_default());
         safe += before;
         safe += &colour.map_or_else(|| format!("\\u{:04x}", u32::from(code)), str::to_owned);
         text = &rest[colour.map_or(code.len_utf8(), str::len)..];
@@ -163,7 +168,7 @@ fn write_failure(error: &io::Error) -> Failure {
         return Failure::closed_pipe();
     }
     Failure::new(Exit::Storage, "output", "cannot write the output")
-        .because(error)
+        .with_cause(error)
         .action("make room where it goes to")
 }
 
@@ -171,7 +176,7 @@ fn write_failure(error: &io::Error) -> Failure {
 pub(crate) fn start_log(level: log::LevelFilter) -> Result<(), Failure> {
     logging::start(level).map_err(|error| {
         Failure::new(Exit::Failed, "log", "the log cannot be started")
-            .because(&error)
+            .with_cause(&error)
             .action("the system is out of files: end other programs, or raise the limit")
     })
 }

@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use super::output::Output;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 
 /// The time between two refreshes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Prints what `render` returns, once a second. An error in the first call ends the command. Later
 /// errors are only shown, since the node may be restarting.
-pub(crate) fn repeat(
+pub(crate) fn print_every_second(
     out: &mut Output,
     json: bool,
     mut render: impl FnMut(&Output) -> Result<String, Failure>,
-) -> Outcome {
+) -> CommandResult {
     let mut text = render(out)?;
     loop {
         out.clear()?;

@@ -6,10 +6,10 @@ use super::duration::words;
 
 /// Describes a late seal: how much weight has voted, and how long the vote has been open.
 pub(crate) fn describe_late(open: &OpenSeal) -> String {
-    format!("{}; {}", turnout(open), view_and_age(open))
+    format!("{}; {}", describe_turnout(open), view_and_age(open))
 }
 
-fn turnout(open: &OpenSeal) -> String {
+fn describe_turnout(open: &OpenSeal) -> String {
     let OpenSeal { voted_percent, needed_percent, missing_count, .. } = open;
     match missing_count {
         0 => "all voters are there, but have not agreed yet".to_owned(),
@@ -22,7 +22,7 @@ fn view_and_age(open: &OpenSeal) -> String {
 }
 
 /// Lists `names` as the missing voters, and counts any others. `None` if all have voted.
-pub(crate) fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
+pub(crate) fn describe_missing_voters(open: &OpenSeal, names: &[String]) -> Option<String> {
     let named = u32::try_from(names.len()).unwrap_or(u32::MAX);
     let more = match open.missing_count.saturating_sub(named) {
         0 => String::new(),
@@ -34,8 +34,8 @@ pub(crate) fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
 /// Describes a late seal and its missing voters in one line. The line may be truncated, so the
 /// details come last.
 pub(crate) fn describe_late_with_names(open: &OpenSeal, names: &[String]) -> String {
-    match missing(open, names) {
-        Some(missing) => format!("{}, {missing}; {}", turnout(open), view_and_age(open)),
+    match describe_missing_voters(open, names) {
+        Some(missing) => format!("{}, {missing}; {}", describe_turnout(open), view_and_age(open)),
         None => describe_late(open),
     }
 }
@@ -63,7 +63,10 @@ mod tests {
         };
         let names = ["a".to_owned(), "b".to_owned()];
         assert_eq!(describe_late(&open), "sealing needs 67 %, has 55 %; seal 7, view 2, for 48 s");
-        assert_eq!(missing(&open, &names).as_deref(), Some("missing: a, b and 1 more"));
+        assert_eq!(
+            describe_missing_voters(&open, &names).as_deref(),
+            Some("missing: a, b and 1 more")
+        );
         assert_eq!(
             describe_late_with_names(&open, &names),
             "sealing needs 67 %, has 55 %, missing: a, b and 1 more; seal 7, view 2, for 48 s"
@@ -73,6 +76,6 @@ mod tests {
             describe_late(&open),
             "all voters are there, but have not agreed yet; seal 7, view 2, for 48 s"
         );
-        assert_eq!(missing(&open, &[]), None);
+        assert_eq!(describe_missing_voters(&open, &[]), None);
     }
 }

@@ -42,7 +42,7 @@ impl Style {
     }
 
     /// The colour code with which a text begins, if it is one that this style writes.
-    pub fn code_at_start(self, text: &str) -> Option<&str> {
+    pub fn leading_colour_code(self, text: &str) -> Option<&str> {
         let (code, _) = text.strip_prefix("\x1b[")?.split_once('m')?;
         let is_ours = self.colour && ["0", "1", "2", "31", "32", "33"].contains(&code);
         is_ours.then(|| &text[..code.len() + 3])

@@ -19,19 +19,19 @@ impl Table {
     }
 
     /// Adds a row, with as many cells as there are heads.
-    pub(crate) fn row(&mut self, cells: Vec<String>) {
+    pub(crate) fn add_row(&mut self, cells: Vec<String>) {
         debug_assert_eq!(cells.len(), self.right_aligned.len(), "one cell for each head");
         self.rows.push(cells.iter().map(|cell| plain(cell).into_owned()).collect());
     }
 
     /// Renders the table, without a final newline.
-    pub(crate) fn text(&self) -> String {
-        self.text_within(usize::MAX)
+    pub(crate) fn render(&self) -> String {
+        self.render_to_width(usize::MAX)
     }
 
     /// Renders the table for a terminal that is `room` columns wide. If it does not fit, empty
     /// columns are left out and rows wrap between cells.
-    pub(crate) fn text_within(&self, room: usize) -> String {
+    pub(crate) fn render_to_width(&self, room: usize) -> String {
         let width_of = |column: usize| self.rows.iter().map(|row| width(&row[column])).max();
         let widths: Vec<usize> = (0..self.right_aligned.len()).filter_map(width_of).collect();
         let fits = widths.iter().map(|width| width + 2).sum::<usize>() <= room.saturating_add(2);
@@ -70,11 +70,11 @@ mod tests {
     #[test]
     fn columns_are_aligned_and_lines_have_no_trailing_space() {
         let mut table = Table::new(&["name", ">height", "hash"]);
-        table.row(vec!["node-1".to_owned(), "7".to_owned(), "ab".to_owned()]);
-        table.row(vec!["ü".to_owned(), "1234567".to_owned(), String::new()]);
-        assert_eq!(table.text(), "name     height  hash\nnode-1        7  ab\nü       1234567");
+        table.add_row(vec!["node-1".to_owned(), "7".to_owned(), "ab".to_owned()]);
+        table.add_row(vec!["ü".to_owned(), "1234567".to_owned(), String::new()]);
+        assert_eq!(table.render(), "name     height  hash\nnode-1        7  ab\nü       1234567");
         assert_eq!(
-            table.text_within(18),
+            table.render_to_width(18),
             "name     height\n  hash\nnode-1        7\n  ab\nü       1234567\n"
         );
     }

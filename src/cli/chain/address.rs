@@ -11,11 +11,11 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::network_file;
-use crate::base::text::number::whole;
-use crate::base::text::output::{Output, note};
+use crate::base::text::number::parse_unsigned;
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::shell::http::document::AccountDocument;
 
@@ -33,7 +33,7 @@ pub(crate) struct Address {
     pub api: Option<PathBuf>,
 
     /// search the node's blocks from this height on; the last 1,000 by default
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
 
     /// ask no node: main, test, or the path of a network file
@@ -62,12 +62,12 @@ struct Report {
 
 impl Address {
     /// Asks a node about an address. With `--network`, derives or validates an address offline.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let Some(network) = &self.network else { return self.ask(out) };
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let Some(network) = &self.network else { return self.query_node(out) };
         let network = network_file::load(network)?;
         let (address, verdict) = match (&self.subject, &self.check) {
             (Some(key), None) => (address_of_key(key, &network)?, None),
-            (None, Some(text)) => (check(text, &network)?, Some("valid")),
+            (None, Some(text)) => (validate_address(text, &network)?, Some("valid")),
             _ => {
                 let message = "expected either a public key or --check with an address";
                 return Err(Failure::usage(message));
@@ -81,7 +81,7 @@ impl Address {
         Ok(Exit::Done)
     }
 
-    fn ask(&self, out: &mut Output) -> Outcome {
+    fn query_node(&self, out: &mut Output) -> CommandResult {
         let (Some(address), None) = (&self.subject, &self.check) else {
             let message = "expected an address, or --network with a public key or --check";
             return Err(Failure::usage(message));
@@ -95,8 +95,8 @@ impl Address {
             return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
                 .action("an address has letters and digits only"));
         }
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        show(&api, address, self.from, self.json, out)
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        fetch_and_print_account(&api, address, self.from, self.json, out)
     }
 }
 
@@ -106,7 +106,7 @@ fn address_of_key(key: &str, network: &Network) -> Result<String, Failure> {
             .action("`hypernode key show` prints that of a key file")
     };
     let bytes =
-        hex::decode(key).map_err(|error| wrong("not a public key".into()).because(&error))?;
+        hex::decode(key).map_err(|error| wrong("not a public key".into()).with_cause(&error))?;
     if !matches!(bytes.len(), 32 | 64) {
         let found = bytes.len();
         return Err(wrong(format!("not a public key: expected 32 or 64 bytes, not {found}")));
@@ -114,22 +114,28 @@ fn address_of_key(key: &str, network: &Network) -> Result<String, Failure> {
     Ok(Parsed::of_bytes(&bytes, network.prefix()).to_string())
 }
 
-fn check(text: &str, network: &Network) -> Result<String, Failure> {
+fn validate_address(text: &str, network: &Network) -> Result<String, Failure> {
     let address = Parsed::parse(text, network.prefix()).map_err(|error| {
         // The message includes the error code, because that is what `--check` was asked for.
         let message = format!("not an address of network {}: {}", network.name, error.code());
         Failure::new(Exit::Failed, error.code(), message)
-            .because(&error)
+            .with_cause(&error)
             .action("compare it with where it comes from, and --network with its network")
     })?;
     Ok(address.to_string())
 }
 
 /// Asks for all blocks from a height on, and prints them as one answer.
-fn show(api: &Api, address: &str, from: Option<u64>, json: bool, out: &mut Output) -> Outcome {
+fn fetch_and_print_account(
+    api: &ApiClient,
+    address: &str,
+    from: Option<u64>,
+    json: bool,
+    out: &mut Output,
+) -> CommandResult {
     let ask = |from: Option<Height>| -> Result<AccountDocument, Failure> {
         let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
-        api.value(&format!("/v1/addresses/{address}{query}"))
+        api.fetch_json(&format!("/v1/addresses/{address}{query}"))
     };
     let mut whole = ask(from.map(Height))?;
     while let Some(next) = whole.searched.next {
@@ -140,7 +146,7 @@ fn show(api: &Api, address: &str, from: Option<u64>, json: bool, out: &mut Outpu
         whole.searched.next = more.searched.next;
     }
     if let Some(floor) = whole.searched.pruned_below {
-        note(format_args!("below {floor} this node has only blocks with records"));
+        print_stderr(format_args!("below {floor} this node has only blocks with records"));
     }
     if json {
         out.json("account", &whole)?;
@@ -192,11 +198,11 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
     }
     rows.sort_by_key(|(height, _)| *height);
     for (height, [what, round, id]) in rows {
-        table.row(vec![height.to_string(), what, round, id]);
+        table.add_row(vec![height.to_string(), what, round, id]);
     }
     if blocks + messages > 0 {
         out.line("")?;
-        out.line(table.text())?;
+        out.line(table.render())?;
     }
     Ok(())
 }

@@ -6,9 +6,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
-use crate::base::text::number::{positive, whole};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::number::{parse_positive, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::{
@@ -32,7 +32,7 @@ pub(crate) struct Block {
     pub json: bool,
 
     /// height of the block; genesis has 0
-    #[argh(positional, from_str_fn(whole))]
+    #[argh(positional, from_str_fn(parse_unsigned))]
     pub height: u64,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct Blocks {
     pub api: Option<PathBuf>,
 
     /// how many, 64 at most
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
 
     /// print one JSON object
@@ -57,7 +57,7 @@ pub(crate) struct Blocks {
     pub json: bool,
 
     /// height of the first
-    #[argh(positional, from_str_fn(whole))]
+    #[argh(positional, from_str_fn(parse_unsigned))]
     pub height: Option<u64>,
 }
 
@@ -74,11 +74,11 @@ pub(crate) struct Headers {
     pub api: Option<PathBuf>,
 
     /// height of the first
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub start: Option<u64>,
 
     /// how many, 512 at most
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
 
     /// print one JSON object
@@ -87,13 +87,13 @@ pub(crate) struct Headers {
 }
 
 impl Block {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let path = format!("/v1/blocks/{}", self.height);
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let block: BlockDocument = api.value(&path)?;
+        let block: BlockDocument = api.fetch_json(&path)?;
         print_header(&block.header, out)?;
         out.line(format_args!("messages       {}", block.messages.len()))?;
         if !block.messages.is_empty() {
@@ -101,10 +101,10 @@ impl Block {
             for message in block.messages {
                 let (id, round) = (message.id.to_string(), message.round.to_string());
                 let sender = title(message.sender_name, &message.sender_address);
-                table.row(vec![id, message.kind, round, sender]);
+                table.add_row(vec![id, message.kind, round, sender]);
             }
             out.line("")?;
-            out.line(table.text())?;
+            out.line(table.render())?;
         }
         Ok(Exit::Done)
     }
@@ -112,16 +112,16 @@ impl Block {
 
 impl Blocks {
     /// Prints the blocks, oldest first.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let path = list_path("/v1/blocks", self.height, self.count);
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let path = with_range_query("/v1/blocks", self.height, self.count);
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let answer: BlocksDocument = api.value(&path)?;
+        let answer: BlocksDocument = api.fetch_json(&path)?;
         let mut table = Table::new(&[">height", ">round", ">slot", "hash", ">messages", "forger"]);
         for BlockDocument { header, messages } in answer.blocks {
-            table.row(vec![
+            table.add_row(vec![
                 header.height.to_string(),
                 header.round.map(|round| round.to_string()).unwrap_or_default(),
                 header.slot.map(|slot| slot.to_string()).unwrap_or_default(),
@@ -130,7 +130,7 @@ impl Blocks {
                 forger(&header).unwrap_or_else(|| "genesis".to_owned()),
             ]);
         }
-        out.line(table.text())?;
+        out.line(table.render())?;
         if let Some(next) = answer.next {
             out.line(format!("These blocks are large. For the rest: hypernode blocks {next}"))?;
         }
@@ -139,7 +139,7 @@ impl Blocks {
 }
 
 /// Appends `start` and `count` to an API path, if they are given.
-fn list_path(path: &str, start: Option<u64>, count: Option<u64>) -> String {
+fn with_range_query(path: &str, start: Option<u64>, count: Option<u64>) -> String {
     let start = start.map(|start| format!("start={start}"));
     let count = count.map(|count| format!("count={count}"));
     let query: Vec<String> = [start, count].into_iter().flatten().collect();
@@ -151,16 +151,16 @@ fn list_path(path: &str, start: Option<u64>, count: Option<u64>) -> String {
 
 impl Headers {
     /// Prints the headers, oldest first.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let path = list_path("/v1/headers", self.start, self.count);
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let path = with_range_query("/v1/headers", self.start, self.count);
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let answer: HeadersDocument = api.value(&path)?;
+        let answer: HeadersDocument = api.fetch_json(&path)?;
         let mut table = Table::new(&[">height", "hash", ">round", ">slot", "forger"]);
         for header in answer.headers {
-            table.row(vec![
+            table.add_row(vec![
                 header.height.to_string(),
                 header.hash.map(|hash| hash.to_string()).unwrap_or_default(),
                 header.round.map(|round| round.to_string()).unwrap_or_default(),
@@ -168,7 +168,7 @@ impl Headers {
                 forger(&header).unwrap_or_else(|| "genesis".to_owned()),
             ]);
         }
-        out.line(table.text())?;
+        out.line(table.render())?;
         Ok(Exit::Done)
     }
 }

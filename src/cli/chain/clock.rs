@@ -5,10 +5,10 @@ use hypernode_core::types::clock::Timestamp;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
 use crate::base::text::duration::words;
-use crate::base::text::number::unix_ms;
+use crate::base::text::number::parse_seconds_as_ms;
 use crate::base::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 
@@ -21,7 +21,7 @@ pub(crate) struct Clock {
     pub network: String,
 
     /// unix time in seconds, instead of now
-    #[argh(option, from_str_fn(unix_ms))]
+    #[argh(option, from_str_fn(parse_seconds_as_ms))]
     pub at: Option<u64>,
 
     /// print one JSON object
@@ -42,7 +42,7 @@ struct Report {
 
 impl Clock {
     /// Prints round and slot. Fails for a time before the network's origin.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
         let clock = network.clock;
         let time = self.at.map_or_else(|| SystemClock::start().now().wall, Timestamp);

@@ -10,17 +10,17 @@ use serde::Serialize;
 use smol::Timer;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
-use crate::base::text::number::whole;
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::number::parse_unsigned;
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
 /// The time between two polls of the node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const BLOCKS_PER_REQUEST: usize = 16;
 /// How many printed blocks are remembered, to find the fork point after a reorganisation.
-const REMEMBERED: usize = 1_024;
+const REMEMBERED_BLOCKS_MAX: usize = 1_024;
 
 /// Print one JSON line for each block of the best chain as it comes, until Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -35,7 +35,7 @@ pub(crate) struct Follow {
     pub api: Option<PathBuf>,
 
     /// begin with the block of this height; without it with the next one
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
 }
 
@@ -48,21 +48,21 @@ struct RolledBack {
 
 /// The blocks that have been printed, and the next height to print.
 #[derive(Debug, Default)]
-struct Printed {
-    /// Consecutive blocks, oldest first. There are at most `REMEMBERED`.
+struct PrintedBlocks {
+    /// Consecutive blocks, oldest first. There are at most `REMEMBERED_BLOCKS_MAX`.
     points: Vec<Point>,
     next: Height,
 }
 
 impl Follow {
     /// Prints until it is stopped, or its reader has gone.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let next = match self.from {
             Some(from) => Height(from),
             None => api.status()?.tip.point.height.next(),
         };
-        let mut printed = Printed { points: Vec::new(), next };
+        let mut printed = PrintedBlocks { points: Vec::new(), next };
         let follow = async {
             let mut is_gone = false;
             loop {
@@ -75,7 +75,7 @@ impl Follow {
                     // The node may be restarting.
                     Err(failure) if failure.exit() == Exit::Unreachable => {
                         if !is_gone {
-                            note(format_args!("{}; waiting for it", failure.line()));
+                            print_stderr(format_args!("{}; waiting for it", failure.line()));
                         }
                         is_gone = true;
                         Timer::after(POLL_INTERVAL).await;
@@ -89,16 +89,16 @@ impl Follow {
     }
 }
 
-impl Printed {
+impl PrintedBlocks {
     /// Prints new blocks. Returns whether more may be available at once.
-    fn print_new(&mut self, api: &Api, out: &mut Output) -> Result<bool, Failure> {
+    fn print_new(&mut self, api: &ApiClient, out: &mut Output) -> Result<bool, Failure> {
         let counts = |point: &Point| Ok(api.point_at(point.height)? == Some(*point));
         if let Some(rolled_back) = self.roll_back(counts)? {
             out.json("rolled_back", &rolled_back)?;
             out.flush()?;
         }
         let path = format!("/v1/blocks?start={}&count={BLOCKS_PER_REQUEST}", self.next);
-        let answer: BlocksDocument = api.value(&path)?;
+        let answer: BlocksDocument = api.fetch_json(&path)?;
         let count = answer.blocks.len();
         for block in answer.blocks {
             if !self.push(&block) {
@@ -138,7 +138,7 @@ impl Printed {
             return false;
         }
         self.points.push(Point { height: header.height, hash });
-        if self.points.len() > REMEMBERED {
+        if self.points.len() > REMEMBERED_BLOCKS_MAX {
             self.points.remove(0);
         }
         self.next = header.height.next();
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn follow_takes_back_printed_blocks_when_chain_changes() {
-        let mut printed = Printed { points: Vec::new(), next: Height(5) };
+        let mut printed = PrintedBlocks { points: Vec::new(), next: Height(5) };
         assert!([block(5, 5, 4), block(6, 6, 5), block(7, 7, 6)].iter().all(|it| printed.push(it)));
         assert_eq!(printed.next, Height(8));
         assert!(!printed.push(&block(8, 18, 17)), "it stands on another block");

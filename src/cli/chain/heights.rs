@@ -10,9 +10,9 @@ use hypernode_core::types::point::Point;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
-use crate::base::text::number::count;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::number::format_count;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::PeersDocument;
@@ -73,9 +73,9 @@ enum Place {
 }
 
 impl Heights {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let peers: PeersDocument = api.value("/v1/peers")?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let peers: PeersDocument = api.fetch_json("/v1/peers")?;
         // Our tip is fetched after the peers', so that a block that arrives in between is not taken
         // for a fork.
         let own = api.status()?.tip.point;
@@ -109,7 +109,7 @@ impl Answer {
                 height => match ours(height) {
                     Ok(block) if block == Some(point) => Place::Behind,
                     Ok(_) => Place::Fork,
-                    Err(failure) if failure.is("pruned") => Place::Pruned,
+                    Err(failure) if failure.has_code("pruned") => Place::Pruned,
                     Err(failure) => return Err(failure),
                 },
             };
@@ -135,14 +135,14 @@ impl Answer {
             let counts = [masternodes, observers].map(usize::to_string);
             let [masternodes, observers] = counts;
             let hash = hash.chars().take(16).collect();
-            table.row(vec![height.to_string(), hash, masternodes, observers, place.to_owned()]);
+            table.add_row(vec![height.to_string(), hash, masternodes, observers, place.to_owned()]);
         }
-        let mut text = count(self.chains as u64, "chain");
+        let mut text = format_count(self.chains as u64, "chain");
         if self.unknown > 0 {
-            let peers = count(self.unknown as u64, "peer");
+            let peers = format_count(self.unknown as u64, "peer");
             text += &format!("; of {peers} it is not known");
         }
-        format!("{text}\n\n{}", table.text())
+        format!("{text}\n\n{}", table.render())
     }
 }
 

@@ -6,8 +6,8 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
-use crate::base::input::api::Api;
+use crate::base::failure::CommandResult;
+use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::MempoolDocument;
@@ -30,19 +30,19 @@ pub(crate) struct Mempool {
 }
 
 impl Mempool {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         if self.json {
-            return api.print("/v1/mempool", out);
+            return api.fetch_and_print("/v1/mempool", out);
         }
-        let answer: MempoolDocument = api.value("/v1/mempool")?;
+        let answer: MempoolDocument = api.fetch_json("/v1/mempool")?;
         let mut table = Table::new(&["id", "kind", ">round", "sender"]);
         for entry in answer.messages {
             let round = entry.round.to_string();
             let sender = title(entry.sender_name, &entry.sender);
-            table.row(vec![entry.id.to_string(), entry.kind, round, sender]);
+            table.add_row(vec![entry.id.to_string(), entry.kind, round, sender]);
         }
-        out.line(table.text())?;
+        out.line(table.render())?;
         Ok(Exit::Done)
     }
 }

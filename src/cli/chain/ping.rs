@@ -14,19 +14,19 @@ use serde::Serialize;
 use smol::Timer;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
-use crate::base::text::number::positive;
+use crate::base::text::number::parse_positive;
 use crate::base::text::output::Output;
 use crate::cli::input::peer_client::{PeerClient, with_peer};
 use crate::shell::host::clock::SystemClock;
 
 /// The time between two pings.
-const PAUSE: Duration = Duration::from_millis(100);
-const COUNT_DEFAULT: u64 = 5;
+const PING_INTERVAL: Duration = Duration::from_millis(100);
+const PING_COUNT_DEFAULT: u64 = 5;
 /// More would look like a flood to the node.
-const COUNT_MAX: u64 = 20;
+const PING_COUNT_MAX: u64 = 20;
 
 /// Speak the peer protocol with a node: its version, who it is, the time there and back, and its
 /// clock.
@@ -42,7 +42,7 @@ pub(crate) struct Ping {
     pub network: Option<String>,
 
     /// pings to send, 5 by default, 20 at most
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub count: Option<u64>,
 
     /// print one JSON object
@@ -73,14 +73,14 @@ struct Answer {
 struct Replies {
     tip: Option<Tip>,
     /// For each pong: the round-trip time, and the node's clock minus ours in milliseconds.
-    pongs: Vec<(Duration, i64)>,
+    rtts_and_clock_offsets: Vec<(Duration, i64)>,
 }
 
 impl Ping {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let count = self.count.unwrap_or(COUNT_DEFAULT);
-        if count > COUNT_MAX {
-            let message = format!("--count is 1 to {COUNT_MAX}");
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let count = self.count.unwrap_or(PING_COUNT_DEFAULT);
+        if count > PING_COUNT_MAX {
+            let message = format!("--count is 1 to {PING_COUNT_MAX}");
             return Err(Failure::usage(message));
         }
         let network = match (&self.network, &self.config) {
@@ -114,7 +114,7 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
     let (clock, mut replies) = (SystemClock::start(), Replies::default());
     for nonce in 1..=count {
         if nonce > 1 {
-            Timer::after(PAUSE).await;
+            Timer::after(PING_INTERVAL).await;
         }
         let asked = now();
         client.send(&Message::Ping { nonce });
@@ -143,14 +143,15 @@ impl Replies {
         let Message::Pong { clock, .. } = message else { return false };
         let half = i64::try_from(elapsed.as_millis() / 2).unwrap_or(i64::MAX);
         let [theirs, ours] = [clock.0, wall].map(|ms| i64::try_from(ms).unwrap_or(i64::MAX));
-        self.pongs.push((elapsed, theirs.saturating_add(half).saturating_sub(ours)));
+        self.rtts_and_clock_offsets
+            .push((elapsed, theirs.saturating_add(half).saturating_sub(ours)));
         true
     }
 }
 
 impl Answer {
     fn new(network: &Network, endpoint: Endpoint, hello: &Hello, replies: &Replies) -> Answer {
-        let fastest = replies.pongs.iter().min_by_key(|(elapsed, _)| *elapsed);
+        let fastest = replies.rtts_and_clock_offsets.iter().min_by_key(|(elapsed, _)| *elapsed);
         let us = |elapsed: &Duration| u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         Answer {
             endpoint: endpoint.to_string(),
@@ -159,7 +160,11 @@ impl Answer {
             public_key: hello.key,
             height: replies.tip.map(|tip| tip.point.height.0),
             seal: replies.tip.map(|tip| tip.seal.index),
-            round_trip_us: replies.pongs.iter().map(|(elapsed, _)| us(elapsed)).collect(),
+            round_trip_us: replies
+                .rtts_and_clock_offsets
+                .iter()
+                .map(|(elapsed, _)| us(elapsed))
+                .collect(),
             clock_offset_ms: fastest.map(|(_, offset)| *offset),
         }
     }

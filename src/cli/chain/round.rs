@@ -6,14 +6,14 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
-use crate::base::input::api::Api;
+use crate::base::failure::CommandResult;
+use crate::base::input::api::ApiClient;
 use crate::base::text::duration::words;
-use crate::base::text::number::{count, whole};
+use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::{
-    JudgedRound, JudgedSlot, SlotDocument, SlotOutcome, StatusDocument,
+    RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
 };
 
 /// Show a round, the present one by default: the juror of each slot, its block, and why ours were
@@ -34,26 +34,26 @@ pub(crate) struct Round {
     pub json: bool,
 
     /// number of the round
-    #[argh(positional, from_str_fn(whole))]
+    #[argh(positional, from_str_fn(parse_unsigned))]
     pub round: Option<u64>,
 }
 
 impl Round {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let path = match self.round {
             Some(round) => format!("/v1/round?round={round}"),
             None => "/v1/round".to_owned(),
         };
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let document: JudgedRound = api.value(&path)?;
-        let status: StatusDocument = api.value("/v1/status")?;
+        let document: RoundWithOutcomes = api.fetch_json(&path)?;
+        let status: StatusDocument = api.fetch_json("/v1/status")?;
         let now = status.status.map_or(document.ends_at, |status| status.time);
         out.line(headline(&document, now))?;
         out.line("")?;
-        let text = slots(&document, out);
+        let text = slots_table(&document, out);
         out.line(text)?;
         if document.all_slots().any(|slot| slot.outcome() == SlotOutcome::Unknown) {
             out.line(
@@ -66,8 +66,8 @@ impl Round {
 
 /// The first line about a round: its phase, the seal that its jurors were drawn from, and its
 /// result.
-fn headline(document: &JudgedRound, now: Timestamp) -> String {
-    let JudgedRound { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
+fn headline(document: &RoundWithOutcomes, now: Timestamp) -> String {
+    let RoundWithOutcomes { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
     let is_voting =
         now >= document.voting_starts_at.unwrap_or(*forged_until) && !document.is_idle();
     let phase = match () {
@@ -81,11 +81,11 @@ fn headline(document: &JudgedRound, now: Timestamp) -> String {
         Some(index) => format!("drawn from seal {index}"),
         None => "its draw is not kept any more".to_owned(),
     };
-    format!("round {round} {phase}; {drawn}; {}", result(document))
+    format!("round {round} {phase}; {drawn}; {}", describe_result(document))
 }
 
 /// Describes how many blocks a round has, and whether they are final.
-fn result(document: &JudgedRound) -> String {
+fn describe_result(document: &RoundWithOutcomes) -> String {
     let has = |outcome| document.all_slots().any(|slot| slot.outcome() == outcome);
     if document.blocks == 0 && document.missed == 0 {
         if has(SlotOutcome::Unknown) {
@@ -100,12 +100,12 @@ fn result(document: &JudgedRound) -> String {
         (false, true) => "its blocks are final",
         (false, false) => "not sealed yet",
     };
-    let blocks = count(u64::from(document.blocks), "block");
-    let missed = count(u64::from(document.missed), "slot");
+    let blocks = format_count(u64::from(document.blocks), "block");
+    let missed = format_count(u64::from(document.missed), "slot");
     format!("{blocks}, {missed} missed; {sealed}")
 }
 
-fn slots(document: &JudgedRound, out: &Output) -> String {
+fn slots_table(document: &RoundWithOutcomes, out: &Output) -> String {
     let mut table = Table::new(&[">slot", "juror", "", ">height", "block", ">messages", ""]);
     for slot in document.all_slots() {
         let SlotDocument { juror, juror_name, height, hash, messages, .. } = &slot.facts;
@@ -117,7 +117,7 @@ fn slots(document: &JudgedRound, out: &Output) -> String {
             SlotOutcome::Now => "now",
             SlotOutcome::ToCome => "to come",
         };
-        table.row(vec![
+        table.add_row(vec![
             slot.facts.slot.to_string(),
             juror
                 .as_ref()
@@ -126,17 +126,17 @@ fn slots(document: &JudgedRound, out: &Output) -> String {
             height.map(|height| height.to_string()).unwrap_or_default(),
             hash.map(|hash| hash.0.short()).unwrap_or_default(),
             messages.map(|count| count.to_string()).unwrap_or_default(),
-            notes(slot),
+            slot_notes(slot),
         ]);
     }
-    table.text()
+    table.render()
 }
 
-fn notes(slot: &JudgedSlot) -> String {
+fn slot_notes(slot: &SlotWithOutcome) -> String {
     let SlotDocument { own, why, .. } = slot.facts;
     let ours = own.then(|| why.map_or_else(|| "ours".to_owned(), |why| format!("ours: {why}")));
     let further = u64::from(slot.further_blocks);
-    let further = (further > 0).then(|| count(further, "further block"));
+    let further = (further > 0).then(|| format_count(further, "further block"));
     ours.into_iter().chain(further).collect::<Vec<_>>().join("; ")
 }
 
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     /// A round as a node of 0.2.0 reports it.
-    fn round() -> JudgedRound {
+    fn round() -> RoundWithOutcomes {
         let json = r#"{"round": 7, "starts_at": 10000, "forged_until": 20000, "ends_at": 24000,
             "drawn_from": 5, "sealed": false, "blocks": 3, "missed": 1, "slots": []}"#;
         serde_json::from_str(json).expect("it is valid")
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn idle_round_is_not_being_sealed() {
-        let document = JudgedRound { beat: Some(false), blocks: 0, missed: 0, ..round() };
+        let document = RoundWithOutcomes { beat: Some(false), blocks: 0, missed: 0, ..round() };
         let said = "round 7 ends in 4 s; drawn from seal 5; idle: nothing to forge or seal";
         assert_eq!(headline(&document, Timestamp(20_000)), said);
     }

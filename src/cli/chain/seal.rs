@@ -7,10 +7,10 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::{Name, title};
 
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
-use crate::base::input::api::Api;
+use crate::base::failure::CommandResult;
+use crate::base::input::api::ApiClient;
 use crate::base::text::date;
-use crate::base::text::number::whole;
+use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::{SealDocument, VoterDocument};
@@ -33,21 +33,21 @@ pub(crate) struct Seal {
     pub json: bool,
 
     /// number of the seal; genesis has 0
-    #[argh(positional, from_str_fn(whole))]
+    #[argh(positional, from_str_fn(parse_unsigned))]
     pub index: Option<u64>,
 }
 
 impl Seal {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let path = match self.index {
             Some(index) => format!("/v1/seals/{index}"),
             None => "/v1/seals/latest".to_owned(),
         };
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let seal: SealDocument = api.value(&path)?;
+        let seal: SealDocument = api.fetch_json(&path)?;
         let mut put = |name: &str, value: &str| out.line(format_args!("{name:<9} {value}"));
         put("seal", &seal.index.to_string())?;
         put("id", &seal.id.to_string())?;
@@ -58,21 +58,21 @@ impl Seal {
             (false, _) => put("state", &seal.state_digest.to_string())?,
             (true, None) => put("quick", "it makes the block final, and changes no state")?,
             (true, Some(time)) => {
-                put("quick", &format!("the voters vouch for {}", date::in_words(time)))?
+                put("quick", &format!("the voters vouch for {}", date::format_in_words(time)))?
             }
         }
-        put("decided", &decided(&seal))?;
+        put("decided", &describe_decision(&seal))?;
         if seal.index > 0 {
-            put("registry", change(seal.registry_changed))?;
-            put("voters", change(seal.voters_changed))?;
+            put("registry", changed_label(seal.registry_changed))?;
+            put("voters", changed_label(seal.voters_changed))?;
         }
         out.line("")?;
-        out.line(voters(&seal))?;
+        out.line(voters_table(&seal))?;
         Ok(Exit::Done)
     }
 }
 
-fn decided(seal: &SealDocument) -> String {
+fn describe_decision(seal: &SealDocument) -> String {
     match &seal.certificate {
         Some(certificate) => format!(
             "in view {} by {} % of the weight, {} of {}",
@@ -86,12 +86,12 @@ fn decided(seal: &SealDocument) -> String {
     }
 }
 
-fn change(changed: bool) -> &'static str {
+fn changed_label(changed: bool) -> &'static str {
     if changed { "changed" } else { "as before" }
 }
 
 /// Who voted and who votes next, in one table by name and address.
-fn voters(seal: &SealDocument) -> String {
+fn voters_table(seal: &SealDocument) -> String {
     let mut rows: BTreeMap<(Option<Name>, &str), [String; 3]> = BTreeMap::new();
     for VoterDocument { address, name, weight, signed, .. } in &seal.voters {
         let signed = match signed {
@@ -107,7 +107,7 @@ fn voters(seal: &SealDocument) -> String {
     }
     let mut table = Table::new(&["voter", ">weight", "signed", ">next weight"]);
     for ((name, address), [weight, signed, next]) in rows {
-        table.row(vec![title(name, address), weight, signed, next]);
+        table.add_row(vec![title(name, address), weight, signed, next]);
     }
-    table.text()
+    table.render()
 }

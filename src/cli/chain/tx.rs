@@ -10,17 +10,17 @@ use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
-use crate::base::text::date::to_millisecond;
-use crate::base::text::number::whole;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::date::format_to_millisecond;
+use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::base::text::progress::Progress;
 use crate::shell::engine::trace::{Stage, TraceStep};
 use crate::shell::http::document::{FoundDocument, SentDocument};
 
 /// How many blocks the search goes back at a time.
-const STEP_BLOCKS: u64 = 4_096;
+const SEARCH_STEP_BLOCKS: u64 = 4_096;
 
 /// Show a message by its id: what it says, and the block that holds it.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -35,7 +35,7 @@ pub(crate) struct Tx {
     pub api: Option<PathBuf>,
 
     /// search the blocks from this height on; all by default, the newest first
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
 
     /// show when this node accepted it, announced it, saw it in a block, lost it in a fork and
@@ -59,11 +59,11 @@ struct Traced {
 }
 
 impl Tx {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         if self.trace && self.from.is_some() {
             return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
         }
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         if self.trace {
             return self.print_trace(&api, out);
         }
@@ -73,7 +73,8 @@ impl Tx {
             let end = answer.searched.from;
             progress.show(format_args!("searching: {end} blocks left"));
             // The pruned range has few blocks, so it is searched in one step.
-            let step = if answer.searched.pruned_below.is_some() { end.0 } else { STEP_BLOCKS };
+            let step =
+                if answer.searched.pruned_below.is_some() { end.0 } else { SEARCH_STEP_BLOCKS };
             answer = self.search(&api, Some(Height(end.0.saturating_sub(step))), end)?;
         }
         drop(progress);
@@ -101,8 +102,8 @@ impl Tx {
         Ok(Exit::Done)
     }
 
-    fn print_trace(&self, api: &Api, out: &mut Output) -> Outcome {
-        let traced: Traced = api.value(&format!("/v1/txs/{}", self.id))?;
+    fn print_trace(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
+        let traced: Traced = api.fetch_json(&format!("/v1/txs/{}", self.id))?;
         let Some(first) = traced.trace.first().map(|it| it.at) else {
             let message = format!("this node has no trace of message {}", self.id);
             return Err(Failure::new(Exit::Failed, "not_found", message).action(
@@ -122,7 +123,7 @@ impl Tx {
                 Stage::Sealed => format!("sealed, with block {block}"),
             };
             let after = at.0.saturating_sub(first.0);
-            out.line(format_args!("{} {after:>+7} ms  {what}", to_millisecond(at)))?;
+            out.line(format_args!("{} {after:>+7} ms  {what}", format_to_millisecond(at)))?;
         }
         Ok(Exit::Done)
     }
@@ -130,14 +131,15 @@ impl Tx {
     /// Searches the blocks from a height up to `end`; the newest ones if there is no height.
     fn search(
         &self,
-        api: &Api,
+        api: &ApiClient,
         mut from: Option<Height>,
         end: Height,
     ) -> Result<FoundDocument, Failure> {
         let mut first = None;
         loop {
             let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
-            let mut answer: FoundDocument = api.value(&format!("/v1/txs/{}{query}", self.id))?;
+            let mut answer: FoundDocument =
+                api.fetch_json(&format!("/v1/txs/{}{query}", self.id))?;
             let searched = &mut answer.searched;
             (searched.from, searched.pruned_below) =
                 *first.get_or_insert((searched.from, searched.pruned_below));

@@ -6,9 +6,9 @@ use hypernode_core::contract::status::{AlertStatus, Status};
 use crate::base::text::date;
 
 /// The command that enables alerts on a board.
-pub(crate) const START_WATCH: &str = "`sudo systemctl enable --now hypernode-watch`";
+pub(crate) const START_WATCH_COMMAND: &str = "`sudo systemctl enable --now hypernode-watch`";
 /// A node picks its watchers within this time after its start.
-const PICK_MS: u64 = 90_000;
+const PICK_WATCHERS_WITHIN_MS: u64 = 90_000;
 
 /// How serious a statement about alerts is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,11 +21,11 @@ pub(crate) enum Severity {
 }
 
 /// A statement about alerts: its severity, its text, and an optional advice.
-pub(crate) type Statement = (Severity, String, Option<&'static str>);
+pub(crate) type AlertStatement = (Severity, String, Option<&'static str>);
 
 /// Describes which alerts the owner would get. The list is empty if the node is too old to report
 /// that.
-pub(crate) fn describe(status: &Status) -> Vec<Statement> {
+pub(crate) fn describe(status: &Status) -> Vec<AlertStatement> {
     let Some(alerts) = &status.alerts else { return Vec::new() };
     let mut describe = Vec::new();
     match &alerts.contact {
@@ -45,7 +45,9 @@ pub(crate) fn describe(status: &Status) -> Vec<Statement> {
             let text = "it is unknown whether anybody would tell you when this board vanishes: no other member is connected";
             describe.push((Severity::Warning, text.to_owned(), None));
         }
-        Some(_) => describe.push(watchers(alerts, status.uptime_ms < PICK_MS)),
+        Some(_) => {
+            describe.push(describe_watchers(alerts, status.uptime_ms < PICK_WATCHERS_WITHIN_MS))
+        }
     }
     if let Some(error) = &alerts.error {
         let text = format!("this board cannot send a message: {error}");
@@ -58,11 +60,11 @@ pub(crate) fn describe(status: &Status) -> Vec<Statement> {
         ));
     } else if alerts.contact.is_some() && !alerts.is_sending {
         let text = "nobody would tell you about troubles of this node: it sends no messages";
-        describe.push((Severity::Note, text.to_owned(), Some(START_WATCH)));
+        describe.push((Severity::Note, text.to_owned(), Some(START_WATCH_COMMAND)));
     }
     let muted = alerts
         .muted_until
-        .map(|until| format!("nobody writes to you until {}", date::in_words(until)));
+        .map(|until| format!("nobody writes to you until {}", date::format_in_words(until)));
     describe.extend(
         muted.map(|text| (Severity::Note, text, Some("`hypernode watch --mute 0s` ends that"))),
     );
@@ -70,7 +72,7 @@ pub(crate) fn describe(status: &Status) -> Vec<Statement> {
 }
 
 /// Describes which members would alert the owner if this node went offline.
-fn watchers(alerts: &AlertStatus, is_young: bool) -> Statement {
+fn describe_watchers(alerts: &AlertStatus, is_young: bool) -> AlertStatement {
     let (able, unable) = (alerts.watchers.join(", "), alerts.cannot_send.join(", "));
     let nobody = "nobody would tell you when this board vanishes";
     match (able.is_empty(), unable.is_empty()) {

@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::status::beside;
 use crate::base::check::{Finding, Level};
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
-use crate::base::input::api::{self, Api};
+use crate::base::failure::CommandResult;
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
@@ -41,7 +41,7 @@ struct Answer {
 
 impl Check {
     /// Prints what it finds; the exit code says how bad the worst is.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let findings = self.run_checks();
         let level = findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Good);
         if self.json {
@@ -72,8 +72,9 @@ impl Check {
                 "name the file of a network that has founders",
             ),
         }];
-        let json = Api::choose(None, self.config.as_deref()).and_then(|api| api.text("/v1/status"));
-        let away = json.as_deref().map(beside::away).unwrap_or_default();
+        let json = ApiClient::from_options(None, self.config.as_deref())
+            .and_then(|api| api.fetch_text("/v1/status"));
+        let away = json.as_deref().map(beside::describe_away_members).unwrap_or_default();
         let status = json.and_then(|json| api::parse::<StatusDocument>(&json));
         findings.extend(machine::check(&config, &status));
         let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);

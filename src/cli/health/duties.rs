@@ -6,22 +6,22 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty, Status};
-use hypernode_core::monitor::health::{idle_ms, why_unsigned};
+use hypernode_core::monitor::health::{idle_ms_until_next_beat, why_unsigned};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::style::Style;
-use crate::shell::http::document::{JudgedRound, SlotOutcome};
+use crate::shell::http::document::{RoundWithOutcomes, SlotOutcome};
 
 /// The time between two polls with `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many past rounds are searched for slots that the node missed while it was not running.
-const ROUNDS_BACK: u64 = 2;
+const PAST_ROUNDS_SEARCHED: u64 = 2;
 /// How many slots `--wait` waits at most.
 const WAIT_SLOTS_MAX: u64 = 2;
 
@@ -51,7 +51,7 @@ pub(crate) struct Duties {
 struct Schedule {
     status: Status,
     /// From two rounds ago to the next one; none before the network begins.
-    rounds: Vec<JudgedRound>,
+    rounds: Vec<RoundWithOutcomes>,
 }
 
 /// A current or future slot of this node.
@@ -81,15 +81,16 @@ struct Answer {
 }
 
 impl Duties {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let schedule = match self.wait {
-            true => wait_for_gap(&api)?,
+            true => wait_for_restart_gap(&api)?,
             false => Schedule::fetch(&api)?,
         };
         let will_forge = schedule.rounds.iter().flat_map(upcoming_slots).collect();
         let Status { masternode, time, .. } = schedule.status;
-        let (why_unsigned, idle_ms) = (why_unsigned(&schedule.status), idle_ms(&schedule.status));
+        let (why_unsigned, idle_ms) =
+            (why_unsigned(&schedule.status), idle_ms_until_next_beat(&schedule.status));
         let Report { forged, missed, mut recent, .. } = schedule.status.duties;
         recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
         recent.sort_by_key(|duty| (duty.round, duty.slot));
@@ -107,28 +108,29 @@ impl Duties {
 }
 
 impl Schedule {
-    fn fetch(api: &Api) -> Result<Schedule, Failure> {
+    fn fetch(api: &ApiClient) -> Result<Schedule, Failure> {
         let status = api.status()?;
-        let around = |Round(now): Round| now.saturating_sub(ROUNDS_BACK)..=now.saturating_add(1);
+        let around =
+            |Round(now): Round| now.saturating_sub(PAST_ROUNDS_SEARCHED)..=now.saturating_add(1);
         let rounds = status.round.into_iter().flat_map(around).map(Round);
-        let document = |round: Round| api.value(&format!("/v1/round?round={round}"));
-        let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.is("pruned"));
+        let document = |round: Round| api.fetch_json(&format!("/v1/round?round={round}"));
+        let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.has_code("pruned"));
         let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
         Ok(Schedule { status, rounds })
     }
 
-    fn is_busy(&self) -> bool {
-        let is_idle = idle_ms(&self.status).is_some();
-        self.status.masternode && is_busy(&self.rounds, self.status.time, is_idle)
+    fn is_duty_imminent(&self) -> bool {
+        let is_idle = idle_ms_until_next_beat(&self.status).is_some();
+        self.status.masternode && is_duty_imminent(&self.rounds, self.status.time, is_idle)
     }
 }
 
 /// Polls until the node could be restarted without missing a slot or a vote.
-fn wait_for_gap(api: &Api) -> Result<Schedule, Failure> {
+fn wait_for_restart_gap(api: &ApiClient) -> Result<Schedule, Failure> {
     let mut schedule = Schedule::fetch(api)?;
     let patience = WAIT_SLOTS_MAX * schedule.rounds.first().map_or(0, slot_ms);
     let until = schedule.status.time.plus(patience);
-    while schedule.is_busy() {
+    while schedule.is_duty_imminent() {
         if schedule.status.time >= until {
             let message = format!("no gap between the node's slots in {}", words(patience));
             return Err(Failure::new(Exit::Later, "no_gap", message)
@@ -142,7 +144,7 @@ fn wait_for_gap(api: &Api) -> Result<Schedule, Failure> {
 
 /// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the
 /// time to start again. While the network `is_idle`, only beats have either.
-fn is_busy(rounds: &[JudgedRound], now: Timestamp, is_idle: bool) -> bool {
+fn is_duty_imminent(rounds: &[RoundWithOutcomes], now: Timestamp, is_idle: bool) -> bool {
     rounds.iter().filter(|round| !is_idle || is_beat(round)).any(|round| {
         let is_near = |time: Timestamp| time.since(now) <= slot_ms(round) / 2;
         let from = round.voting_starts_at.unwrap_or(round.forged_until);
@@ -153,17 +155,17 @@ fn is_busy(rounds: &[JudgedRound], now: Timestamp, is_idle: bool) -> bool {
 }
 
 /// Whether a round is a beat. A node of 0.2.0 does not say, so each of its rounds counts as one.
-fn is_beat(round: &JudgedRound) -> bool {
+fn is_beat(round: &RoundWithOutcomes) -> bool {
     round.beat != Some(false)
 }
 
-fn slot_ms(round: &JudgedRound) -> u64 {
+fn slot_ms(round: &RoundWithOutcomes) -> u64 {
     let slots = u64::try_from(round.slots.len().max(1)).unwrap_or(u64::MAX);
     round.forged_until.since(round.starts_at) / slots
 }
 
 /// Our forging slots of a round that are not over.
-fn upcoming_slots(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
+fn upcoming_slots(document: &RoundWithOutcomes) -> impl Iterator<Item = ToCome> {
     let (round, beat) = (document.round, is_beat(document));
     let open = document.slots.iter();
     let open = open.filter(|slot| matches!(slot.outcome(), SlotOutcome::Now | SlotOutcome::ToCome));
@@ -173,7 +175,7 @@ fn upcoming_slots(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
 
 /// Our slots of a round that needed a block and passed without the node, which has no record of
 /// them.
-fn missed_while_stopped(document: &JudgedRound) -> impl Iterator<Item = Duty> {
+fn missed_while_stopped(document: &RoundWithOutcomes) -> impl Iterator<Item = Duty> {
     let slots = document.all_slots().map(|slot| &slot.facts);
     let missed = slots.filter(|slot| slot.why == Some(MissReason::NotRunning));
     missed.map(|slot| Duty {
@@ -185,7 +187,7 @@ fn missed_while_stopped(document: &JudgedRound) -> impl Iterator<Item = Duty> {
 }
 
 /// What became of a slot of ours.
-pub(crate) fn line(duty: &Duty, style: Style) -> String {
+pub(crate) fn duty_line(duty: &Duty, style: Style) -> String {
     let Duty { round, slot, forged, missed } = duty;
     let outcome = match (forged, missed) {
         (Some(hash), _) => style.good(format_args!("forged {}", hash.0.short())),
@@ -224,7 +226,7 @@ impl Answer {
         let missed = format!("missed {missed}");
         let missed = if self.missed > 0 { style.warn(missed) } else { missed };
         lines.push(format!("since start  forged {forged}, {missed}"));
-        lines.extend(recent.iter().rev().map(|duty| line(duty, style)));
+        lines.extend(recent.iter().rev().map(|duty| duty_line(duty, style)));
         lines.join("\n")
     }
 }
@@ -234,7 +236,7 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::shell::http::document::{JudgedSlot, SlotDocument, SlotState};
+    use crate::shell::http::document::{SlotDocument, SlotState, SlotWithOutcome};
 
     #[test]
     fn duties_list_future_slots_first_and_misses_with_reason() {
@@ -290,12 +292,12 @@ mod tests {
             why: None,
             tests: Vec::new(),
         };
-        let slot = |index, own, state| JudgedSlot {
+        let slot = |index, own, state| SlotWithOutcome {
             facts: facts(index, own, state),
             outcome: None,
             further_blocks: 0,
         };
-        let mut round = JudgedRound {
+        let mut round = RoundWithOutcomes {
             beat: Some(true),
             is_final: false,
             voting_starts_at: None,
@@ -316,8 +318,9 @@ mod tests {
             ],
         };
         assert_eq!(slot_ms(&round), 2_000);
-        let busy =
-            |round: &JudgedRound, now| is_busy(std::slice::from_ref(round), Timestamp(now), false);
+        let busy = |round: &RoundWithOutcomes, now| {
+            is_duty_imminent(std::slice::from_ref(round), Timestamp(now), false)
+        };
         // Ours is from 12 s on, and half a slot before.
         assert!(!busy(&round, 10_999) && busy(&round, 11_000) && busy(&round, 13_000));
         // Forged or missed, it is over.
@@ -330,12 +333,12 @@ mod tests {
         assert!(!busy(&round, 18_999) && busy(&round, 21_999) && !busy(&round, 22_000));
         // Between beats an idle network neither votes nor forges.
         (round.beat, round.slots[3].facts.own) = (Some(false), true);
-        assert!(!is_busy(std::slice::from_ref(&round), Timestamp(20_000), true));
+        assert!(!is_duty_imminent(std::slice::from_ref(&round), Timestamp(20_000), true));
         (round.beat, round.slots[3].facts.own) = (Some(true), false);
         round.sealed = true;
         assert!(!busy(&round, 18_500));
         // What is not ours is no reason, and neither is a network that has not begun.
         round.slots[0].facts.state = SlotState::ToCome;
-        assert!(!busy(&round, 10_000) && !is_busy(&[], Timestamp(0), false));
+        assert!(!busy(&round, 10_000) && !is_duty_imminent(&[], Timestamp(0), false));
     }
 }

@@ -8,17 +8,17 @@ use qrcodegen::{QrCode, QrCodeEcc};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::output::{Output, note};
-use crate::cli::maintain::token::{NO_PORT, TokenStore};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::output::{Output, print_stderr};
+use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
 use crate::shell::net::discovery::route;
 
 /// The prefix of the names of the tokens in links. A number follows it.
 const TOKEN_PREFIX: &str = "page-";
 /// The most links that work at once. A further one revokes the oldest.
-const LINKS_MAX: usize = 32;
+const LOGIN_LINKS_MAX: usize = 32;
 /// The light border around a QR code, in its squares.
-const BORDER: i32 = 2;
+const QR_BORDER_MODULES: i32 = 2;
 
 /// Print a link that logs a browser in to the node's page, and its QR code for a phone. Whoever has
 /// the link can write, vote and invite.
@@ -57,8 +57,8 @@ struct Report {
 
 impl Page {
     /// Makes a token, and prints the link with it.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let store = TokenStore::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let store = TokenStore::via_api_or_file(self.api.as_deref(), self.config.as_deref())?;
         let is_url =
             |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
         if !self.url.as_deref().is_none_or(is_url) {
@@ -71,15 +71,15 @@ impl Page {
                 "no_page",
                 "this node has no HTTP port, and so no page",
             )
-            .action(NO_PORT)
+            .action(NO_HTTP_PORT_ADVICE)
         })?;
         let number = |name: &str| name.strip_prefix(TOKEN_PREFIX)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
         let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
         let made = store.add(&format!("{TOKEN_PREFIX}{next}"), !self.read_only, false)?;
-        if let Some(oldest) = links.first().filter(|_| links.len() >= LINKS_MAX) {
+        if let Some(oldest) = links.first().filter(|_| links.len() >= LOGIN_LINKS_MAX) {
             store.revoke(&format!("{TOKEN_PREFIX}{oldest}"))?;
-            note(format_args!("the oldest link, {TOKEN_PREFIX}{oldest}, no longer works"));
+            print_stderr(format_args!("the oldest link, {TOKEN_PREFIX}{oldest}, no longer works"));
         }
         // A browser does not send what follows the #, so no log has the token.
         let link = format!("{}/#token={}", self.base_url(at), made.token);
@@ -88,15 +88,20 @@ impl Page {
             return out.json("page", &report).map(|()| Exit::Done);
         }
         if matches!(store, TokenStore::File(..)) {
-            note("the node is not running: the link works once it is");
+            print_stderr("the node is not running: the link works once it is");
         }
         if at.ip.is_loopback() && self.url.is_none() {
-            note("the link works on this machine only; for a phone, set http = \"home:8080\"");
+            print_stderr(
+                "the link works on this machine only; for a phone, set http = \"home:8080\"",
+            );
         }
         if at.ip.is_unspecified() && report.link.starts_with("http://127.") {
-            note("this machine has no route: for a phone, give its address with --url");
+            print_stderr("this machine has no route: for a phone, give its address with --url");
         }
-        note(format_args!("keep it secret; `hypernode token revoke {}` ends it", report.name));
+        print_stderr(format_args!(
+            "keep it secret; `hypernode token revoke {}` ends it",
+            report.name
+        ));
         let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
         code.iter().flat_map(qr_lines).try_for_each(|row| out.line(row))?;
         out.line(report.link).map(|()| Exit::Done)
@@ -127,7 +132,7 @@ impl Page {
 /// A QR code as text, two squares in each character. The ink is the light part, as most terminals
 /// are dark.
 fn qr_lines(code: &QrCode) -> Vec<String> {
-    let all = -BORDER..code.size() + BORDER;
+    let all = -QR_BORDER_MODULES..code.size() + QR_BORDER_MODULES;
     let sign = |x, y| match (code.get_module(x, y), code.get_module(x, y + 1)) {
         (false, false) => '█',
         (false, true) => '▀',

@@ -9,15 +9,15 @@ use hypernode_core::types::text::plain;
 
 use super::status::reach;
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
-use crate::base::input::api::Api;
+use crate::base::failure::CommandResult;
+use crate::base::input::api::ApiClient;
 use crate::base::text::duration::words;
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
-use crate::shell::http::document::{PeersDocument, WithReach};
+use crate::shell::http::document::{PeersDocument, WithReachability};
 
 /// The columns for tip hash and version, which are left out on a narrow terminal.
-const WIDE_COLUMNS: Range<usize> = 4..6;
+const WIDE_TERMINAL_COLUMNS: Range<usize> = 4..6;
 
 /// List the connections of a node, and why others ended.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -37,19 +37,20 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         if self.json {
-            return api.print("/v1/peers", out);
+            return api.fetch_and_print("/v1/peers", out);
         }
-        let WithReach::<PeersDocument> { document: answer, reach } = api.value("/v1/peers")?;
+        let WithReachability::<PeersDocument> { document: answer, reach } =
+            api.fetch_json("/v1/peers")?;
         let mut titles = vec![
             "peer", "", "who", ">height", "tip", "version", ">ms", ">clock", ">owes", ">early",
             ">since",
         ];
         let narrow = out.is_narrow();
         if narrow {
-            titles.drain(WIDE_COLUMNS);
+            titles.drain(WIDE_TERMINAL_COLUMNS);
         }
         let mut table = Table::new(&titles);
         for peer in answer.peers {
@@ -77,21 +78,21 @@ impl Peers {
                 words(peer.connected_ms),
             ];
             if narrow {
-                row.drain(WIDE_COLUMNS);
+                row.drain(WIDE_TERMINAL_COLUMNS);
             }
-            table.row(row);
+            table.add_row(row);
         }
-        out.line(table.text())?;
+        out.line(table.render())?;
         if !answer.unreached.is_empty() {
-            let text = unreached(&answer.unreached, out);
+            let text = describe_unreached(&answer.unreached, out);
             out.line(format_args!("\n{text}"))?;
         }
         if !answer.ended.is_empty() {
-            let text = ended(&answer.ended, out);
+            let text = closed_connections_table(&answer.ended, out);
             out.line(format_args!("\n{text}"))?;
         }
         if !answer.banned.is_empty() {
-            let text = banned(&answer.banned, out);
+            let text = banned_peers_table(&answer.banned, out);
             out.line(format_args!("\n{text}"))?;
         }
         Ok(Exit::Done)
@@ -99,21 +100,21 @@ impl Peers {
 }
 
 /// Members that the node cannot reach, and why not.
-fn unreached(list: &[UnreachedMember], out: &Output) -> String {
+fn describe_unreached(list: &[UnreachedMember], out: &Output) -> String {
     let mut table = Table::new(&["unreached", "why"]);
     for member in list {
-        for reason in reach::reasons(member) {
-            table.row(vec![out.member(member.name, &member.address), reason]);
+        for reason in reach::unreached_reasons(member) {
+            table.add_row(vec![out.member(member.name, &member.address), reason]);
         }
     }
-    table.text()
+    table.render()
 }
 
 /// A table of closed connections, with the reason for each.
-fn ended(list: &[EndedPeer], out: &Output) -> String {
+fn closed_connections_table(list: &[EndedPeer], out: &Output) -> String {
     let mut table = Table::new(&["ended", "", "who", ">times", ">ago", "by", "why"]);
     for end in list {
-        table.row(vec![
+        table.add_row(vec![
             end.endpoint.clone(),
             if end.dialled { "out" } else { "in" }.to_owned(),
             end.address.as_ref().map_or_else(|| "-".to_owned(), |it| out.member(end.name, it)),
@@ -123,15 +124,15 @@ fn ended(list: &[EndedPeer], out: &Output) -> String {
             end.message.clone(),
         ]);
     }
-    table.text()
+    table.render()
 }
 
 /// A table of banned peers, with the reason for each.
-fn banned(list: &[BannedPeer], out: &Output) -> String {
+fn banned_peers_table(list: &[BannedPeer], out: &Output) -> String {
     let mut table = Table::new(&["banned", "who", ">for", "why"]);
     for peer in list {
         let (endpoint, who) = (peer.endpoint.clone(), out.member(peer.name, &peer.address));
-        table.row(vec![endpoint, who, words(peer.left_ms), peer.message.clone()]);
+        table.add_row(vec![endpoint, who, words(peer.left_ms), peer.message.clone()]);
     }
-    table.text()
+    table.render()
 }

@@ -10,13 +10,13 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use serde_json::json;
 
-use super::status::screen;
+use super::status::format_status;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::date::to_millisecond;
-use crate::base::text::duration::precise;
-use crate::base::text::number::{count, positive};
-use crate::base::text::output::{Output, note, shown};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::date::format_to_millisecond;
+use crate::base::text::duration::format_precise;
+use crate::base::text::number::{format_count, parse_positive};
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::shell::engine::recording::{self, Difference, ReplayError};
 use crate::shell::http::document::StatusDocument;
@@ -26,7 +26,7 @@ use crate::shell::http::document::StatusDocument;
 #[argh(subcommand, name = "replay")]
 pub(crate) struct Replay {
     /// stop after the event with this number
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub until_event: Option<u64>,
 
     /// stop at this time in UTC, as the log writes it or in Unix milliseconds
@@ -44,12 +44,12 @@ pub(crate) struct Replay {
 
 impl Replay {
     /// Fails at the first event whose effects differ.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let (mut replay, mut progress) = (recording::Replay::default(), Progress::new());
         let mut has_stopped = false;
         let ran = replay.run(&self.recording, |number, at| {
             if number % 1_000 == 0 {
-                progress.show(format_args!("event {number}, of {}", to_millisecond(at)));
+                progress.show(format_args!("event {number}, of {}", format_to_millisecond(at)));
             }
             has_stopped = self.until_event.is_some_and(|it| number > it)
                 || self.until.is_some_and(|it| at > it);
@@ -58,24 +58,31 @@ impl Replay {
         drop(progress);
         ran.map_err(|error| unreadable(&error, replay.events))?;
         for file in &replay.cut_off {
-            note(format_args!("{} is cut off; what came after is missing", shown(file)));
+            print_stderr(format_args!(
+                "{} is cut off; what came after is missing",
+                escape_path(file)
+            ));
         }
         let (status, at) = replay.status().ok_or_else(|| {
-            let message = format!("there is no whole recording in {}", shown(&self.recording));
+            let message =
+                format!("there is no whole recording in {}", escape_path(&self.recording));
             Failure::new(Exit::Missing, "recording", message)
                 .action("`hypernode run --record DIRECTORY` makes files such as 000001.recording")
         })?;
         if self.until.is_some_and(|it| it < at) {
             return Err(Failure::usage(format!(
                 "the recording begins later, at {}",
-                to_millisecond(at)
+                format_to_millisecond(at)
             )));
         }
         if !has_stopped
             && replay.difference.is_none()
             && (self.until.is_some() || self.until_event.is_some())
         {
-            note(format_args!("the recording ends before that, at {}", to_millisecond(at)));
+            print_stderr(format_args!(
+                "the recording ends before that, at {}",
+                format_to_millisecond(at)
+            ));
         }
         let status = StatusDocument {
             // These two would describe the replaying process, not the recorded one.
@@ -83,20 +90,29 @@ impl Replay {
             bytes_written: None,
             ..StatusDocument::new(Ok(status), &BTreeMap::new(), 0)
         };
-        let recording::Replay { events, unchecked, starts, recorded_ms, difference, .. } = replay;
+        let recording::Replay {
+            events,
+            unchecked_events,
+            core_starts: starts,
+            recorded_ms,
+            difference,
+            ..
+        } = replay;
         if self.json {
             let answer = json!({
-                "events": events, "unchecked": unchecked, "starts": starts, "recorded_ms": recorded_ms,
+                "events": events, "unchecked": unchecked_events, "starts": starts, "recorded_ms": recorded_ms,
                 "at": at, "difference": difference, "status": status,
             });
             out.json("replay", &answer)?;
         } else {
-            out.line(screen(&status, out.style()))?;
-            let (all, time) = (count(events, "event"), precise(recorded_ms));
-            let (starts, end) = (count(starts, "start"), to_millisecond(at));
+            out.line(format_status(&status, out.style()))?;
+            let (all, time) = (format_count(events, "event"), format_precise(recorded_ms));
+            let (starts, end) = (format_count(starts, "start"), format_to_millisecond(at));
             out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
             out.line(
-                difference.as_ref().map_or_else(|| describe_match(unchecked), describe_difference),
+                difference
+                    .as_ref()
+                    .map_or_else(|| describe_match(unchecked_events), describe_difference),
             )?;
         }
         Ok(if difference.is_some() { Exit::Failed } else { Exit::Done })
@@ -108,7 +124,7 @@ fn describe_match(unchecked: u64) -> String {
         0 => "all effects are the same".to_owned(),
         _ => format!(
             "all effects are the same; those of {} were not recorded",
-            count(unchecked, "event")
+            format_count(unchecked, "event")
         ),
     }
 }
@@ -135,8 +151,8 @@ fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
         }
         _ => (Exit::Damaged, "copy it again, or use the version that has made it".to_owned()),
     };
-    Failure::new(exit, "recording", format!("cannot replay {}", shown(path)))
-        .because(error)
+    Failure::new(exit, "recording", format!("cannot replay {}", escape_path(path)))
+        .with_cause(error)
         .action(action)
 }
 

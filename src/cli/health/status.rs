@@ -9,19 +9,19 @@ use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
     SyncStatus,
 };
-use hypernode_core::monitor::health::{Health, Verdict, idle_ms, seal_age};
+use hypernode_core::monitor::health::{Health, Verdict, idle_ms_until_next_beat, seal_age};
 use hypernode_core::types::name::title;
 
 use super::alerts::{self, Severity};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
-use crate::base::text::duration::{self, precise, words};
-use crate::base::text::number::count;
-use crate::base::text::output::{Output, shortened};
-use crate::base::text::repeat::repeat;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
+use crate::base::text::duration::{self, format_precise, words};
+use crate::base::text::number::format_count;
+use crate::base::text::output::{Output, shorten_address};
+use crate::base::text::repeat::print_every_second;
 use crate::base::text::rules;
-use crate::base::text::seal::{describe_late, missing};
+use crate::base::text::seal::{describe_late, describe_missing_voters};
 use crate::base::text::style::Style;
 use crate::shell::http::document::StatusDocument;
 
@@ -36,7 +36,7 @@ const DUTIES_SHOWN: usize = 6;
 /// The most missing voters that are listed by name.
 const MISSING_SHOWN: usize = 4;
 /// The most offences that are listed.
-const EVIDENCE_SHOWN: usize = 5;
+const OFFENCES_SHOWN_MAX: usize = 5;
 const HOUR_MS: u64 = 3_600_000;
 /// The width of the text after the labels, so that a line has at most 80 columns.
 const TEXT_WIDTH: usize = 70;
@@ -72,8 +72,8 @@ pub(crate) struct Status {
 
 impl Status {
     /// Prints the status once, or each second with `--watch`.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         if self.history || self.last.is_some() {
             if self.watch {
                 return Err(Failure::usage("--history and --watch exclude each other"));
@@ -81,29 +81,29 @@ impl Status {
             return history::show(&api, self.last, self.json, out);
         }
         if self.watch {
-            return repeat(out, self.json, |out| Ok(self.render(&api, out.style())?.0));
+            return print_every_second(out, self.json, |out| Ok(self.render(&api, out.style())?.0));
         }
         let (text, exit) = self.render(&api, out.style())?;
         out.line(text)?;
         Ok(exit)
     }
 
-    fn render(&self, api: &Api, style: Style) -> Result<(String, Exit), Failure> {
-        let text = api.text("/v1/status").map_err(|failure| match failure.exit() {
+    fn render(&self, api: &ApiClient, style: Style) -> Result<(String, Exit), Failure> {
+        let text = api.fetch_text("/v1/status").map_err(|failure| match failure.exit() {
             Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
             _ => failure,
         })?;
         let answer: StatusDocument = api::parse(&text)?;
-        let exit = exit_of(answer.verdict.health);
+        let exit = exit_code_for(answer.verdict.health);
         if self.json {
             return Ok((text, exit));
         }
-        Ok((screen(&answer, style) + &beside::lines(&text, style)?, exit))
+        Ok((format_status(&answer, style) + &beside::format_extra_status(&text, style)?, exit))
     }
 }
 
 /// Maps the node's health to the command's exit code.
-fn exit_of(health: Health) -> Exit {
+fn exit_code_for(health: Health) -> Exit {
     match health {
         Health::Healthy | Health::Starting | Health::Syncing => Exit::Done,
         Health::Degraded | Health::Halted => Exit::Failed,
@@ -112,11 +112,11 @@ fn exit_of(health: Health) -> Exit {
 }
 
 /// Formats a node's status as labelled lines.
-pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
-    let mut lines = health(&answer.verdict, style);
+pub(super) fn format_status(answer: &StatusDocument, style: Style) -> String {
+    let mut lines = health_lines(&answer.verdict, style);
     let Some(report) = &answer.status else { return lines.join("\n") };
     let mut put = |name: &str, text: String| lines.push(format!("{name:<9} {text}"));
-    put("node", node(report, style));
+    put("node", describe_identity(report, style));
     put("now", round_and_slot(report));
     let tip = report.tip;
     let hash = tip.point.hash.0.short();
@@ -136,12 +136,13 @@ pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
         put("", style.warn(describe_late(open)));
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
-            voters.map(|(name, address)| title(name, &shortened(address))).collect();
-        for line in missing(open, &voters).iter().flat_map(|text| wrapped(text)) {
+            voters.map(|(name, address)| title(name, &shorten_address(address))).collect();
+        for line in describe_missing_voters(open, &voters).iter().flat_map(|text| wrapped(text)) {
             put("", style.warn(line));
         }
     }
-    let rules = report.rules.iter().flat_map(|it| wrapped(&rules::describe(it, beats_ms(report))));
+    let rules =
+        report.rules.iter().flat_map(|it| wrapped(&rules::describe(it, beat_interval_ms(report))));
     for (at, line) in rules.enumerate() {
         put(if at == 0 { "rules" } else { "" }, line);
     }
@@ -150,46 +151,48 @@ pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
         put(if at == 0 { "ledger" } else { "" }, line);
     }
     if report.sync.behind {
-        put("sync", sync(&report.sync));
+        put("sync", describe_sync(&report.sync));
     }
-    put("duties", duties(report, style));
+    put("duties", describe_duties(report, style));
     for duty in report.duties.recent.iter().rev().take(DUTIES_SHOWN) {
-        put("", super::duties::line(duty, style));
+        put("", super::duties::duty_line(duty, style));
     }
-    connections(report, style, &mut put);
+    add_connection_lines(report, style, &mut put);
     let pool = report.mempool;
-    let messages = count(u64::from(pool.messages), "message");
-    put("mempool", format!("{messages}, {}", count(pool.bytes, "byte")));
-    for (at, line) in storage::sentences(report).iter().flat_map(|it| wrapped(it)).enumerate() {
+    let messages = format_count(u64::from(pool.messages), "message");
+    put("mempool", format!("{messages}, {}", format_count(pool.bytes, "byte")));
+    for (at, line) in
+        storage::describe_storage(report).iter().flat_map(|it| wrapped(it)).enumerate()
+    {
         put(if at == 0 { "database" } else { "" }, line);
     }
-    put("clock", clock(&report.clock, style));
-    put_alerts(report, style, &mut put);
+    put("clock", describe_clock(&report.clock, style));
+    add_alert_lines(report, style, &mut put);
     if report.refused_signature > 0 {
-        let refused = count(report.refused_signature, "conflicting signature");
+        let refused = format_count(report.refused_signature, "conflicting signature");
         put("signing", style.warn(format_args!("{refused} refused")));
     }
     for (code, refused) in &report.refused_blocks {
-        put("refused", format!("{}: {code}", count(*refused, "block")));
+        put("refused", format!("{}: {code}", format_count(*refused, "block")));
     }
-    for conflict in report.seal_conflicts.iter().take(EVIDENCE_SHOWN) {
+    for conflict in report.seal_conflicts.iter().take(OFFENCES_SHOWN_MAX) {
         put("seals", style.bad(conflict_line(conflict)));
     }
-    for text in offences(&report.evidence, report.evidence_count) {
+    for text in offence_lines(&report.evidence, report.evidence_count) {
         put("evidence", style.warn(text));
     }
-    let writes = daily_writes(answer.bytes_written, answer.process_ms);
+    let writes = describe_daily_disk_writes(answer.bytes_written, answer.process_ms);
     put("uptime", words(report.uptime_ms) + &writes);
     lines.join("\n")
 }
 
-fn beats_ms(report: &Report) -> Option<u64> {
+fn beat_interval_ms(report: &Report) -> Option<u64> {
     let quiet = report.beats.filter(|beats| beats.beat_rounds > 1);
     quiet.map(|beats| beats.beat_rounds * report.round_ms)
 }
 
 /// The lines about peers, about members that are missing among them, and about our own port.
-fn connections(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
+fn add_connection_lines(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
     let peers = report.peers;
     put("peers", format!("{} dialled, {} accepted", peers.dialled, peers.accepted));
     let banned = match peers.banned {
@@ -204,26 +207,28 @@ fn connections(report: &Report, style: Style, put: &mut impl FnMut(&str, String)
     let members = report.unreached.iter().map(|member| {
         format!(
             "{}: {}",
-            title(member.name, &shortened(&member.address)),
-            reach::reasons(member).join("; ")
+            title(member.name, &shorten_address(&member.address)),
+            reach::unreached_reasons(member).join("; ")
         )
     });
-    let named =
-        report.unreached_peers.iter().map(|it| format!("in `peers`: {}", reach::reason(it)));
+    let named = report
+        .unreached_peers
+        .iter()
+        .map(|it| format!("in `peers`: {}", reach::describe_host_failure(it)));
     for text in members.chain(named) {
         for (at, line) in wrapped(&text).iter().enumerate() {
             put(if at == 0 { "unreached" } else { "" }, style.warn(line));
         }
     }
     for port in &report.ports {
-        for (at, line) in wrapped(&reach::port(port)).into_iter().enumerate() {
+        for (at, line) in wrapped(&reach::describe_port(port)).into_iter().enumerate() {
             put(if at == 0 { "port" } else { "" }, line);
         }
     }
 }
 
 /// Adds the lines that say who would alert the owner.
-fn put_alerts(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
+fn add_alert_lines(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
     let mut name = "alerts";
     for (weight, text, action) in alerts::describe(report) {
         for line in wrapped(&action.map_or_else(|| text.clone(), |it| format!("{text}; {it}"))) {
@@ -237,7 +242,7 @@ fn put_alerts(report: &Report, style: Style, put: &mut impl FnMut(&str, String))
 
 /// Describes the process's disk writes per day. The text is empty in its first hour, which is not
 /// typical.
-fn daily_writes(written: Option<u64>, process_ms: u64) -> String {
+fn describe_daily_disk_writes(written: Option<u64>, process_ms: u64) -> String {
     match written {
         Some(bytes) if process_ms >= HOUR_MS => {
             let daily_writes = bytes / (process_ms / 1000) * 86_400 / (1 << 20);
@@ -261,18 +266,18 @@ fn conflict_line(conflict: &ConflictStatus) -> String {
 }
 
 /// Who signed twice, a line for each, and how many more.
-fn offences(evidence: &[EvidenceStatus], count: u64) -> Vec<String> {
-    let shown = evidence.iter().take(EVIDENCE_SHOWN).map(|offence| {
+fn offence_lines(evidence: &[EvidenceStatus], count: u64) -> Vec<String> {
+    let shown = evidence.iter().take(OFFENCES_SHOWN_MAX).map(|offence| {
         let proven = if offence.in_chain { ", proven in the chain" } else { "" };
         let offender = title(offence.offender_name, &offence.offender);
         format!("{offender} signed {}{proven}", offence.kind)
     });
-    let more = count.saturating_sub(EVIDENCE_SHOWN as u64);
+    let more = count.saturating_sub(OFFENCES_SHOWN_MAX as u64);
     shown.chain((more > 0).then(|| format!("{more} more, see --json"))).collect()
 }
 
 /// Health, and a paragraph for each reason.
-fn health(verdict: &Verdict, style: Style) -> Vec<String> {
+fn health_lines(verdict: &Verdict, style: Style) -> Vec<String> {
     let word = paint(verdict.health, verdict.health.name(), style);
     let mut lines = vec![format!("{:<9} {word}", "health")];
     for reason in &verdict.reasons {
@@ -309,7 +314,7 @@ fn paint(health: Health, text: &str, style: Style) -> String {
 
 /// Who this node is. Other commands and other people ask for the address, so it is shown beside the
 /// name.
-fn node(report: &Report, style: Style) -> String {
+fn describe_identity(report: &Report, style: Style) -> String {
     let Report { name, address, network, .. } = report;
     match name {
         Some(name) => format!("{} on {network}, {address}", style.bold(name)),
@@ -320,7 +325,7 @@ fn node(report: &Report, style: Style) -> String {
 fn round_and_slot(report: &Report) -> String {
     match (report.round, report.slot) {
         (Some(round), Some(slot)) => {
-            if let Some(ms) = idle_ms(report) {
+            if let Some(ms) = idle_ms_until_next_beat(report) {
                 return format!("round {round}, slot {slot} (idle; next beat in {})", words(ms));
             }
             let kind = if report.seal_slot { "seal" } else { "forging" };
@@ -338,7 +343,7 @@ fn describe_seal(seal: &SealStatus, is_overdue: bool) -> String {
         index => format!("{index} of round {}, height {}", seal.round, seal.height),
     };
     if let Some(delay_ms) = seal.delay_ms {
-        text += &format!(", {} after its last slot", precise(delay_ms));
+        text += &format!(", {} after its last slot", format_precise(delay_ms));
     }
     if let Some(age @ 2..) = seal.age_rounds.filter(|_| seal.index > 0 && is_overdue) {
         text += &format!(", {age} rounds ago");
@@ -349,7 +354,7 @@ fn describe_seal(seal: &SealStatus, is_overdue: bool) -> String {
     text
 }
 
-fn sync(sync: &SyncStatus) -> String {
+fn describe_sync(sync: &SyncStatus) -> String {
     let mut text = match sync.target {
         Some(target) => format!("fetches blocks up to height {target}"),
         None => "fetches blocks".to_owned(),
@@ -363,9 +368,9 @@ fn sync(sync: &SyncStatus) -> String {
     text
 }
 
-fn duties(report: &Report, style: Style) -> String {
+fn describe_duties(report: &Report, style: Style) -> String {
     let (duties, now_ms) = (&report.duties, report.time.0);
-    let verb = if beats_ms(report).is_some() { "may forge" } else { "forges" };
+    let verb = if beat_interval_ms(report).is_some() { "may forge" } else { "forges" };
     let next = match duties.next {
         Some(next) => {
             let wait = words(next.starts_at.0.saturating_sub(now_ms));
@@ -378,7 +383,7 @@ fn duties(report: &Report, style: Style) -> String {
     format!("{next}; forged {}, {missed} since start", duties.forged)
 }
 
-fn clock(clock: &ClockStatus, style: Style) -> String {
+fn describe_clock(clock: &ClockStatus, style: Style) -> String {
     let trust = match clock.distrust {
         Some(_) => style.bad("not trusted"),
         None if clock.behind => style.bad("behind"),
@@ -392,7 +397,10 @@ fn clock(clock: &ClockStatus, style: Style) -> String {
     match clock.peers_offset_ms {
         Some(offset) => {
             let sign = if offset < 0 { '-' } else { '+' };
-            format!("{trust} ({synchronised}, peers {sign}{})", precise(offset.unsigned_abs()))
+            format!(
+                "{trust} ({synchronised}, peers {sign}{})",
+                format_precise(offset.unsigned_abs())
+            )
         }
         None => format!("{trust} ({synchronised})"),
     }
@@ -418,7 +426,7 @@ mod tests {
             (Health::StorageFailed, 74),
         ];
         for (health, code) in all {
-            assert_eq!(exit_of(health) as u8, code, "{health:?}");
+            assert_eq!(exit_code_for(health) as u8, code, "{health:?}");
         }
     }
 
@@ -431,16 +439,16 @@ mod tests {
             peers_offset_ms: None,
             behind: true,
         };
-        assert_eq!(clock(&status, Style::for_terminal(false)), "behind (synchronised)");
+        assert_eq!(describe_clock(&status, Style::for_terminal(false)), "behind (synchronised)");
     }
 
     #[test]
     fn writes_are_told_for_a_day_once_there_is_an_hour_of_them() {
         let mib = 1 << 20;
-        assert_eq!(daily_writes(Some(mib), HOUR_MS - 1), "");
-        assert_eq!(daily_writes(None, 2 * HOUR_MS), "");
+        assert_eq!(describe_daily_disk_writes(Some(mib), HOUR_MS - 1), "");
+        assert_eq!(describe_daily_disk_writes(None, 2 * HOUR_MS), "");
         assert_eq!(
-            daily_writes(Some(21 * mib), 24 * HOUR_MS),
+            describe_daily_disk_writes(Some(21 * mib), 24 * HOUR_MS),
             ", writes about 20 MiB a day to the disk"
         );
     }
@@ -491,11 +499,11 @@ mod tests {
             in_chain: round > 8,
         };
         let evidence: Vec<EvidenceStatus> = (0..=9).rev().map(offence).collect();
-        let lines = offences(&evidence, 70);
-        assert_eq!(lines.len(), EVIDENCE_SHOWN + 1);
+        let lines = offence_lines(&evidence, 70);
+        assert_eq!(lines.len(), OFFENCES_SHOWN_MAX + 1);
         assert_eq!(lines[0], "anna signed two blocks for a slot of round 9, proven in the chain");
         assert_eq!(lines[1], "tA signed two blocks for a slot of round 8");
-        assert_eq!(lines[EVIDENCE_SHOWN], "65 more, see --json");
-        assert!(offences(&[], 0).is_empty());
+        assert_eq!(lines[OFFENCES_SHOWN_MAX], "65 more, see --json");
+        assert!(offence_lines(&[], 0).is_empty());
     }
 }

@@ -8,38 +8,38 @@ use hypernode_core::types::clock::Timestamp;
 use time::{Date, Duration, OffsetDateTime};
 
 /// The advice to the owner of a machine whose updates end soon.
-pub(crate) const ACTION: &str =
+pub(crate) const OS_UPGRADE_ADVICE: &str =
     "upgrade the system, or move the node to a new card as the manual says under \"Moving a node\"";
 /// How long before the end of support the warning appears.
-const NOTICE: Duration = Duration::days(365);
+const WARN_BEFORE_SUPPORT_ENDS: Duration = Duration::days(365);
 
 /// A system such as `Debian 13`, and its last day in the form 2028-08-09.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Support {
+pub(crate) struct OsSupport {
     system: String,
     until: String,
 }
 
-impl Support {
+impl OsSupport {
     /// The end of support for this machine's system, if it is known.
-    pub(crate) fn of_machine() -> Option<Support> {
+    pub(crate) fn of_machine() -> Option<OsSupport> {
         let system = fs::read_to_string("/etc/os-release").ok()?;
-        let id = value(&system, "ID")?;
+        let id = os_release_value(&system, "ID")?;
         let releases = fs::read_to_string(format!("/usr/share/distro-info/{id}.csv")).ok()?;
-        Support::find(&system, &releases)
+        OsSupport::find(&system, &releases)
     }
 
     /// Looks up the system of an `/etc/os-release` text in a CSV table of releases.
-    fn find(system: &str, releases: &str) -> Option<Support> {
-        let version = value(system, "VERSION_ID")?;
+    fn find(system: &str, releases: &str) -> Option<OsSupport> {
+        let version = os_release_value(system, "VERSION_ID")?;
         let mut lines = releases.lines();
         let names: Vec<&str> = lines.next()?.split(',').collect();
         // Some versions have a word behind them: 24.04 LTS.
         let row = lines.find(|line| line.split([',', ' ']).next() == Some(version))?;
         let of = |name| row.split(',').nth(names.iter().position(|it| *it == name)?);
         let until = of("eol-lts").or(of("eol")).filter(|day| !day.is_empty())?.to_owned();
-        let name = value(system, "NAME")?.split(' ').next()?;
-        Some(Support { system: format!("{name} {version}"), until })
+        let name = os_release_value(system, "NAME")?.split(' ').next()?;
+        Some(OsSupport { system: format!("{name} {version}"), until })
     }
 
     /// Whether support ends within a year, or has ended.
@@ -48,7 +48,7 @@ impl Support {
         let today =
             OffsetDateTime::from_unix_timestamp(seconds).map_or(Date::MAX, |now| now.date());
         // ISO dates can be compared as strings.
-        self.until <= today.saturating_add(NOTICE).to_string()
+        self.until <= today.saturating_add(WARN_BEFORE_SUPPORT_ENDS).to_string()
     }
 
     pub(crate) fn sentence(&self) -> String {
@@ -57,7 +57,7 @@ impl Support {
 }
 
 /// The value of a key in the text of `/etc/os-release`, without quotes.
-fn value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+fn os_release_value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     let line = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='))?;
     Some(line.trim_matches('"'))
 }
@@ -74,9 +74,9 @@ mod tests {
 14,Forky,forky,2025-08-09
 ";
 
-    fn debian(version: &str) -> Option<Support> {
+    fn debian(version: &str) -> Option<OsSupport> {
         let system = format!("NAME=\"Debian GNU/Linux\"\nVERSION_ID=\"{version}\"\nID=debian\n");
-        Support::find(&system, RELEASES)
+        OsSupport::find(&system, RELEASES)
     }
 
     #[test]
@@ -97,9 +97,9 @@ mod tests {
     #[test]
     fn nothing_is_said_of_a_system_whose_end_is_not_known() {
         assert_eq!((debian("14"), debian("1"), debian("")), (None, None, None));
-        assert_eq!(Support::find("", RELEASES), None);
+        assert_eq!(OsSupport::find("", RELEASES), None);
         let ubuntu = "version,eol\n24.04 LTS,2029-05-31\n";
-        let found = Support::find("NAME=\"Ubuntu\"\nVERSION_ID=\"24.04\"\n", ubuntu);
+        let found = OsSupport::find("NAME=\"Ubuntu\"\nVERSION_ID=\"24.04\"\n", ubuntu);
         assert_eq!(found.map(|it| it.until), Some("2029-05-31".to_owned()));
     }
 }

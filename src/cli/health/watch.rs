@@ -10,18 +10,18 @@ use smol::Timer;
 
 use super::alerts;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::{date, duration};
 use crate::services::watch::notifier::Notifier;
-use crate::services::watch::{POLL_INTERVAL, Service, now};
+use crate::services::watch::{POLL_INTERVAL, WatchService, now};
 use crate::shell::http::document::{WatchDocument, WatchOrder};
 
 /// The latest Unix time until which alerts can be muted: the end of the year 9999.
-const LAST_SECOND: u64 = 253_402_300_799;
+const MUTE_UNTIL_UNIX_MAX: u64 = 253_402_300_799;
 /// How many times `--test` polls before it gives up.
-const TEST_POLLS: u32 = 40;
+const TEST_ALERT_POLLS_MAX: u32 = 40;
 
 /// Say what an owner should know, as it happens: members that are away or back, missed slots, late
 /// seals, open decisions, a full disk, a wrong clock, updates.
@@ -65,8 +65,8 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// Watches until it is stopped. With `--test` or `--mute` it does only that.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
         }
@@ -74,11 +74,11 @@ impl Watch {
             return mute(&api, time, self.json, out);
         }
         if self.test {
-            return test(&api, self.json, out);
+            return request_test_alert(&api, self.json, out);
         }
         let program = self.on_change.map(|path| Notifier::new(&path, self.check_program));
         let mut service =
-            Service::new(api, self.config, program.transpose()?, self.remember.as_deref())?;
+            WatchService::new(api, self.config, program.transpose()?, self.remember.as_deref())?;
         if self.api.is_none() {
             service.load_contact();
         }
@@ -90,8 +90,8 @@ impl Watch {
 }
 
 /// Mutes messages to the owner of this node for a time.
-fn mute(api: &Api, time: Duration, json: bool, out: &mut Output) -> Outcome {
-    let until = Timestamp::from_secs(now().saturating_add(time.as_secs()).min(LAST_SECOND));
+fn mute(api: &ApiClient, time: Duration, json: bool, out: &mut Output) -> CommandResult {
+    let until = Timestamp::from_secs(now().saturating_add(time.as_secs()).min(MUTE_UNTIL_UNIX_MAX));
     let order = WatchOrder { mute_until: Some(until), ..WatchOrder::default() };
     let text = api.post("/v1/watch", &order)?;
     if json {
@@ -99,15 +99,15 @@ fn mute(api: &Api, time: Duration, json: bool, out: &mut Output) -> Outcome {
     } else if time.is_zero() {
         out.line("You are told again.")?;
     } else {
-        let until = date::in_words(until);
+        let until = date::format_in_words(until);
         out.line(format_args!("Nobody writes to you until {until}. Your friends still hear it when your board is away. --mute 0s ends it sooner."))?;
     }
     Ok(Exit::Done)
 }
 
 /// Asks for a test message from another member, and waits until it is sent.
-fn test(api: &Api, json: bool, out: &mut Output) -> Outcome {
-    let WatchDocument { contact, mut watchers, .. } = api.value("/v1/watch")?;
+fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandResult {
+    let WatchDocument { contact, mut watchers, .. } = api.fetch_json("/v1/watch")?;
     let Some(contact) = contact else {
         let message = "nobody knows where to write to you";
         return Err(Failure::new(Exit::Configuration, "no_contact", message).action(
@@ -118,9 +118,8 @@ fn test(api: &Api, json: bool, out: &mut Output) -> Outcome {
     if !contact.is_public() {
         if !status.alerts.is_some_and(|alerts| alerts.is_sending) {
             let message = "only this board may write to your contact, and it sends no messages";
-            return Err(
-                Failure::new(Exit::Later, "no_watcher", message).action(alerts::START_WATCH)
-            );
+            return Err(Failure::new(Exit::Later, "no_watcher", message)
+                .action(alerts::START_WATCH_COMMAND));
         }
         watchers = vec![title(status.name, &status.address)];
     }
@@ -134,9 +133,10 @@ fn test(api: &Api, json: bool, out: &mut Output) -> Outcome {
     let begun = now();
     let order = WatchOrder { test: true, ..WatchOrder::default() };
     let mut text = api.post("/v1/watch", &order)?;
-    let (who, seconds) = (watchers.join(", "), POLL_INTERVAL.as_secs() * u64::from(TEST_POLLS));
-    note(format_args!("asked {who} for a test message; waiting up to {seconds} s"));
-    for _ in 0..TEST_POLLS {
+    let (who, seconds) =
+        (watchers.join(", "), POLL_INTERVAL.as_secs() * u64::from(TEST_ALERT_POLLS_MAX));
+    print_stderr(format_args!("asked {who} for a test message; waiting up to {seconds} s"));
+    for _ in 0..TEST_ALERT_POLLS_MAX {
         let answer: WatchDocument = api::parse(&text)?;
         if let Some(sent) = answer.last_test.filter(|sent| sent.at >= Timestamp::from_secs(begun)) {
             match json {
@@ -149,7 +149,7 @@ fn test(api: &Api, json: bool, out: &mut Output) -> Outcome {
             return Ok(Exit::Done);
         }
         smol::block_on(Timer::after(POLL_INTERVAL));
-        text = api.text("/v1/watch")?;
+        text = api.fetch_text("/v1/watch")?;
     }
     let message = format!("{} could not send a message to {contact}", watchers.join(", "));
     Err(Failure::new(Exit::Failed, "not_sent", message)

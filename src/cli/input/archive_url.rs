@@ -5,10 +5,10 @@ use std::path::Path;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::archive::object_store::ObjectStore;
-use crate::shell::archive::objects::HEAD;
+use crate::shell::archive::objects::HEAD_OBJECT_NAME;
 use crate::shell::archive::s3::Bucket;
 
-const REGION: &str = "us-east-1";
+const DEFAULT_S3_REGION: &str = "us-east-1";
 
 /// Parses an archive's location: a directory, or `s3://bucket/prefix`.
 #[allow(
@@ -16,10 +16,10 @@ const REGION: &str = "us-east-1";
     reason = "a secret must not stand on a command line, where all users see it"
 )]
 pub(crate) fn parse(url: &str, endpoint: Option<String>) -> Result<ObjectStore, Failure> {
-    read(url, endpoint, &|name| std::env::var(name).ok())
+    parse_with_env(url, endpoint, &|name| std::env::var(name).ok())
 }
 
-fn read(
+fn parse_with_env(
     url: &str,
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
@@ -27,11 +27,11 @@ fn read(
     let wrong = || Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX");
     // Release 0.2.0 took blanks and a CR around a directory's name for a part of it. Such an
     // archive stays in use.
-    let has_head = |dir: &str| Path::new(dir).join(HEAD).is_file();
+    let has_head = |dir: &str| Path::new(dir).join(HEAD_OBJECT_NAME).is_file();
     let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
     let (scheme, rest) = url.split_once("://").unwrap_or(("file", url));
     match scheme.to_ascii_lowercase().as_str() {
-        "s3" => bucket(rest, endpoint, environment).map(ObjectStore::S3),
+        "s3" => parse_bucket(rest, endpoint, environment).map(ObjectStore::S3),
         // A mistyped `s3:/bucket` must not be taken for a local directory.
         "file" if rest.trim().is_empty() || rest.to_ascii_lowercase().starts_with("s3:") => {
             Err(wrong())
@@ -48,7 +48,7 @@ fn read(
     }
 }
 
-fn bucket(
+fn parse_bucket(
     path: &str,
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
@@ -74,15 +74,16 @@ fn bucket(
     if parts.iter().any(|part| matches!(*part, "." | "..")) {
         return Err(Failure::usage("a prefix has no . or .. between its slashes"));
     }
-    let region = first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(REGION.to_owned());
+    let region =
+        first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(DEFAULT_S3_REGION.to_owned());
     if !is_word(&region) {
         return Err(Failure::new(Exit::Configuration, "configuration", "AWS_REGION is no region")
-            .action(format!("write one such as {REGION}")));
+            .action(format!("write one such as {DEFAULT_S3_REGION}")));
     }
     Ok(Bucket {
         endpoint: endpoint
             .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
-            .map(|it| server(&it))
+            .map(|it| normalize_endpoint(&it))
             .transpose()?,
         region,
         name: (*name).to_owned(),
@@ -95,7 +96,7 @@ fn bucket(
 }
 
 /// An endpoint without its last slash. One without a scheme gets `https`.
-fn server(text: &str) -> Result<String, Failure> {
+fn normalize_endpoint(text: &str) -> Result<String, Failure> {
     let (scheme, rest) = text.trim().split_once("://").unwrap_or(("https", text.trim()));
     let (scheme, rest) = (scheme.to_ascii_lowercase(), rest.trim_end_matches('/'));
     let is_plain =
@@ -118,7 +119,7 @@ mod tests {
 
     fn seen(url: &str, endpoint: Option<&str>) -> Option<String> {
         let environment = |name: &str| name.contains("KEY").then(|| "k".to_owned());
-        Some(match read(url, endpoint.map(str::to_owned), &environment).ok()? {
+        Some(match parse_with_env(url, endpoint.map(str::to_owned), &environment).ok()? {
             ObjectStore::Directory(dir) => dir.display().to_string(),
             ObjectStore::S3(it) => {
                 format!("{} {} {}", it.endpoint.unwrap_or_default(), it.name, it.prefix)

@@ -15,10 +15,10 @@ use crate::base::failure::Failure;
 use crate::base::input::{file, secret, toml_text};
 
 const FILE_KIND: &str = "cold key file";
-const BYTES_MAX: u64 = 4 * 1024 * 1024;
+const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// The contents of a cold key file.
-pub(crate) struct ColdFile {
+pub(crate) struct ColdKeyFile {
     pub key: SecretKey,
     /// The addresses that members had when the file was created.
     pub peers: Vec<HostPort>,
@@ -26,7 +26,7 @@ pub(crate) struct ColdFile {
 }
 
 #[derive(Deserialize)]
-struct Fields {
+struct RawColdKeyFile {
     secret: String,
     /// Shows whether `secret` is damaged.
     public_key: String,
@@ -34,13 +34,13 @@ struct Fields {
     network: String,
 }
 
-impl ColdFile {
+impl ColdKeyFile {
     /// Generates a cold key and writes it to a new file.
     pub(crate) fn create(
         path: &Path,
         network: &Network,
         known: &[HostPort],
-    ) -> Result<ColdFile, Failure> {
+    ) -> Result<ColdKeyFile, Failure> {
         let mut peers: Vec<HostPort> = Vec::new();
         for host in known {
             if peers.len() < PEERS_MAX && !peers.contains(host) {
@@ -59,30 +59,34 @@ impl ColdFile {
             toml::Value::from(network.to_toml()),
         );
         file::create(path, &text, 0o600, FILE_KIND)?;
-        ColdFile::read(path)
+        ColdKeyFile::read(path)
     }
 
     /// Reads a cold key file. Permissions are not checked, since a USB stick has none. Errors never
     /// quote the contents.
-    pub(crate) fn read(path: &Path) -> Result<ColdFile, Failure> {
+    pub(crate) fn read(path: &Path) -> Result<ColdKeyFile, Failure> {
         let wrong = |why: &str| {
             let message = format!("{} is no {FILE_KIND}: {why}", path.display());
             Failure::new(Exit::Configuration, "key_format", message)
                 .action("give the whole file that `hypernode key cold` has made")
         };
-        let text = toml_text::repair(&file::read_leniently(path, BYTES_MAX, FILE_KIND)?);
-        let Fields { secret, public_key, peers, network } =
+        let text = toml_text::repair_pasted_text(&file::read_any_encoding(
+            path,
+            FILE_BYTES_MAX,
+            FILE_KIND,
+        )?);
+        let RawColdKeyFile { secret, public_key, peers, network } =
             toml::from_str(&text).map_err(|_| wrong("a line is missing or damaged"))?;
         let key = hex::decode_array(secret.trim()).ok().map(SecretKey::from_seed);
         let key = key.filter(|it| public_key.trim().parse().ok() == Some(it.public()));
         let key = key.ok_or_else(|| wrong("`secret` or `public_key` is damaged"))?;
         let network = Network::parse(&network).map_err(|_| wrong("`network` is damaged"))?;
-        Ok(ColdFile { key, peers, network })
+        Ok(ColdKeyFile { key, peers, network })
     }
 }
 
 /// The error for a member whose cold keys have signed the maximum number of orders.
-pub(crate) fn too_many_orders() -> Failure {
+pub(crate) fn cold_order_limit_failure() -> Failure {
     let message =
         format!("the cold keys of this member have signed {ORDERS_MAX} orders, which is the limit");
     Failure::new(Exit::Failed, "too_many", message)

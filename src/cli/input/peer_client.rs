@@ -22,19 +22,19 @@ use crate::shell::net::tcp::Tcp;
 /// The time limit for connecting to one address and the whole exchange with it.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The most addresses of one name that are tried.
-const ENDPOINTS_MAX: usize = 4;
+const ENDPOINTS_PER_HOST_MAX: usize = 4;
 /// The advice if a node times out or closes the connection.
 pub(crate) const RETRY_ADVICE: &str =
     "try again later; whoever runs it finds the reason in its log";
 /// The advice if this machine has no route to a node.
-pub(crate) const NO_ROUTE: &str = "check this machine's internet connection; if it has only IPv4 or only IPv6, turn to a member that has the same";
+pub(crate) const NO_ROUTE_ADVICE: &str = "check this machine's internet connection; if it has only IPv4 or only IPv6, turn to a member that has the same";
 
 /// A connection to a node whose `hello` has arrived.
 pub(crate) struct PeerClient<'a> {
     tcp: &'a mut Tcp,
     peer: PeerId,
     /// The host as the user wrote it, for error messages.
-    name: &'a str,
+    host_name: &'a str,
     pub endpoint: Endpoint,
     pub hello: Hello,
 }
@@ -49,7 +49,7 @@ pub(crate) fn with_peer<T>(
     let name = host.to_string();
     let action = "check the spelling, and whether this machine has a name server";
     let mut failure = None;
-    for address in name.to_socket_addrs().into_iter().flatten().take(ENDPOINTS_MAX) {
+    for address in name.to_socket_addrs().into_iter().flatten().take(ENDPOINTS_PER_HOST_MAX) {
         match with_peer_at(network_id, &name, address.into(), &talk) {
             // The system puts the most promising address first, so its failure says most.
             Err(silence) if silence.exit() == Exit::Unreachable => {
@@ -58,7 +58,9 @@ pub(crate) fn with_peer<T>(
             answered => return answered,
         }
     }
-    Err(failure.unwrap_or_else(|| unreachable(&name, "no address was found for this name", action)))
+    Err(failure.unwrap_or_else(|| {
+        unreachable_failure(&name, "no address was found for this name", action)
+    }))
 }
 
 /// Connects to one endpoint and runs `talk`. `name` is the host in error messages.
@@ -73,7 +75,7 @@ fn with_peer_at<T>(
         let mut tcp = Tcp::new(&executor, network_id, &MemoryClass::Small32.bounds());
         let late = async {
             Timer::after(TIMEOUT).await;
-            Err(unreachable(name, "it did not answer in time", RETRY_ADVICE))
+            Err(unreachable_failure(name, "it did not answer in time", RETRY_ADVICE))
         };
         let conversation = async {
             let mut client = exchange_hello(&mut tcp, network_id, name, endpoint).await?;
@@ -104,14 +106,14 @@ async fn exchange_hello<'a>(
             Event::DialFailed { .. } => {
                 let counts = tcp.refused().counts();
                 let (why, action) = explain_dial_failure(counts.keys().next().copied());
-                return Err(unreachable(name, why, action));
+                return Err(unreachable_failure(name, why, action));
             }
             Event::Received { peer, message, .. } => {
                 if let Message::Hello(hello) = &*message {
                     let hello = hello.clone();
-                    return Ok(PeerClient { tcp, peer, name, endpoint, hello });
+                    return Ok(PeerClient { tcp, peer, host_name: name, endpoint, hello });
                 }
-                check_bye(name, &message)?;
+                fail_if_bye(name, &message)?;
             }
             Event::Disconnected { .. } => return Err(closed_failure(name)),
             Event::Wake
@@ -133,10 +135,10 @@ impl PeerClient<'_> {
         loop {
             match self.tcp.next().await {
                 Event::Received { message, .. } => {
-                    check_bye(self.name, &message)?;
+                    fail_if_bye(self.host_name, &message)?;
                     return Ok(message);
                 }
-                Event::Disconnected { .. } => return Err(closed_failure(self.name)),
+                Event::Disconnected { .. } => return Err(closed_failure(self.host_name)),
                 Event::Connected { .. }
                 | Event::DialFailed { .. }
                 | Event::Wake
@@ -149,18 +151,18 @@ impl PeerClient<'_> {
     }
 }
 
-fn check_bye(name: &str, message: &Message) -> Result<(), Failure> {
+fn fail_if_bye(name: &str, message: &Message) -> Result<(), Failure> {
     if let Message::Bye(reason) = message {
-        return Err(unreachable(name, &format!("it said: {reason}"), RETRY_ADVICE));
+        return Err(unreachable_failure(name, &format!("it said: {reason}"), RETRY_ADVICE));
     }
     Ok(())
 }
 
 fn closed_failure(name: &str) -> Failure {
-    unreachable(name, "it closed the connection", RETRY_ADVICE)
+    unreachable_failure(name, "it closed the connection", RETRY_ADVICE)
 }
 
-fn unreachable(name: &str, why: &str, action: &str) -> Failure {
+fn unreachable_failure(name: &str, why: &str, action: &str) -> Failure {
     Failure::new(Exit::Unreachable, "unreachable", format!("no answer from {name}: {why}"))
         .action(action)
 }
@@ -173,7 +175,7 @@ fn explain_dial_failure(code: Option<&str>) -> (&'static str, &'static str) {
                 "look at whether the node runs, and at the port in its firewall and router";
             ("it is off, or its port is closed", action)
         }
-        Some("no_route") => ("this machine has no route there", NO_ROUTE),
+        Some("no_route") => ("this machine has no route there", NO_ROUTE_ADVICE),
         Some("wrong_magic") => ("what answers there is no hypernode", "look at the port"),
         Some("wrong_network") => (
             "it is a node of another network",

@@ -8,11 +8,13 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
 use serde_json::json;
 
-use super::transfer::{Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress};
+use super::transfer::{
+    Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress_printer,
+};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::number::{bytes, count, positive};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::number::{format_bytes, format_count, parse_positive};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::cli::input::archive_url;
 use crate::shell::archive::disks;
@@ -21,7 +23,7 @@ use crate::shell::archive::objects::{self, Pushed};
 use crate::shell::archive::state::ArchiveState;
 use crate::shell::host::clock::SystemClock;
 
-const OBJECT_KIB: u64 = 8 * 1024;
+const OBJECT_KIB_DEFAULT: u64 = 8 * 1024;
 const OBJECT_KIB_MAX: u64 = 64 * 1024;
 
 /// Keep a copy of the chain in a directory or in S3-compatible storage, or fill a node from it.
@@ -58,7 +60,7 @@ pub(crate) struct Push {
     pub endpoint: Option<String>,
 
     /// the size of each new object before compression, up to 65536; 8192 otherwise
-    #[argh(option, from_str_fn(positive), default = "OBJECT_KIB")]
+    #[argh(option, from_str_fn(parse_positive), default = "OBJECT_KIB_DEFAULT")]
     pub object_kib: u64,
 
     /// print one JSON object
@@ -124,14 +126,14 @@ impl Archive {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Push(push) => push.run(out),
             Action::Check(check) => check.run(out),
             Action::Restore(Restore { url, config, endpoint, replace, json }) => {
                 let place = archive_url::parse(&url, endpoint)?;
                 let node = Node::read(config.as_deref())?;
-                let filled = node.fill(url.trim(), replace, |target, progress| {
+                let filled = node.restore_database(url.trim(), replace, |target, progress| {
                     objects::restore(&place, target, progress)
                 })?;
                 filled.print("archive.restore", json, out)
@@ -141,7 +143,7 @@ impl Archive {
 }
 
 impl Check {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let place = archive_url::parse(&self.url, self.endpoint)?;
         let (node, mut line) = (Node::read(self.config.as_deref())?, Progress::new());
         let checked = objects::check(&place, &node.config.network, &mut |done, all| {
@@ -150,7 +152,7 @@ impl Check {
         drop(line);
         let url = self.url.trim();
         let contents = checked.map_err(|error| failure(url, error))?;
-        require_snapshots(url, &contents.missing_snapshots)?;
+        require_snapshots(url, &contents.spaces_lacking_snapshot)?;
         let Checkpoint { index, height, .. } = contents.sealed;
         match self.json {
             true => out.json("archive.check", &json!({"seal": index, "height": height}))?,
@@ -163,7 +165,7 @@ impl Check {
 }
 
 impl Push {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let size =
             usize::try_from(self.object_kib).ok().filter(|_| self.object_kib <= OBJECT_KIB_MAX);
         let size = size.ok_or_else(|| {
@@ -188,7 +190,7 @@ impl Push {
             print(url, &pushed, out)?;
         }
         if let Some(error) = pushed.cleanup_error {
-            note(format_args!(
+            print_stderr(format_args!(
                 "old snapshots could not be deleted: {}",
                 failure(url, error).message()
             ));
@@ -204,12 +206,15 @@ fn push(
     segment_bytes: usize,
 ) -> Result<Pushed, Failure> {
     let data_dir = &node.config.data_dir;
-    let pushed = node.copy(url, |source| {
+    let pushed = node.with_database_snapshot(url, |source| {
         if let ObjectStore::Directory(dir) = place {
-            disks::check_archive(data_dir, dir)?;
-            warn_if_unwritten("the archive's mount point", disks::remember(data_dir, dir));
+            disks::check_archive_mounted(data_dir, dir)?;
+            warn_if_unwritten(
+                "the archive's mount point",
+                disks::remember_mount_point(data_dir, dir),
+            );
         }
-        objects::push(source, (place, segment_bytes), &mut progress("pushed"))
+        objects::push(source, (place, segment_bytes), &mut progress_printer("pushed"))
     })?;
     let done = format!("the chain is pushed up to seal {}", pushed.seal);
     require_snapshots(url, &pushed.missing_snapshots).map_err(|failure| failure.after(&done))?;
@@ -218,15 +223,15 @@ fn push(
 
 fn print(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
     let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = *pushed;
-    let (objects, size) = (count(objects_sent as u64, "object"), bytes(bytes_sent));
+    let (objects, size) = (format_count(objects_sent as u64, "object"), format_bytes(bytes_sent));
     out.line(format_args!(
         "{url} reaches to seal {seal}, height {height}; sent {objects}, {size}"
     ))?;
     out.flush()?;
     if let Some((first, last)) = pruned_before {
-        note(format_args!(
+        print_stderr(format_args!(
             "from height {first} on it lacks up to {}, but no records except calls of programs: the node has pruned before this push",
-            count(last.0 + 1 - first.0, "block")
+            format_count(last.0 + 1 - first.0, "block")
         ));
     }
     Ok(())
@@ -244,6 +249,6 @@ fn require_snapshots(url: &str, missing_snapshots: &[String]) -> Result<(), Fail
 /// A push goes on when the node's disk is full or read-only, since then it is needed most.
 fn warn_if_unwritten(what: &str, written: io::Result<()>) {
     if let Some(error) = written.err().filter(|it| it.kind() != ErrorKind::NotFound) {
-        note(format_args!("{what} cannot be noted in the node's data directory: {error}"));
+        print_stderr(format_args!("{what} cannot be noted in the node's data directory: {error}"));
     }
 }

@@ -7,7 +7,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::fault::Fault;
 use crate::base::input::config::raw::{Key, Source};
 use crate::base::input::config::{FILE, Layers};
@@ -119,7 +119,7 @@ impl Config {
     }
 
     /// Runs the chosen subcommand.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Show(Show { config, json }) => show(out, json, config.as_deref()),
             Action::Check(Check { config, json }) => check(out, json, config.as_deref()),
@@ -128,7 +128,7 @@ impl Config {
     }
 }
 
-fn show(out: &mut Output, json: bool, file: Option<&Path>) -> Outcome {
+fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
     if json {
         let row = |key: Key| {
@@ -144,16 +144,16 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> Outcome {
     for key in Key::ALL {
         let (value, source) = layers.effective(key);
         let from = source.map_or("built in".to_owned(), Source::to_string);
-        table.row(vec![key.name().to_owned(), value.unwrap_or("none".to_owned()), from]);
+        table.add_row(vec![key.name().to_owned(), value.unwrap_or("none".to_owned()), from]);
     }
-    out.line(table.text())?;
+    out.line(table.render())?;
     for file in layers.raw.files() {
         out.line(format_args!("read {}", file.display()))?;
     }
     Ok(Exit::Done)
 }
 
-fn check(out: &mut Output, json: bool, file: Option<&Path>) -> Outcome {
+fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read_leniently(file)?;
     let faults = layers.faults();
     let exit = if faults.is_empty() { Exit::Done } else { Exit::Configuration };
@@ -213,7 +213,7 @@ fn origin(read_from: Option<&Source>) -> Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::input::config::built_in;
+    use crate::base::input::config::default_value;
     use crate::base::input::config::raw::Raw;
 
     #[test]
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!(raw.faults(), []);
         for key in Key::ALL {
             let text = raw.setting(key).map(|setting| setting.text.as_str());
-            assert_eq!(text, built_in(key), "{}", key.name());
+            assert_eq!(text, default_value(key), "{}", key.name());
             let mut lines = EXAMPLE.lines().map(|line| line.strip_prefix("# ").unwrap_or(line));
             let head = format!("{} = ", key.name());
             assert!(lines.any(|line| line.starts_with(&head)), "no line for {}", key.name());

@@ -11,18 +11,20 @@ use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 
 use super::migrate::Migrate;
-use super::transfer::{Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress};
+use super::transfer::{
+    Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress_printer,
+};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::file;
-use crate::base::text::number::bytes;
-use crate::base::text::output::{Output, note, shown};
+use crate::base::text::number::format_bytes;
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::base::text::table::Table;
 use crate::shell::archive::disks;
 use crate::shell::archive::file::{export, import};
-use crate::shell::archive::source::Contents;
+use crate::shell::archive::source::BackupSummary;
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
@@ -183,7 +185,7 @@ struct Finding {
 /// A database's directory, and the result of inspecting it.
 struct InspectedDb {
     dir: PathBuf,
-    found: Inspection,
+    inspection: Inspection,
 }
 
 impl Db {
@@ -196,7 +198,7 @@ impl Db {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Export(export) => export.run(out),
             Action::Import(import) => import.run(out),
@@ -213,7 +215,7 @@ impl Db {
             }
             Action::Check(Check { config, data_dir, json }) => {
                 let db = InspectedDb::inspect(config, data_dir, Depth::Records)?;
-                let damaged = db.found.flaws.count > 0;
+                let damaged = db.inspection.flaws.count > 0;
                 match json {
                     true => out.json("db.check", &db.verdict())?,
                     false => db.print_check(out)?,
@@ -255,11 +257,11 @@ impl InspectedDb {
             }
         });
         drop(progress);
-        Ok(InspectedDb { found: found.map_err(store_failure)?, dir })
+        Ok(InspectedDb { inspection: found.map_err(store_failure)?, dir })
     }
 
     fn report(self) -> Report {
-        let InspectedDb { dir, found } = self;
+        let InspectedDb { dir, inspection: found } = self;
         let rows = tables::Table::ALL.into_iter().map(|table| {
             let extent = found.tables.get(&table).copied().unwrap_or_default();
             Row { table: table.name(), entries: extent.entries, bytes: extent.bytes }
@@ -282,7 +284,7 @@ impl InspectedDb {
     }
 
     fn verdict(self) -> Verdict {
-        let InspectedDb { dir, found } = self;
+        let InspectedDb { dir, inspection: found } = self;
         let Flaws { kept, count } = found.flaws;
         let finding = |flaw: crate::shell::disk::store::Flaw| Finding {
             table: flaw.table,
@@ -329,9 +331,9 @@ impl InspectedDb {
 fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
     let mut table = Table::new(&["table", ">entries", ">bytes"]);
     for Row { table: name, entries, bytes } in &report.tables {
-        table.row(vec![(*name).to_owned(), entries.to_string(), bytes.to_string()]);
+        table.add_row(vec![(*name).to_owned(), entries.to_string(), bytes.to_string()]);
     }
-    out.line(table.text())?;
+    out.line(table.render())?;
     out.line("")?;
     let mebibytes =
         |bytes: u64| format!("{}.{:02} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 100) >> 20);
@@ -371,7 +373,7 @@ fn store_failure(error: StoreError) -> Failure {
 }
 
 impl Export {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let path = self.file.as_deref().filter(|path| *path != Path::new("/dev/stdout"));
         if path.is_none() && (self.json || out.is_terminal()) {
             let why = if self.json {
@@ -384,24 +386,25 @@ impl Export {
         let node = Node::read(self.config.as_deref())?;
         let owner = if self.private { node.key()? } else { None };
         let Some(path) = path else {
-            let done = node.copy("standard output", |source| {
-                export(source, owner, io::stdout(), &mut progress("exported"))
+            let done = node.with_database_snapshot("standard output", |source| {
+                export(source, owner, io::stdout(), &mut progress_printer("exported"))
             })?;
-            note(format_args!(
+            print_stderr(format_args!(
                 "exported up to seal {}, height {}",
                 done.sealed.index, done.sealed.height
             ));
-            warn_of_missing_snapshots(&done.missing_snapshots);
+            warn_of_missing_snapshots(&done.spaces_lacking_snapshot);
             return Ok(Exit::Done);
         };
-        disks::check(&node.config.data_dir, path).map_err(|error| failure(&shown(path), error))?;
+        disks::check_mounted(&node.config.data_dir, path)
+            .map_err(|error| failure(&escape_path(path), error))?;
         file::check_creatable(path, "export")?;
-        let done = node.copy(&shown(path), |source| {
-            let mut draft = Draft::beside(path)?;
-            let Contents { sealed, missing_snapshots } =
-                export(source, owner, draft.file(), &mut progress("exported"))?;
+        let done = node.with_database_snapshot(&escape_path(path), |source| {
+            let mut draft = Draft::create_beside(path)?;
+            let BackupSummary { sealed, spaces_lacking_snapshot: missing_snapshots } =
+                export(source, owner, draft.file(), &mut progress_printer("exported"))?;
             let bytes = draft.file().metadata()?.len();
-            draft.create(path)?;
+            draft.persist_noclobber(path)?;
             Ok(Exported {
                 file: path,
                 bytes,
@@ -414,8 +417,8 @@ impl Export {
             true => out.json("db.export", &done)?,
             false => out.line(format_args!(
                 "{}: {}, up to seal {}, height {}",
-                shown(path),
-                bytes(done.bytes),
+                escape_path(path),
+                format_bytes(done.bytes),
                 done.seal,
                 done.height
             ))?,
@@ -430,7 +433,7 @@ impl Export {
 /// to another board.
 fn warn_of_missing_snapshots(missing_snapshots: &[String]) {
     if !missing_snapshots.is_empty() {
-        note(format_args!(
+        print_stderr(format_args!(
             "the export {}; export again {SNAPSHOT_ADVICE}",
             describe_missing_snapshots(missing_snapshots)
         ));
@@ -438,7 +441,7 @@ fn warn_of_missing_snapshots(missing_snapshots: &[String]) {
 }
 
 impl Import {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let path = self.file.as_deref();
         if path.is_none() && io::stdin().is_terminal() {
             return Err(Failure::usage("name a file: hypernode db import FILE"));
@@ -447,9 +450,9 @@ impl Import {
             return Err(Failure::usage("that is a directory")
                 .action("an archive is for `hypernode archive restore`"));
         }
-        let name = path.map_or("standard input".to_owned(), shown);
+        let name = path.map_or("standard input".to_owned(), escape_path);
         let node = Node::read(self.config.as_deref())?;
-        let filled = node.fill(&name, self.replace, |target, progress| match path {
+        let filled = node.restore_database(&name, self.replace, |target, progress| match path {
             Some(path) => import(File::open(path)?, target, progress),
             None => import(io::stdin(), target, progress),
         })?;

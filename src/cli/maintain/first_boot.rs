@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::output::{Output, print_stderr};
 use crate::services::first_boot::{Preseed, join};
 
 /// The file that Raspberry Pi Imager writes.
-const FILE: &str = "/boot/firmware/rpi-preseed.toml";
+const PRESEED_PATH: &str = "/boot/firmware/rpi-preseed.toml";
 
 /// Set a board up from the file that Raspberry Pi Imager writes on a card: name, user, SSH key,
 /// wifi, and the network to join.
@@ -18,7 +18,7 @@ const FILE: &str = "/boot/firmware/rpi-preseed.toml";
 #[argh(subcommand, name = "first-boot")]
 pub(crate) struct FirstBoot {
     /// the file; /boot/firmware/rpi-preseed.toml by default
-    #[argh(option, default = "FILE.into()")]
+    #[argh(option, default = "PRESEED_PATH.into()")]
     pub file: PathBuf,
 
     /// only say what is wrong with the file, on any machine
@@ -31,13 +31,16 @@ pub(crate) struct FirstBoot {
 }
 
 impl FirstBoot {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         if self.join {
             return join::run(&self.file, |text| out.text(text));
         }
         let preseed = Preseed { file: self.file.clone(), is_dry_run: self.check };
         let Some(mistakes) = preseed.run()? else {
-            note(format_args!("there is no {}, so there is nothing to do", self.file.display()));
+            print_stderr(format_args!(
+                "there is no {}, so there is nothing to do",
+                self.file.display()
+            ));
             return Ok(Exit::Done);
         };
         mistakes.iter().try_for_each(|mistake| out.line(mistake))?;

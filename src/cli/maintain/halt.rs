@@ -7,13 +7,13 @@ use hypernode_core::finality::halt;
 use hypernode_core::types::checkpoint::Checkpoint;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::{Config, Layers};
 use crate::base::input::file;
 use crate::base::text::duration::words;
 use crate::base::text::output::Output;
-use crate::shell::disk::store::{Snapshot, Store, StoreError, StoreReader};
+use crate::shell::disk::store::{ReadOnlyStore, Store, StoreError, StoreReader};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{Document, Evidence, HaltDocument};
@@ -72,7 +72,7 @@ impl Halt {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Show(show) => show.run(out),
             Action::Clear(clear) => clear.run(out),
@@ -81,15 +81,15 @@ impl Halt {
 }
 
 impl Show {
-    fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let text = match api.text("/v1/halt") {
+    fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let text = match api.fetch_text("/v1/halt") {
             Err(failure) if failure.is_not_running() && self.api.is_none() => {
                 // The database is opened read-only, so that the evidence can be saved from a full
                 // or read-only disk.
                 let config = Layers::read(self.config.as_deref())?.validate()?;
-                let database = Snapshot::open(data_dir(&config)?, config.network.id());
-                to_json(&read(database.map_err(store_failure)?.reader())?)
+                let database = ReadOnlyStore::open(data_dir(&config)?, config.network.id());
+                to_json(&read_halt_document(database.map_err(store_failure)?.reader())?)
             }
             text => text?,
         };
@@ -111,9 +111,9 @@ impl Show {
 }
 
 impl Clear {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let mut store = open(&Layers::read(self.config.as_deref())?.validate()?)?;
-        let document = read(store.reader())?;
+        let document = read_halt_document(store.reader())?;
         // This also clears a halt record that cannot be decoded.
         store.persist(&halt::clear()).map_err(store_failure)?;
         close(store)?;
@@ -170,7 +170,7 @@ fn data_dir(config: &Config) -> Result<&Path, Failure> {
     Ok(&config.data_dir)
 }
 
-fn read(reader: StoreReader<'_>) -> Result<HaltDocument, Failure> {
+fn read_halt_document(reader: StoreReader<'_>) -> Result<HaltDocument, Failure> {
     let document = match halt::Halt::open(&reader) {
         Ok(halt) => HaltDocument::new(halt.record()),
         Err(_) => HaltDocument::unreadable(),

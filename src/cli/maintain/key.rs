@@ -10,15 +10,15 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file, secret};
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 
 mod cold;
 
 /// The most bytes that `key import` reads from standard input.
-const INPUT_MAX: u64 = 4096;
+const STDIN_BYTES_MAX: u64 = 4096;
 
 /// Make, show, export or import the key of a node, or make a cold key.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -135,26 +135,26 @@ impl Key {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::New(New { config, json, file }) => {
-                let file = choose(file, config.as_deref())?;
+                let file = resolve_key_path(file, config.as_deref())?;
                 let key = secret::generate()?;
                 secret::create(&file, &key)?;
-                show(out, "key.new", json, file, key.public(), compiled_in())
+                show(out, "key.new", json, file, key.public(), built_in_networks())
             }
             Action::Show(Show { network, config, json, file }) => {
-                let file = choose(file, config.as_deref())?;
+                let file = resolve_key_path(file, config.as_deref())?;
                 let networks = match network {
                     Some(network) => vec![network_file::load(&network)?],
-                    None => compiled_in(),
+                    None => built_in_networks(),
                 };
                 let key = secret::read(&file)?;
                 show(out, "key.show", json, file, key.public(), networks)
             }
             Action::Export(Export { secret: true, config, file }) => {
-                let key = secret::read(&choose(file, config.as_deref())?)?;
-                secret::keep_private(io::stdout());
+                let key = secret::read(&resolve_key_path(file, config.as_deref())?)?;
+                secret::restrict_to_owner(io::stdout());
                 out.text(key.to_pem())?;
                 Ok(Exit::Done)
             }
@@ -165,27 +165,27 @@ impl Key {
             }
             Action::Cold(cold) => cold.run(out),
             Action::Import(Import { config, json, file }) => {
-                let file = choose(file, config.as_deref())?;
-                let text = file::read_stdin(INPUT_MAX)?;
+                let file = resolve_key_path(file, config.as_deref())?;
+                let text = file::read_stdin(STDIN_BYTES_MAX)?;
                 let key = secret::parse(&text, "standard input")?;
                 secret::create(&file, &key)?;
-                note(
+                print_stderr(
                     "stop the node that used this key before: two that sign with one key are punished",
                 );
-                show(out, "key.import", json, file, key.public(), compiled_in())
+                show(out, "key.import", json, file, key.public(), built_in_networks())
             }
         }
     }
 }
 
-fn choose(file: Option<PathBuf>, config: Option<&Path>) -> Result<PathBuf, Failure> {
+fn resolve_key_path(file: Option<PathBuf>, config: Option<&Path>) -> Result<PathBuf, Failure> {
     match file {
         Some(file) => Ok(file),
         None => Ok(Layers::read(config)?.key()),
     }
 }
 
-fn compiled_in() -> Vec<Network> {
+fn built_in_networks() -> Vec<Network> {
     vec![Network::main(), Network::test()]
 }
 
@@ -196,7 +196,7 @@ fn show(
     file: PathBuf,
     public_key: PublicKey,
     networks: Vec<Network>,
-) -> Outcome {
+) -> CommandResult {
     let addresses = networks
         .into_iter()
         .map(|network| NetworkAddress {

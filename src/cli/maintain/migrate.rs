@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::raw::Key;
-use crate::base::input::config::{Layers, NAME};
-use crate::base::text::number::count;
-use crate::base::text::output::{Output, note, shell_quote};
+use crate::base::input::config::{CONFIG_FILE_NAME, Layers};
+use crate::base::text::number::format_count;
+use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::command_line::CommandLine;
 use crate::services::migrate::chain::{self, Export};
 use crate::services::migrate::{Report, find_old_file, migrate, network};
@@ -31,14 +31,14 @@ pub(crate) struct Migrate {
 }
 
 impl Migrate {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let layers = Layers::read(self.config.as_deref())?;
         if layers.raw.files().is_empty() && layers.raw.setting(Key::Network).is_none() {
             return Err(Failure::new(Exit::Missing, "file_missing", "there is no configuration")
                 .action("name that of the old node with --config"));
         }
         let report = migrate(&layers)?;
-        report.warnings.iter().for_each(|warning| note(format_args!("warning: {warning}")));
+        report.warnings.iter().for_each(|warning| print_stderr(format_args!("warning: {warning}")));
         match self.json {
             true => out.json("db.migrate", &report)?,
             false => print(&report, out)?,
@@ -53,7 +53,7 @@ fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
         return out.line(format_args!("nothing to migrate: network {network}, id {network_id}"));
     }
     if let Some(Export { file, blocks, seals, .. }) = &report.chain {
-        let (blocks, seals) = (count(*blocks, "block"), count(*seals, "seal"));
+        let (blocks, seals) = (format_count(*blocks, "block"), format_count(*seals, "seal"));
         out.line(format_args!("old chain    {}: {blocks}, {seals}", file.display()))?;
     }
     for path in report.kept.iter().map(PathBuf::as_path).map(Path::display) {
@@ -66,12 +66,12 @@ fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
 /// Fails with the advice to migrate if the command would use files of format 1. Without this check
 /// it would report them as damaged.
 pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
-    let command = line.command();
+    let command = line.command_words();
     // The `--config` of `update` is another file.
     if matches!(command[..], ["db", "migrate"] | ["update", ..]) {
         return Ok(());
     }
-    let Some((old, config)) = find(line) else { return Ok(()) };
+    let Some((old, config)) = find_old_format_path(line) else { return Ok(()) };
     let message = format!("{} is from the early version with database format 1", old.display());
     let config = config.map_or("FILE".to_owned(), shell_quote);
     let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
@@ -80,45 +80,49 @@ pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
     let failure = Failure::new(exit, "old_format", message).action(action);
     // These commands read no file whose format has changed, so they only warn.
     if matches!(command[..], ["key", ..] | ["config", "show"]) {
-        note(failure.line());
+        print_stderr(failure.line());
         return Ok(());
     }
     Err(failure)
 }
 
 /// An old file or directory that the command line names, and the configuration that belongs to it.
-fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
+fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
     let path = |option: &str| line.value(option).map(PathBuf::from);
     if let Some(dir) = path("--data-dir") {
         return chain::is_old(&dir).then_some((dir, None));
     }
-    let is_checked = line.command() == ["network", "check"];
+    let is_checked = line.command_words() == ["network", "check"];
     let checked = line.last_argument().filter(|_| is_checked).map(PathBuf::from);
     if let Some(file) = path("--network").or(checked) {
         let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
         return (!is_built_in && network::is_old(&file)).then_some((file, None));
     }
-    if line.command() == ["devnet"] && line.has("--keep") {
+    if line.command_words() == ["devnet"] && line.has("--keep") {
         let dir = path("--dir").unwrap_or_else(|| "devnet".into());
-        let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(NAME));
-        return configs.take_while(|it| it.is_file()).find_map(|it| find_in_config(Some(&it)));
+        let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(CONFIG_FILE_NAME));
+        return configs
+            .take_while(|it| it.is_file())
+            .find_map(|it| find_old_path_in_config(Some(&it)));
     }
     if let Some(socket) = path("--api") {
         // A node that has a directory of its own keeps its socket beside its configuration.
-        let layers = Layers::read(Some(&socket.with_file_name(NAME))).ok()?;
+        let layers = Layers::read(Some(&socket.with_file_name(CONFIG_FILE_NAME))).ok()?;
         let is_its_own = layers.api_socket().ok()?.file_name() == socket.file_name();
         return is_its_own.then(|| find_old_file(&layers)).flatten();
     }
     // With a file of its own, `key` reads no configuration.
-    if line.command().first() == Some(&"key") && line.last_argument().is_some() {
+    if line.command_words().first() == Some(&"key") && line.last_argument().is_some() {
         return None;
     }
     let config = path("--config");
     // What comes through a pipe can be read only once.
     let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
-    (line.declares("--config") && is_plain).then(|| find_in_config(config.as_deref())).flatten()
+    (line.declares("--config") && is_plain)
+        .then(|| find_old_path_in_config(config.as_deref()))
+        .flatten()
 }
 
-fn find_in_config(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
+fn find_old_path_in_config(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
     find_old_file(&Layers::read(config).ok()?)
 }

@@ -13,11 +13,11 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::{Config, Layers};
 use crate::base::input::sign_state::sign_state_failure;
 use crate::base::input::{file, secret};
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
 use crate::shell::host::clock::SystemClock;
@@ -28,10 +28,10 @@ pub mod document;
 pub use crate::base::input::sign_state::begin;
 
 /// The most bytes that `import` reads. Real exports are far smaller.
-const DOCUMENT_MAX: u64 = 64 * 1024;
+const IMPORT_BYTES_MAX: u64 = 64 * 1024;
 /// The highest view that an imported vote may have. No real seal comes near it, and half of all
 /// views remain usable.
-const VIEW_MAX: u32 = u32::MAX / 2;
+const IMPORTED_VIEW_MAX: u32 = u32::MAX / 2;
 
 /// Show, move or repair the sign state: what keeps this key from signing twice.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -122,7 +122,7 @@ impl SignState {
     }
 
     /// Runs the chosen subcommand.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Show(Show { config, json }) => {
                 let config = Layers::read(config.as_deref())?.validate()?;
@@ -138,7 +138,7 @@ impl SignState {
     }
 }
 
-fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
+fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResult {
     let config = Layers::read(config)?.validate()?;
     let key = secret::read(&config.key)?.public();
     let opened = SignStateFile::open_held(&config.sign_dir, config.network.id(), key);
@@ -157,17 +157,24 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
         let protection = ProtectionState::Unproven(UnprovenReason::Retired);
         let retired = SignRecord::Correction(sign::SignState { protection, ..state });
         guard.record(retired).map_err(export_failure)?;
-        note("this node signs nothing any more, until `hypernode sign-state import` or `wait`");
+        print_stderr(
+            "this node signs nothing any more, until `hypernode sign-state import` or `wait`",
+        );
     }
     out.line(document.to_json())?;
     Ok(Exit::Done)
 }
 
-fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Path>) -> Outcome {
+fn import(
+    out: &mut Output,
+    json: bool,
+    config: Option<&Path>,
+    file: Option<&Path>,
+) -> CommandResult {
     let config = Layers::read(config)?.validate()?;
     let text = match file {
-        Some(path) => file::read(path, DOCUMENT_MAX, "export")?,
-        None => file::read_stdin(DOCUMENT_MAX)?,
+        Some(path) => file::read(path, IMPORT_BYTES_MAX, "export")?,
+        None => file::read_stdin(IMPORT_BYTES_MAX)?,
     };
     let key = secret::read(&config.key)?.public();
     let brought = Document::parse(&text)
@@ -176,21 +183,21 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
             bad_export(&why)
                 .action("nothing was changed; export again where this key was used last")
         })?;
-    refuse_far_signatures(&brought, &config.network)?;
+    refuse_future_signatures(&brought, &config.network)?;
     let mut guard = SignStateFile::open(&config.sign_dir, config.network.id(), key)
         .map_err(sign_state_failure)?;
     let merged = guard.state().try_merged(&brought).map_err(|error| {
         Failure::new(Exit::Damaged, "signed_twice", "the two cannot be of one node")
-            .because(&*error)
+            .with_cause(&*error)
             .action("this key has signed twice: keep all its nodes down and find out which")
     })?;
-    record(&mut guard, sign::SignState { protection: ProtectionState::Proven, ..merged })?;
-    finish(out, json, &guard, &config, key)
+    save_state(&mut guard, sign::SignState { protection: ProtectionState::Proven, ..merged })?;
+    show_updated_state(out, json, &guard, &config, key)
 }
 
 /// An import never takes anything back, and a key never signs before its last signature. So a
 /// made-up signature far ahead would silence the key for good.
-fn refuse_far_signatures(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
+fn refuse_future_signatures(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
     let now = SystemClock::start().now().wall;
     // The network file does not say which rules hold. At the quickest pace of rules 2, each
     // millisecond has a block and its seal. Each round adds a round seal, and one more round is
@@ -204,7 +211,7 @@ fn refuse_far_signatures(state: &sign::SignState, network: &Network) -> Result<(
         Some(VoteRecord { index, .. }) if index > seals_max => format!(
             "it has a vote on seal {index}, and by this machine's clock the network is too young for so many seals"
         ),
-        Some(VoteRecord { view, .. }) if view > VIEW_MAX => {
+        Some(VoteRecord { view, .. }) if view > IMPORTED_VIEW_MAX => {
             format!("it has a vote in view {view}, and no seal takes so many views")
         }
         _ if is_taken(network.clock.round_ms()) && is_taken(DAY_MS) => {
@@ -221,40 +228,40 @@ fn bad_export(why: &str) -> Failure {
     Failure::new(Exit::Damaged, "bad_export", format!("this is not to be imported: {why}"))
 }
 
-fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> Outcome {
+fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> CommandResult {
     let config = Layers::read(config)?.validate()?;
     let key = secret::read(&config.key)?.public();
     let (dir, id) = (&config.sign_dir, config.network.id());
     let mut guard = match SignStateFile::open(dir, id, key) {
         Err(SignStateError::Damaged { .. }) => {
             let aside = SignStateFile::put_aside(dir).map_err(sign_state_failure)?;
-            note(format_args!("the damaged file is now {}", aside.display()));
+            print_stderr(format_args!("the damaged file is now {}", aside.display()));
             SignStateFile::open(dir, id, key)
         }
         opened => opened,
     }
     .map_err(sign_state_failure)?;
     let state = guard.state().waiting();
-    record(&mut guard, state)?;
-    finish(out, json, &guard, &config, key)
+    save_state(&mut guard, state)?;
+    show_updated_state(out, json, &guard, &config, key)
 }
 
-fn record(guard: &mut SignStateFile, state: sign::SignState) -> Result<(), Failure> {
+fn save_state(guard: &mut SignStateFile, state: sign::SignState) -> Result<(), Failure> {
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)
 }
 
-fn finish(
+fn show_updated_state(
     out: &mut Output,
     json: bool,
     guard: &SignStateFile,
     config: &Config,
     public_key: PublicKey,
-) -> Outcome {
+) -> CommandResult {
     let look = Look { network_id: config.network.id(), public_key, state: guard.state() };
     show(out, json, &look, &config.network)
 }
 
-fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Outcome {
+fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> CommandResult {
     let Look { network_id, public_key, state } = look;
     if json {
         let document = Document::new(network, *public_key, state).with_id(*network_id);

@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::text::date;
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::shell::disk::file_permissions;
-use crate::shell::disk::tokens::{self, TokenError, Tokens};
+use crate::shell::disk::tokens::{self, TokenError, TokenFile};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::api::{NewToken, TokenOrder, TokensDocument};
 
 /// What to do about a node without an HTTP port.
-pub(crate) const NO_PORT: &str =
+pub(crate) const NO_HTTP_PORT_ADVICE: &str =
     "set http in the configuration, such as http = \"home:8080\", and restart the node";
 
 /// Make, list or revoke the tokens with which programs use the node's HTTP port.
@@ -106,9 +106,9 @@ pub(crate) struct Revoke {
 
 /// Access to a node's tokens: through its API, or directly in their file.
 pub(crate) enum TokenStore {
-    Node(Api),
+    Node(ApiClient),
     /// The token file, which is used while the node is stopped.
-    File(Tokens, Box<Layers>),
+    File(TokenFile, Box<Layers>),
 }
 
 impl Token {
@@ -120,11 +120,11 @@ impl Token {
         *json
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let (Action::New(New { api, config, json, .. })
         | Action::List(List { api, config, json })
         | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
-        let store = TokenStore::choose(api.as_deref(), config.as_deref())?;
+        let store = TokenStore::via_api_or_file(api.as_deref(), config.as_deref())?;
         match (&self.action, json) {
             (Action::New(New { write: true, write_data: true, .. }), _) => {
                 return Err(Failure::usage("--write and --write-data exclude each other")
@@ -137,10 +137,12 @@ impl Token {
                 let has_port = store.list()?.http.is_some();
                 let made = store.add(name, *write, *write_data)?;
                 if !has_port {
-                    note(format_args!("this node has no HTTP port yet: {NO_PORT}"));
+                    print_stderr(format_args!(
+                        "this node has no HTTP port yet: {NO_HTTP_PORT_ADVICE}"
+                    ));
                 }
                 let may = rights(&made.known);
-                note(format_args!(
+                print_stderr(format_args!(
                     "the token {name} may {may}. Keep it secret; it is shown only now:"
                 ));
                 out.line(made.token)?;
@@ -161,12 +163,15 @@ impl Token {
 
 impl TokenStore {
     /// Uses the API if the node is running, and the file otherwise.
-    pub(crate) fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<TokenStore, Failure> {
-        let node = Api::choose(api, config)?;
+    pub(crate) fn via_api_or_file(
+        api: Option<&Path>,
+        config: Option<&Path>,
+    ) -> Result<TokenStore, Failure> {
+        let node = ApiClient::from_options(api, config)?;
         node.require_local()?;
-        if api.is_none() && node.version().is_err_and(|failure| failure.is("not_running")) {
+        if api.is_none() && node.version().is_err_and(|failure| failure.has_code("not_running")) {
             let layers = Layers::read(config)?;
-            return Ok(TokenStore::File(Tokens::in_dir(&layers.data_dir()), Box::new(layers)));
+            return Ok(TokenStore::File(TokenFile::in_dir(&layers.data_dir()), Box::new(layers)));
         }
         Ok(TokenStore::Node(node))
     }
@@ -174,7 +179,7 @@ impl TokenStore {
     /// All tokens, and the port.
     pub(crate) fn list(&self) -> Result<TokensDocument, Failure> {
         match self {
-            TokenStore::Node(api) => api.value("/v1/tokens"),
+            TokenStore::Node(api) => api.fetch_json("/v1/tokens"),
             TokenStore::File(tokens, layers) => {
                 let http = layers.http()?.map(|port| port.at);
                 Ok(TokensDocument { tokens: tokens.list().map_err(|it| failure(&it))?, http })
@@ -226,15 +231,19 @@ fn rights(token: &tokens::Token) -> &'static str {
 
 fn print(tokens: &[tokens::Token], out: &mut Output) -> Result<(), Failure> {
     if tokens.is_empty() {
-        note("there are no tokens: `hypernode token new NAME` makes one");
+        print_stderr("there are no tokens: `hypernode token new NAME` makes one");
         return Ok(());
     }
     let mut table = Table::new(&["name", "may", "made"]);
     for token in tokens {
         let may = rights(token);
-        table.row(vec![token.name.clone(), may.to_owned(), date::to_second(token.created)]);
+        table.add_row(vec![
+            token.name.clone(),
+            may.to_owned(),
+            date::format_to_second(token.created),
+        ]);
     }
-    out.line(table.text())
+    out.line(table.render())
 }
 
 fn failure(error: &TokenError) -> Failure {
@@ -244,5 +253,5 @@ fn failure(error: &TokenError) -> Failure {
         TokenError::Io(..) => Exit::Storage,
         TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => Exit::Failed,
     };
-    Failure::new(exit, error.code(), error.to_string()).action(error.action())
+    Failure::new(exit, error.code(), error.to_string()).action(error.advice())
 }

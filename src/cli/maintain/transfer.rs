@@ -13,17 +13,17 @@ use hypernode_core::types::key::PublicKey;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::{Config, Layers};
 use crate::base::input::file;
-use crate::base::text::output::{Output, note, shown};
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::shell::archive::error::ArchiveError;
-use crate::shell::archive::loader::{ImportOutcome, Target};
+use crate::shell::archive::loader::{ImportOutcome, RestoreTarget};
 use crate::shell::archive::s3;
-use crate::shell::archive::source::Source;
+use crate::shell::archive::source::BackupSource;
 use crate::shell::disk::sign_state_file::SignStateFile;
-use crate::shell::disk::store::{Snapshot, StoreError};
+use crate::shell::disk::store::{ReadOnlyStore, StoreError};
 use crate::shell::disk::{key_file, mount};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
@@ -32,7 +32,7 @@ use crate::shell::http::client;
 /// The node whose database is copied or restored.
 pub(crate) struct Node {
     pub config: Config,
-    keep: Keep,
+    retention: Keep,
 }
 
 /// The result of an import or a restore.
@@ -54,15 +54,15 @@ impl Node {
     /// The node of `--config`, or the installed one.
     pub(crate) fn read(config: Option<&Path>) -> Result<Node, Failure> {
         let layers = Layers::read(config)?;
-        Ok(Node { config: layers.validate()?, keep: layers.keep()? })
+        Ok(Node { config: layers.validate()?, retention: layers.block_retention()? })
     }
 
     /// Gives `work` a read-only view of the database, whether or not the node runs. `place` names
     /// the export or archive in error messages.
-    pub(crate) fn copy<T>(
+    pub(crate) fn with_database_snapshot<T>(
         &self,
         place: &str,
-        work: impl FnOnce((Snapshot, &Source<'_>)) -> Result<T, ArchiveError>,
+        work: impl FnOnce((ReadOnlyStore, &BackupSource<'_>)) -> Result<T, ArchiveError>,
     ) -> Result<T, Failure> {
         let Config { network, data_dir, api_socket, .. } = &self.config;
         let fetch_part = |snapshot: &ProgramSnapshot, part, member| {
@@ -72,18 +72,18 @@ impl Node {
                 format!("/v1/snapshots?topic={topic}&height={height}&part={part}&source={member}");
             client::get(api_socket, &path).ok().filter(|it| it.status == 200).map(|it| it.body)
         };
-        let source = Source { network, data_dir, fetch_part: &fetch_part };
+        let source = BackupSource { network, data_dir, fetch_part: &fetch_part };
         work((self.database()?, &source)).map_err(|error| failure(place, error))
     }
 
-    fn database(&self) -> Result<Snapshot, Failure> {
+    fn database(&self) -> Result<ReadOnlyStore, Failure> {
         let dir = &self.config.data_dir;
         if !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
             return Err(Failure::new(Exit::Missing, "database_missing", message)
                 .action("name the configuration of the node with --config"));
         }
-        Snapshot::open(dir, self.config.network.id()).map_err(|error| match &error {
+        ReadOnlyStore::open(dir, self.config.network.id()).map_err(|error| match &error {
             // A reader must register in a file of the database, unless no node runs.
             StoreError::Io { source, .. } if source.kind() == ErrorKind::ReadOnlyFilesystem => {
                 store_failure(error).action(
@@ -108,12 +108,12 @@ impl Node {
 
     /// Gives the node a new database, which `load` fills. `source` names the export or archive in
     /// error messages.
-    pub(crate) fn fill(
+    pub(crate) fn restore_database(
         &self,
         source: &str,
         may_replace: bool,
         load: impl FnOnce(
-            &Target<'_>,
+            &RestoreTarget<'_>,
             &mut dyn FnMut(Height, Height),
         ) -> Result<ImportOutcome, ArchiveError>,
     ) -> Result<Filled, Failure> {
@@ -121,18 +121,23 @@ impl Node {
         mount::check(sign_dir, data_dir).map_err(|error| {
             Failure::from_run_error("nothing is imported", &RunError::Unmounted(error))
         })?;
-        let target = Target {
+        let target = RestoreTarget {
             network: Rc::new(network.clone()),
             data_dir,
             map_bytes: bounds.map_bytes,
-            keep: self.keep,
+            keep: self.retention,
             own: self.key()?,
             may_replace,
             now: SystemClock::start().now(),
         };
-        let loaded = load(&target, &mut progress("checked"));
-        let ImportOutcome { sealed, first_height, replaced, replaced_states, missing_snapshots } =
-            loaded.map_err(|error| failure(source, error))?;
+        let loaded = load(&target, &mut progress_printer("checked"));
+        let ImportOutcome {
+            sealed,
+            first_height,
+            old_database_path: replaced,
+            old_program_states_path: replaced_states,
+            spaces_awaiting_snapshot: missing_snapshots,
+        } = loaded.map_err(|error| failure(source, error))?;
         let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
         let voted_on = vote.map(|vote| vote.index).filter(|index| *index > sealed.index + 1);
         Ok(Filled {
@@ -148,7 +153,7 @@ impl Node {
 }
 
 impl Filled {
-    pub(crate) fn print(&self, schema: &str, json: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn print(&self, schema: &str, json: bool, out: &mut Output) -> CommandResult {
         if json {
             return out.json(schema, self).map(|()| Exit::Done);
         }
@@ -164,24 +169,24 @@ impl Filled {
         if let Some(path) = &self.replaced {
             out.line(format_args!(
                 "The old database is now {}; delete it when the node runs.",
-                shown(path)
+                escape_path(path)
             ))?;
         }
         if let Some(path) = &self.replaced_states {
             out.line(format_args!(
                 "The old states of the key-value store and other programs are now in {}; delete that when they run.",
-                shown(path)
+                escape_path(path)
             ))?;
         }
         out.flush()?;
         if !self.missing_snapshots.is_empty() {
-            note(format_args!(
+            print_stderr(format_args!(
                 "the copy {}. The node fetches it from another member; if nobody has it, see \"Snapshots of programs\" in the manual",
                 describe_missing_snapshots(&self.missing_snapshots)
             ));
         }
         if let Some(index) = self.voted_on {
-            note(format_args!(
+            print_stderr(format_args!(
                 "this key has voted on seal {index} already. The node fetches the seals up to there from other members; if nobody has them, \
                  see \"If all databases are lost\" in the manual"
             ));
@@ -203,7 +208,7 @@ pub(crate) fn describe_missing_snapshots(topics: &[String]) -> String {
 }
 
 /// Returns a callback that shows progress as a percentage of the blocks.
-pub(crate) fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
+pub(crate) fn progress_printer(verb: &'static str) -> impl FnMut(Height, Height) {
     let (mut line, mut shown) = (Progress::new(), None);
     move |at: Height, end: Height| {
         let percent = at.0.min(end.0).saturating_mul(100) / end.0.max(1);
@@ -215,7 +220,7 @@ pub(crate) fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
 
 /// Converts an archive error into a failure with advice. `place` names the export or archive.
 pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
-    let refused = |code, why: String, action| refusal(place, code, &why, action);
+    let refused = |code, why: String, action| unusable_backup_failure(place, code, &why, action);
     match error {
         ArchiveError::Store(error) => store_failure(error),
         ArchiveError::Export(error) => export_failure(error),
@@ -268,7 +273,7 @@ pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
             "the node has pruned or fetched old blocks meanwhile",
         )
         .action("give the same command again"),
-        ArchiveError::ProgramRuns(dir) => program_runs(&dir),
+        ArchiveError::ProgramRuns(dir) => program_running_failure(&dir),
         ArchiveError::Programs(path, error) => {
             file::io_failure("file", format!("{} cannot be changed", path.display()), &error)
         }
@@ -280,18 +285,18 @@ pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
         }
         ArchiveError::NoCurl(error) => {
             Failure::new(Exit::Failed, "curl_missing", "S3 needs the program curl")
-                .because(&error)
+                .with_cause(&error)
                 .action("`sudo apt install curl`")
         }
     }
 }
 
 /// The failure for a copy that cannot be used.
-fn refusal(place: &str, code: &'static str, why: &str, action: &str) -> Failure {
+fn unusable_backup_failure(place: &str, code: &'static str, why: &str, action: &str) -> Failure {
     Failure::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed")).action(action)
 }
 
-fn program_runs(dir: &std::path::Path) -> Failure {
+fn program_running_failure(dir: &std::path::Path) -> Failure {
     let message = format!("a program uses {}; nothing was changed", dir.display());
     Failure::new(Exit::Later, "program_runs", message)
         .action("stop it first, for example with `sudo systemctl stop hypernode-evm`")
@@ -337,7 +342,7 @@ fn guess_file_type(start: &[u8]) -> (&'static str, &'static str) {
 
 fn file_failure(place: &str, error: &io::Error) -> Failure {
     let failure =
-        |exit, code, action| Failure::new(exit, code, place).because(error).action(action);
+        |exit, code, action| Failure::new(exit, code, place).with_cause(error).action(action);
     match error.kind() {
         ErrorKind::BrokenPipe => {
             failure(Exit::Failed, "closed_pipe", "its reader has gone before the end")

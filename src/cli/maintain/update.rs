@@ -6,14 +6,14 @@ use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
+use crate::base::failure::CommandResult;
 use crate::base::text::duration::words;
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::services::update::memory::{Memory, Rejected, Waiting};
 use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
-use crate::services::update::trial::{CHECKS_MAX, Step, Trial};
+use crate::services::update::trial::{HEALTH_CHECKS_MAX, Step, Trial};
 use crate::services::update::{VerifiedRelease, apply, install, status};
 
 pub use crate::services::update::{news, release, settings, version};
@@ -157,7 +157,7 @@ impl Update {
     }
 
     /// Runs the chosen subcommand.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub fn run(self, out: &mut Output) -> CommandResult {
         let text = match self.action {
             Action::Check(check) => return check.run(out),
             Action::Download(download) => return download.run(out),
@@ -182,7 +182,7 @@ impl Update {
 }
 
 impl Check {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let option = |name, value: Option<String>| {
             value.map(|value| format!(" --{name} {value}")).unwrap_or_default()
         };
@@ -195,7 +195,7 @@ impl Check {
             return Ok(Exit::Done);
         }
         if !is_newer {
-            out.line(found.nothing_newer())?;
+            out.line(found.up_to_date_message())?;
             return Ok(Exit::Done);
         }
         let urgent = match found.release.urgency {
@@ -208,21 +208,21 @@ impl Check {
         if let Some(rejected) =
             Memory::read().unwrap_or_default().rejected.filter(|it| it.version == new)
         {
-            note(format_args!("it was tried here, and taken back: {}", rejected.why));
+            print_stderr(format_args!("it was tried here, and taken back: {}", rejected.why));
         }
-        note(format_args!("to install it: sudo hypernode update apply{config}{source}"));
+        print_stderr(format_args!("to install it: sudo hypernode update apply{config}{source}"));
         Ok(Exit::Done)
     }
 }
 
 impl Download {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
 
         let Some(path) = found.download(&self.dir)? else {
             match self.json {
                 true => out.json("update.download", &report(&found, false, None))?,
-                false => out.line(found.nothing_newer())?,
+                false => out.line(found.up_to_date_message())?,
             }
             return Ok(Exit::Done);
         };
@@ -232,19 +232,23 @@ impl Download {
         }
         out.line(path.display())?;
         out.flush()?;
-        note(format_args!("to install it: sudo apt install {}", path.display()));
+        print_stderr(format_args!("to install it: sudo apt install {}", path.display()));
         Ok(Exit::Done)
     }
 }
 
 impl Status {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let report = status::Report::collect(self.config.as_deref())?;
         match self.json {
             true => out.json("update.status", &report)?,
             false => out.line(status_text(&report))?,
         }
-        Ok(if report.problem.is_some() || report.is_stale() { Exit::Failed } else { Exit::Done })
+        Ok(if report.problem.is_some() || report.is_source_stale() {
+            Exit::Failed
+        } else {
+            Exit::Done
+        })
     }
 }
 
@@ -277,9 +281,9 @@ fn status_text(report: &status::Report) -> String {
     if let Some(Trial { version, before, step, count, .. }) = &report.trial {
         lines.push(("trial", match step {
             Step::Install => format!("hypernode {version} is being installed"),
-            Step::Watch => format!("hypernode {version}: the node is watched, look {count} of about {CHECKS_MAX}"),
+            Step::Watch => format!("hypernode {version}: the node is watched, look {count} of about {HEALTH_CHECKS_MAX}"),
             Step::GoBack => format!("hypernode {before} is being put back"),
-            Step::Compare => format!("hypernode {before} is back: the node is watched with it, look {count} of about {CHECKS_MAX}"),
+            Step::Compare => format!("hypernode {before} is back: the node is watched with it, look {count} of about {HEALTH_CHECKS_MAX}"),
         }));
     }
     if report.policy.is_some() {
@@ -303,7 +307,7 @@ fn status_text(report: &status::Report) -> String {
     if let Some(problem) = &report.problem {
         lines.push(("problem", problem.message().to_owned()));
     }
-    if let Some(ms) = report.silent_ms.filter(|_| report.is_stale()) {
+    if let Some(ms) = report.silent_ms.filter(|_| report.is_source_stale()) {
         lines.push((
             "problem",
             format!(
@@ -319,7 +323,7 @@ fn status_text(report: &status::Report) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::services::update::status::STALE_MS;
+    use crate::services::update::status::SOURCE_STALE_AFTER_MS;
 
     #[test]
     fn source_that_has_never_answered_is_a_problem_after_two_days() {
@@ -336,7 +340,10 @@ mod tests {
             silent_ms: Some(silent_ms),
             problem: None,
         };
-        assert!(!status_text(&report(STALE_MS)).contains("problem"));
-        assert!(status_text(&report(STALE_MS + 1)).contains("no release could be fetched for 2 d"));
+        assert!(!status_text(&report(SOURCE_STALE_AFTER_MS)).contains("problem"));
+        assert!(
+            status_text(&report(SOURCE_STALE_AFTER_MS + 1))
+                .contains("no release could be fetched for 2 d")
+        );
     }
 }

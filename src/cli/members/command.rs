@@ -6,13 +6,13 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::Name;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::host_name::parse_name;
 use crate::base::text::output::Output;
-use crate::base::text::repeat::repeat;
+use crate::base::text::repeat::print_every_second;
 use crate::shell::http::document::WantedDecision;
-use vote::Ballot;
+use vote::VoteClient;
 
 mod gone;
 mod list;
@@ -195,15 +195,15 @@ pub(crate) struct Upgrade {
 
 impl Members {
     /// Lists the members, or casts a vote.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         if self.hosts {
             if self.watch || self.json || self.member.is_some() || self.vote.is_some() {
                 return Err(Failure::usage(
                     "--hosts stands alone; `members --json` has the same addresses",
                 ));
             }
-            out.line(list::hosts_file(&api.value("/v1/members")?))?;
+            out.line(list::hosts_file(&api.fetch_json("/v1/members")?))?;
             return Ok(Exit::Done);
         }
         let Some(vote) = self.vote else {
@@ -211,9 +211,9 @@ impl Members {
                 return work::print(&api, member, self.json, out);
             }
             let config = self.config.as_deref();
-            let look = |out: &Output| list::text(&api, config, self.json, out);
+            let look = |out: &Output| list::render_member_list(&api, config, self.json, out);
             if self.watch {
-                return repeat(out, self.json, look);
+                return print_every_second(out, self.json, look);
             }
             let text = look(out)?;
             out.line(text)?;
@@ -222,7 +222,7 @@ impl Members {
         if self.watch {
             return Err(Failure::usage("--watch is for the list, not for votes"));
         }
-        let ballot = Ballot { api: &api, json: self.json };
+        let ballot = VoteClient { api: &api, json: self.json };
         let (decision, no) = match vote {
             Vote::Admit(Admit { no, weight, who }) => return ballot.admit(&who, weight, !no, out),
             Vote::Decline(Decline { name }) => return ballot.decline(&name, out),
@@ -237,7 +237,9 @@ impl Members {
             Vote::Rename(Rename { no, member, name }) => {
                 (WantedDecision::Rename { member, name }, no)
             }
-            Vote::Parameter(SetParameter { no, setting }) => (parameter(&setting)?, no),
+            Vote::Parameter(SetParameter { no, setting }) => {
+                (parse_parameter_setting(&setting)?, no)
+            }
             Vote::Void(Void { no, member }) => (WantedDecision::Void { member }, no),
             Vote::Unvoid(Unvoid { no, member }) => (WantedDecision::Unvoid { member }, no),
             Vote::Upgrade(Upgrade { no, force }) => return ballot.upgrade(force, !no, out),
@@ -246,7 +248,7 @@ impl Members {
     }
 }
 
-fn parameter(setting: &str) -> Result<WantedDecision, Failure> {
+fn parse_parameter_setting(setting: &str) -> Result<WantedDecision, Failure> {
     let parts = setting.split_once('=');
     let parts =
         parts.and_then(|(name, value)| Some((name.trim().to_owned(), value.trim().parse().ok()?)));

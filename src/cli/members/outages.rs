@@ -3,19 +3,19 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::monitor::outages::{Cause, Outage};
+use hypernode_core::monitor::outages::{Outage, OutageCause};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
-use crate::base::text::date::{self, to_second};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
+use crate::base::text::date::{self, format_to_second};
 use crate::base::text::duration::{self, words};
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{OutageDocument, OutagesDocument, UndecidedDocument};
+use crate::shell::http::document::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 
 const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,confirmed";
 
@@ -32,7 +32,7 @@ pub(crate) struct Outages {
     pub api: Option<PathBuf>,
 
     /// only the time since a day or moment in UTC, as in 2026-12-01, or the last 6h or 7d
-    #[argh(option, from_str_fn(since))]
+    #[argh(option, from_str_fn(parse_since))]
     pub since: Option<Since>,
 
     /// print lines with commas, for spreadsheets
@@ -57,7 +57,7 @@ pub(crate) enum Since {
 
 impl Outages {
     /// Prints the outages, the newest first.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         if self.csv && self.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
         }
@@ -65,14 +65,14 @@ impl Outages {
         if matches!(self.since, Some(Since::UnixTime(since)) if since > now) {
             return Err(Failure::usage("--since names a time in the future; it is read as UTC"));
         }
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let path = path(self.member.as_deref(), self.since);
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let path = api_path(self.member.as_deref(), self.since);
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let mut answer: OutagesDocument = api.value(&path)?;
+        let mut answer: OutagesDocument = api.fetch_json(&path)?;
         if answer.left_out > 0 {
-            note(format_args!(
+            print_stderr(format_args!(
                 "{} older outages are left out: ask for one member",
                 answer.left_out
             ));
@@ -84,7 +84,7 @@ impl Outages {
 }
 
 /// The API path that lists the outages of a member, or of all members.
-pub(super) fn path(member: Option<&str>, since: Option<Since>) -> String {
+pub(super) fn api_path(member: Option<&str>, since: Option<Since>) -> String {
     let seconds = match since {
         None => 0,
         Some(Since::UnixTime(seconds)) => seconds,
@@ -103,8 +103,8 @@ pub(super) fn percent(part: f32) -> String {
     format!("{} %", format!("{:.1}", part * 100.0).trim_end_matches(".0"))
 }
 
-fn since(text: &str) -> Result<Since, String> {
-    let time = date::parse_span(text).map(|(start, _)| Since::UnixTime(start));
+fn parse_since(text: &str) -> Result<Since, String> {
+    let time = date::parse_unix_range(text).map(|(start, _)| Since::UnixTime(start));
     time.or_else(|| duration::parse(text).ok().map(|ago| Since::Ago(ago.as_secs()))).ok_or_else(
         || format!("{text:?} is no day such as 2026-12-01, and no duration such as 6h or 7d"),
     )
@@ -118,18 +118,18 @@ fn report(answer: &OutagesDocument, columns: usize) -> String {
     let mut outages = Table::new(&["member", "from", "to", ">for", "why"]);
     for OutageDocument { name, address, outage } in &answer.outages {
         let bound = |is_known: bool, word: &'static str| if is_known { "" } else { word };
-        let to = outage.to.map_or_else(|| "not back yet".to_owned(), to_second);
-        outages.row(vec![
+        let to = outage.to.map_or_else(|| "not back yet".to_owned(), format_to_second);
+        outages.add_row(vec![
             title(*name, address),
-            format!("{}{}", to_second(outage.from), bound(outage.from_known, "?")),
+            format!("{}{}", format_to_second(outage.from), bound(outage.from_known, "?")),
             format!("{to}{}", bound(outage.to_known, "?")),
-            length(outage.to.unwrap_or(answer.time).since(outage.from)),
-            why(outage),
+            format_duration(outage.to.unwrap_or(answer.time).since(outage.from)),
+            describe_cause(outage),
         ]);
     }
     let mut text = match answer.outages.is_empty() {
         true => "No outage is known.".to_owned(),
-        false => outages.text_within(columns),
+        false => outages.render_to_width(columns),
     };
     if answer.outages.iter().any(|it| !it.outage.from_known || !it.outage.to_known) {
         text += "\n\n? No member saw this moment. It is the nearest one that is known.";
@@ -142,16 +142,16 @@ fn report(answer: &OutagesDocument, columns: usize) -> String {
         let present = member.present.map_or_else(|| "unknown".to_owned(), percent);
         let mut row = vec![title(member.name, &member.address), present];
         let sums = [member.present_ms, member.out_ms, member.unknown_ms];
-        row.extend(sums.map(|ms| if ms == 0 { "-".to_owned() } else { length(ms) }));
-        members.row(row);
+        row.extend(sums.map(|ms| if ms == 0 { "-".to_owned() } else { format_duration(ms) }));
+        members.add_row(row);
     }
-    format!("{text}\n\n{}", members.text_within(columns))
+    format!("{text}\n\n{}", members.render_to_width(columns))
 }
 
-fn describe_undecided(it: &UndecidedDocument) -> String {
+fn describe_undecided(it: &UnattributedOutageDocument) -> String {
     let (who, other) = (title(it.name, &it.address), title(it.other_name, &it.other_address));
-    let from = to_second(it.from);
-    match it.to.map(to_second) {
+    let from = format_to_second(it.from);
+    match it.to.map(format_to_second) {
         None => format!(
             "{who} has reached nobody since {from}. Either its own line is down, or {other} is out."
         ),
@@ -162,7 +162,7 @@ fn describe_undecided(it: &UndecidedDocument) -> String {
 }
 
 /// Formats a duration. Below an hour it is exact to the second.
-fn length(ms: u64) -> String {
+fn format_duration(ms: u64) -> String {
     match seconds(ms) {
         seconds @ 0..60 => format!("{seconds} s"),
         seconds @ 60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
@@ -175,10 +175,10 @@ fn seconds(ms: u64) -> u64 {
     (ms.saturating_add(500) / 1000).max(1)
 }
 
-fn why(outage: &Outage) -> String {
+fn describe_cause(outage: &Outage) -> String {
     let cause = match outage.cause {
-        Cause::Off => "off: no power, or a crash",
-        Cause::CutOff => "cut off: it ran, and reached nobody",
+        OutageCause::Off => "off: no power, or a crash",
+        OutageCause::CutOff => "cut off: it ran, and reached nobody",
         other => other.name(),
     };
     if outage.confirmed { cause.to_owned() } else { format!("{cause}; only one member says so") }
@@ -190,8 +190,8 @@ fn csv(answer: &OutagesDocument) -> String {
         let cells = [
             name.map(|name| name.to_string()).unwrap_or_default(),
             address.clone(),
-            to_second(outage.from),
-            outage.to.map(to_second).unwrap_or_default(),
+            format_to_second(outage.from),
+            outage.to.map(format_to_second).unwrap_or_default(),
             outage.to.map(length).unwrap_or_default(),
             outage.cause.name().to_owned(),
             outage.from_known.to_string(),
@@ -259,9 +259,9 @@ anna     62.9 %  10 min 29 s  6 min 11 s        -";
 
     #[test]
     fn since_is_a_day_or_a_duration() {
-        assert_eq!(since("1970-01-02"), Ok(Since::UnixTime(86_400)));
-        assert_eq!(since("7d"), Ok(Since::Ago(7 * 86_400)));
-        assert!(since("yesterday").is_err() && since("7").is_err());
+        assert_eq!(parse_since("1970-01-02"), Ok(Since::UnixTime(86_400)));
+        assert_eq!(parse_since("7d"), Ok(Since::Ago(7 * 86_400)));
+        assert!(parse_since("yesterday").is_err() && parse_since("7").is_err());
     }
 
     #[test]

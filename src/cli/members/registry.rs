@@ -12,7 +12,7 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::Layers;
 use crate::base::input::network_file;
 use crate::base::text::output::Output;
@@ -70,7 +70,7 @@ impl Registry {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Explain(explain) => explain.run(out),
             Action::List(list) => list.run(out),

@@ -12,11 +12,11 @@ use hypernode_core::types::pow::PowAddress;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::text::date;
-use crate::base::text::number::whole;
-use crate::base::text::output::{Output, note};
+use crate::base::text::number::parse_unsigned;
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::shell::http::document::{FigureDocument, FiguresDocument, PeriodDocument};
 
@@ -49,7 +49,7 @@ pub(crate) struct Rewards {
     pub to: PeriodBound,
 
     /// what is shared, such as 1250.5; 100 otherwise, so that the shares are in percent
-    #[argh(option, from_str_fn(amount), default = "DEFAULT_AMOUNT")]
+    #[argh(option, from_str_fn(parse_amount), default = "DEFAULT_AMOUNT")]
     pub amount: u64,
 
     /// print lines with commas, for spreadsheets and programs that pay
@@ -90,7 +90,7 @@ struct Reward {
 }
 
 impl Rewards {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let is_reversed = match (self.from, self.to) {
             (PeriodBound::Round(from), PeriodBound::Round(to)) => from > to,
             (PeriodBound::Time(since, _), PeriodBound::Time(_, until)) => since >= until,
@@ -103,7 +103,7 @@ impl Rewards {
         if self.csv && self.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
         }
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let first = match self.from {
             PeriodBound::Round(round) => format!("from={round}"),
             PeriodBound::Time(since, _) => format!("since={since}"),
@@ -113,10 +113,10 @@ impl Rewards {
             PeriodBound::Time(_, until) => format!("until={until}"),
         };
         let PeriodDocument { figures, left, by_days } =
-            api.value(&format!("/v1/figures?{first}&{last}&left=1"))?;
+            api.fetch_json(&format!("/v1/figures?{first}&{last}&left=1"))?;
         let FiguresDocument { from, to, rounds, members } = figures;
-        let members = payees(members, left);
-        by_days.then(|| note(PRUNED_WARNING));
+        let members = merge_into_payees(members, left);
+        by_days.then(|| print_stderr(PRUNED_WARNING));
         let is_quiet = api.status().is_ok_and(|it| it.beats.is_some_and(|it| it.beat_rounds > 1));
         if from > to || is_quiet && rounds == 0 {
             return Err(empty_period_failure(from > to, is_quiet));
@@ -126,7 +126,7 @@ impl Rewards {
             let message = "nobody was there in these rounds, so there is nobody to share with";
             return Err(Failure::new(Exit::Failed, "nobody", message));
         }
-        let rewards = members.into_iter().zip(split(self.amount, &shares));
+        let rewards = members.into_iter().zip(split_proportionally(self.amount, &shares));
         let rewards = rewards.map(|(member, amount)| Reward {
             name: member.name,
             address: member.address,
@@ -150,13 +150,13 @@ impl Rewards {
             let mut table = Table::new(&["member", ">rounds", ">amount", "to"]);
             for Reward { name, address, reward_address, rounds, amount } in &rewards {
                 let to = reward_address.clone().unwrap_or_else(|| "-".to_owned());
-                table.row(vec![title(*name, address), rounds.to_string(), amount.clone(), to]);
+                table.add_row(vec![title(*name, address), rounds.to_string(), amount.clone(), to]);
             }
             let counted = if is_quiet { "are beats with blocks" } else { "have blocks" };
             out.line(format_args!(
                 "{} shared for rounds {from} to {to}, of which {rounds} {counted}\n\n{}",
                 format_amount(self.amount),
-                table.text()
+                table.render()
             ))?;
         }
         Ok(Exit::Done)
@@ -178,7 +178,10 @@ fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> Failure {
 
 /// Merges the figures into one entry for each member and reward address. Former members that were
 /// never present are left out.
-fn payees(members: Vec<FigureDocument>, left: Vec<FigureDocument>) -> Vec<FigureDocument> {
+fn merge_into_payees(
+    members: Vec<FigureDocument>,
+    left: Vec<FigureDocument>,
+) -> Vec<FigureDocument> {
     let mut payees: BTreeMap<_, FigureDocument> = BTreeMap::new();
     for member in members.into_iter().chain(left.into_iter().filter(|it| it.rounds > 0)) {
         let bytes = bs58::decode(&member.address).into_vec().unwrap_or_default();
@@ -201,21 +204,21 @@ fn warn_of_missing_addresses(rewards: &mut [Reward]) {
         let shown = reward.reward_address.as_deref().and_then(PowAddress::from_shown);
         if shown.is_some_and(|it| it.is_digest()) {
             reward.reward_address = None;
-            note(format_args!(
+            print_stderr(format_args!(
                 "{who} has a Bis1 reward address, which only the PoW ledger knows: ask a node that has read it"
             ));
         } else if has_addresses && reward.reward_address.is_none() && reward.rounds > 0 {
-            note(format_args!("{who} is a founder, and has no reward address"));
+            print_stderr(format_args!("{who} is a founder, and has no reward address"));
         }
     }
 }
 
 /// A round, a day or a moment from its text.
 fn parse_bound(text: &str) -> Result<PeriodBound, String> {
-    if let Ok(round) = whole(text) {
+    if let Ok(round) = parse_unsigned(text) {
         return Ok(PeriodBound::Round(round));
     }
-    let (since, until) = date::parse_span(text).ok_or_else(|| {
+    let (since, until) = date::parse_unix_range(text).ok_or_else(|| {
         format!(
             "{text:?} is no round, and no date in UTC such as 2026-12-01 or \"2026-12-01 18:00\""
         )
@@ -225,7 +228,7 @@ fn parse_bound(text: &str) -> Result<PeriodBound, String> {
 
 /// Splits a sum in these proportions so that the parts add up to it exactly. What is left over
 /// after rounding down goes, one unit each, to those who lost most by it.
-fn split(total: u64, shares: &[u64]) -> Vec<u64> {
+fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
     let all: u128 = shares.iter().map(|share| u128::from(*share)).sum();
     if all == 0 {
         return vec![0; shares.len()];
@@ -243,7 +246,7 @@ fn split(total: u64, shares: &[u64]) -> Vec<u64> {
 }
 
 /// Parses a decimal amount into its smallest units.
-fn amount(text: &str) -> Result<u64, String> {
+fn parse_amount(text: &str) -> Result<u64, String> {
     let (coins, decimals) = text.split_once('.').unwrap_or((text, "0"));
     let error = || {
         format!("{text:?} is no amount above 0 with at most {DECIMALS} decimals, such as 1250.5")
@@ -251,8 +254,8 @@ fn amount(text: &str) -> Result<u64, String> {
     if decimals.is_empty() || decimals.len() > DECIMALS {
         return Err(error());
     }
-    let coins = whole(coins).map_err(|_| error())?;
-    let decimals = whole(&format!("{decimals:0<DECIMALS$}")).map_err(|_| error())?;
+    let coins = parse_unsigned(coins).map_err(|_| error())?;
+    let decimals = parse_unsigned(&format!("{decimals:0<DECIMALS$}")).map_err(|_| error())?;
     let units = coins.checked_mul(10_u64.pow(8)).and_then(|units| units.checked_add(decimals));
     units.filter(|units| *units > 0).ok_or_else(error)
 }
@@ -269,13 +272,13 @@ mod tests {
 
     #[test]
     fn parts_add_up_to_the_sum() {
-        assert_eq!(split(100, &[1, 1, 1]), [34, 33, 33]);
-        assert_eq!(split(10, &[0, 3, 1]), [0, 8, 2]);
+        assert_eq!(split_proportionally(100, &[1, 1, 1]), [34, 33, 33]);
+        assert_eq!(split_proportionally(10, &[0, 3, 1]), [0, 8, 2]);
         for total in [1, 7, DEFAULT_AMOUNT, u64::MAX] {
             for shares in
                 [vec![1], vec![1, 2, 3, 5, 7, 11], vec![u64::MAX, 1, u64::MAX / 3], vec![5; 499]]
             {
-                let parts = split(total, &shares);
+                let parts = split_proportionally(total, &shares);
                 assert_eq!(parts.iter().sum::<u64>(), total, "{shares:?}");
             }
         }
@@ -299,14 +302,14 @@ mod tests {
     fn amounts_have_eight_decimals() {
         for (text_of, units) in [("1", 100_000_000), ("0.00000001", 1), ("1250.5", 125_050_000_000)]
         {
-            assert_eq!(amount(text_of), Ok(units));
+            assert_eq!(parse_amount(text_of), Ok(units));
         }
         assert_eq!(
             (format_amount(1), format_amount(DEFAULT_AMOUNT)),
             ("0.00000001".into(), "100.00000000".into())
         );
         for bad in ["", "0", "-1", "1.", ".5", "1.000000001", "1e3", "999999999999999"] {
-            assert!(amount(bad).is_err(), "{bad:?}");
+            assert!(parse_amount(bad).is_err(), "{bad:?}");
         }
     }
 }

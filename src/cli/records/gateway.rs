@@ -7,17 +7,17 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_etcd::{Access, Listeners, Service};
 use hypernode_gateway::{Error, Options, Server};
 
-use super::kv::serve::{etcd_id, listen, space_name};
+use super::kv::serve::{etcd_id, listen, parse_space_name};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, TOKEN};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, TOKEN_ENV_VAR};
 use crate::base::input::config::value;
-use crate::base::text::output::{shown, start_log};
-use crate::shell::disk::tokens::Tokens;
-use crate::shell::http::api::DEFAULT_SPACE;
+use crate::base::text::output::{escape_path, start_log};
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::http::api::DEFAULT_KEY_SPACE;
 
 /// The environment variable with the token that clients on other machines must show.
-const CLIENT_TOKEN: &str = "HYPERNODE_GATEWAY_TOKEN";
+const CLIENT_TOKEN_ENV_VAR: &str = "HYPERNODE_GATEWAY_TOKEN";
 
 /// Serve the key-value store on a machine that is no member, until SIGTERM or Ctrl-C. Each write
 /// happens exactly once and in order, through any member that answers.
@@ -39,7 +39,7 @@ pub(crate) struct Gateway {
     listen: String,
 
     /// name of the key space; default otherwise
-    #[argh(option, default = "DEFAULT_SPACE.to_owned()", from_str_fn(space_name))]
+    #[argh(option, default = "DEFAULT_KEY_SPACE.to_owned()", from_str_fn(parse_space_name))]
     space: String,
 
     /// servers of a real etcd that give out the range and get the epochs: http://HOST:PORT,
@@ -50,21 +50,25 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     /// Runs the gateway until it fails or is killed. No accepted write is lost in either case.
-    pub(crate) fn run(self) -> Outcome {
-        let at = value::etcd(&self.listen).ok().flatten();
+    pub(crate) fn run(self) -> CommandResult {
+        let at = value::parse_etcd_listen(&self.listen).ok().flatten();
         let at =
             at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
-        let secret = api::variable(CLIENT_TOKEN).map(|it| Tokens::digest(&it));
+        let secret = api::non_empty_env_var(CLIENT_TOKEN_ENV_VAR).map(|it| TokenFile::digest(&it));
         if secret.is_none() && !at.ip.is_loopback() {
             return Err(Failure::usage(format!(
-                "clients on other machines need a token, and {CLIENT_TOKEN} is not set"
+                "clients on other machines need a token, and {CLIENT_TOKEN_ENV_VAR} is not set"
             ))
             .action("set it to a long random text, such as that of `openssl rand -hex 16`"));
         }
-        let nodes = servers("--nodes", &self.nodes, api::variable(TOKEN).as_deref())?;
+        let nodes = parse_servers(
+            "--nodes",
+            &self.nodes,
+            api::non_empty_env_var(TOKEN_ENV_VAR).as_deref(),
+        )?;
         let coordinator = self
             .coordinator
-            .map(|it| servers("--coordinator", &it, None))
+            .map(|it| parse_servers("--coordinator", &it, None))
             .transpose()?
             .unwrap_or_default();
         start_log(log::LevelFilter::Info)?;
@@ -76,7 +80,7 @@ impl Gateway {
             Failure::new(
                 Exit::Failed,
                 "gateway",
-                format!("the gateway in {} cannot run: {why}", shown(&self.dir)),
+                format!("the gateway in {} cannot run: {why}", escape_path(&self.dir)),
             )
             .action("give each gateway a directory of its own, with --dir")
         };
@@ -84,7 +88,7 @@ impl Gateway {
         match smol::block_on(gateway.check()) {
             Err(Error::Stopped(message)) => {
                 return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(
-                    "name their HTTP ports, and set {TOKEN} to what `hypernode token new NAME --write-data` prints on each, separated by commas"
+                    "name their HTTP ports, and set {TOKEN_ENV_VAR} to what `hypernode token new NAME --write-data` prints on each, separated by commas"
                 )));
             }
             Err(Error::Unavailable(why)) => {
@@ -93,7 +97,7 @@ impl Gateway {
             Err(_) | Ok(()) => {}
         }
         let guard = move |client: IpAddr, token: Option<&str>| match token {
-            Some(token) if Some(Tokens::digest(token)) == secret => Access::Write,
+            Some(token) if Some(TokenFile::digest(token)) == secret => Access::Write,
             // A local client may write even with a wrong token, because `hypernode kv` sends
             // whatever token the environment has.
             _ if client.is_loopback() => Access::Write,
@@ -117,7 +121,7 @@ impl Gateway {
 }
 
 /// Parses a list of URLs, and gives each the token at the same position in `tokens`.
-fn servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
+fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
     let items = |list: &str| {
         list.split([',', ' ', '\n'])
             .map(str::trim)
@@ -132,12 +136,12 @@ fn servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>
         )));
     }
     if !tokens.is_empty() && tokens.len() != urls.len() {
-        return Err(Failure::usage(format!("{option} names {} nodes, and {TOKEN} holds the tokens of {}", urls.len(), tokens.len()))
+        return Err(Failure::usage(format!("{option} names {} nodes, and {TOKEN_ENV_VAR} holds the tokens of {}", urls.len(), tokens.len()))
             .action("each node has tokens of its own: give one of each, in the same order and separated by commas"));
     }
     let server = |(at, url): (usize, &String)| {
         let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
-        api::remote(option, &url, tokens.get(at).cloned())
+        api::parse_remote(option, &url, tokens.get(at).cloned())
             .map(|it| Server::Tcp(it.host_and_port(), it.token))
     };
     urls.iter().enumerate().map(server).collect()

@@ -11,18 +11,18 @@ use hypernode_runner::CALL_BYTES_MAX;
 use serde_json::{Value, json};
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::file;
-use crate::base::text::number::{count, positive, whole};
-use crate::base::text::output::{Output, note};
+use crate::base::text::number::{format_count, parse_positive, parse_unsigned};
+use crate::base::text::output::{Output, print_stderr};
 use client::{Client, field_bytes};
-use serve::space_name;
+use serve::parse_space_name;
 
 mod client;
 pub(super) mod serve;
 
 /// The time after which `kv watch` retries an unreachable node.
-const PAUSE: Duration = Duration::from_secs(1);
+const WATCH_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest value that fits a call with any key.
 const VALUE_BYTES_MAX: usize = 44_000;
 const _: () = assert!(VALUE_BYTES_MAX + 2_000 < CALL_BYTES_MAX);
@@ -59,11 +59,11 @@ pub(crate) struct Get {
     api: Option<PathBuf>,
 
     /// name of the key space; default otherwise
-    #[argh(option, from_str_fn(space_name))]
+    #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
 
     /// as it was at this revision
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     revision: Option<u64>,
 
     /// show what this node has, without asking the others: it may be older
@@ -92,11 +92,11 @@ pub(crate) struct List {
     api: Option<PathBuf>,
 
     /// name of the key space; default otherwise
-    #[argh(option, from_str_fn(space_name))]
+    #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
 
     /// as it was at this revision
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     revision: Option<u64>,
 
     /// show what this node has, without asking the others: it may be older
@@ -125,11 +125,11 @@ pub(crate) struct Watch {
     api: Option<PathBuf>,
 
     /// name of the key space; default otherwise
-    #[argh(option, from_str_fn(space_name))]
+    #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
 
     /// begin with the changes of this revision; with the next change otherwise
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     from: Option<u64>,
 
     /// print one JSON object for each change
@@ -154,11 +154,11 @@ pub(crate) struct Put {
     api: Option<PathBuf>,
 
     /// name of the key space; default otherwise
-    #[argh(option, from_str_fn(space_name))]
+    #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
 
     /// only if the key was last changed in this revision; 0 means that it is not there
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     if_revision: Option<u64>,
 
     /// print one JSON object
@@ -187,7 +187,7 @@ pub(crate) struct Delete {
     api: Option<PathBuf>,
 
     /// name of the key space; default otherwise
-    #[argh(option, from_str_fn(space_name))]
+    #[argh(option, from_str_fn(parse_space_name))]
     space: Option<String>,
 
     /// delete all keys that begin with it
@@ -195,7 +195,7 @@ pub(crate) struct Delete {
     prefix: bool,
 
     /// only if the key was last changed in this revision; 0 means that it is not there
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     if_revision: Option<u64>,
 
     /// print one JSON object
@@ -220,7 +220,7 @@ impl Kv {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::Get(get) => get.run(out),
             Action::Put(put) => put.run(out),
@@ -233,7 +233,7 @@ impl Kv {
 }
 
 impl Get {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
         let [revision, stale] = revision_options(self.revision, self.stale);
         let found = client.get("", &[("key", Some(self.key.clone())), revision, stale])?;
@@ -245,7 +245,7 @@ impl Get {
         match field_bytes(key, "value") {
             _ if self.json => out.json("key", key)?,
             value if out.is_terminal() => {
-                out.line(String::from_utf8(value).unwrap_or_else(|_| shown(key, "value")))?
+                out.line(String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")))?
             }
             value => out.bytes(&value)?,
         }
@@ -255,7 +255,7 @@ impl Get {
 
 impl List {
     /// Prints the keys page by page, all at the same revision.
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
         let (mut at, mut all, mut from) = (self.revision, Vec::new(), [None, None]);
         loop {
@@ -272,9 +272,11 @@ impl List {
             for key in page["keys"].as_array().into_iter().flatten() {
                 match self.json {
                     true => all.push(key.clone()),
-                    false => {
-                        out.line(format_args!("{} = {}", shown(key, "key"), shown(key, "value")))?
-                    }
+                    false => out.line(format_args!(
+                        "{} = {}",
+                        format_field(key, "key"),
+                        format_field(key, "value")
+                    ))?,
                 }
             }
             at = at.or(page["revision"].as_u64());
@@ -295,7 +297,7 @@ impl List {
 
 impl Watch {
     /// Prints changes until the command is interrupted.
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
         // Only a node that has answered once is waited for.
         let (mut from, mut is_there) = (self.from, None);
@@ -309,21 +311,22 @@ impl Watch {
                         && matches!(failure.exit(), Exit::Unreachable | Exit::Later) =>
                 {
                     if is_there.replace(false) == Some(true) {
-                        note("the node does not answer; waiting for it");
+                        print_stderr("the node does not answer; waiting for it");
                     }
-                    smol::block_on(smol::Timer::after(PAUSE));
+                    smol::block_on(smol::Timer::after(WATCH_RETRY_DELAY));
                     continue;
                 }
                 answer => answer?,
             };
             for change in answer["changes"].as_array().into_iter().flatten() {
-                let (revision, key) = (&change["revision"], shown(change, "key"));
+                let (revision, key) = (&change["revision"], format_field(change, "key"));
                 match change["deleted"] == true {
                     _ if self.json => out.json("change", change)?,
                     true => out.line(format_args!("{revision} {key} is deleted"))?,
-                    false => {
-                        out.line(format_args!("{revision} {key} = {}", shown(change, "value")))?
-                    }
+                    false => out.line(format_args!(
+                        "{revision} {key} = {}",
+                        format_field(change, "value")
+                    ))?,
                 }
             }
             out.flush()?;
@@ -337,7 +340,7 @@ fn revision_options(revision: Option<u64>, is_stale: bool) -> [(&'static str, Op
 }
 
 /// A key or a value on one line.
-fn shown(object: &Value, name: &str) -> String {
+fn format_field(object: &Value, name: &str) -> String {
     object[name].as_str().map_or_else(
         || field_bytes(object, name).escape_ascii().to_string(),
         |text| plain(text).into_owned(),
@@ -345,10 +348,10 @@ fn shown(object: &Value, name: &str) -> String {
 }
 
 impl Put {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
         if self.value.is_none() && io::stdin().is_terminal() {
-            note("type the value, and end it with Ctrl-D");
+            print_stderr("type the value, and end it with Ctrl-D");
         }
         let too_long = || {
             let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
@@ -358,7 +361,7 @@ impl Put {
             || file::read_stdin_bytes(VALUE_BYTES_MAX as u64),
             |it| Ok(it.into_bytes()),
         );
-        let value = value.map_err(|it| if it.is("too_long") { too_long() } else { it })?;
+        let value = value.map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
         let value = Base64::encode_to_string(&value)
             .ok()
             .filter(|_| value.len() <= VALUE_BYTES_MAX)
@@ -376,7 +379,7 @@ impl Put {
 }
 
 impl Delete {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
         if self.key.is_empty() {
             return Err(Failure::usage("the key is empty")
@@ -390,7 +393,7 @@ impl Delete {
             0 => out.line("there was no such key")?,
             keys => out.line(format_args!(
                 "{} deleted in revision {}",
-                count(keys, "key"),
+                format_count(keys, "key"),
                 done["revision"]
             ))?,
         }

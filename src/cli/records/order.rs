@@ -7,24 +7,24 @@ use smol::Timer;
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::api::{self, Api};
-use crate::base::text::output::note;
+use crate::base::input::api::{self, ApiClient};
+use crate::base::text::output::print_stderr;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
 /// The longest time between two polls of the node.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// A record is normally sealed within this time. What the node's health says before then is no
 /// reason to worry the writer.
-const USUAL_WAIT: Duration = Duration::from_secs(3);
+const USUAL_SEAL_WAIT: Duration = Duration::from_secs(3);
 /// How long a write is retried when the node may have accepted it without answering.
-const ANSWER_MS: u64 = 30_000;
+const RETRY_UNANSWERED_FOR_MS: u64 = 30_000;
 /// How long we wait for a node that has accepted the record and is gone. An update takes less.
-const RESTART_MS: u64 = 5 * 60_000;
+const NODE_RESTART_WAIT_MS: u64 = 5 * 60_000;
 
 /// A record to write, and the idempotency key that makes retries safe.
 pub(crate) struct WriteRequest<'a> {
-    pub api: &'a Api,
+    pub api: &'a ApiClient,
     pub new: &'a NewRecord,
     pub key: &'a str,
 }
@@ -34,11 +34,13 @@ impl WriteRequest<'_> {
     pub(crate) fn submit(&self) -> Result<RecordDocument, Failure> {
         let clock = SystemClock::start();
         let mut answer = self.post();
-        if !answer.as_ref().is_err_and(|failure| failure.is("unreachable")) {
+        if !answer.as_ref().is_err_and(|failure| failure.has_code("unreachable")) {
             return answer;
         }
-        while answer.as_ref().is_err_and(is_temporary) && clock.now().mono.0 < ANSWER_MS {
-            smol::block_on(Timer::after(PAUSE));
+        while answer.as_ref().is_err_and(is_temporary)
+            && clock.now().mono.0 < RETRY_UNANSWERED_FOR_MS
+        {
+            smol::block_on(Timer::after(POLL_INTERVAL_MAX));
             answer = self.post();
         }
         answer.map_err(|failure| match is_temporary(&failure) {
@@ -60,23 +62,26 @@ impl WriteRequest<'_> {
             let accepted = format!("record {} is accepted, and not sealed yet", record.number);
             // A quick seal comes within milliseconds.
             let waited = Duration::from_millis(clock.now().mono.0);
-            smol::block_on(Timer::after((waited / 8).clamp(PAUSE / 100, PAUSE)));
+            smol::block_on(Timer::after(
+                (waited / 8).clamp(POLL_INTERVAL_MAX / 100, POLL_INTERVAL_MAX),
+            ));
             match self.poll(record.number) {
                 Ok((found, why_no_seal)) => {
                     (record, last_answer) = (found, clock.now().mono.0);
-                    let is_overdue = !record.sealed && waited >= USUAL_WAIT;
+                    let is_overdue = !record.sealed && waited >= USUAL_SEAL_WAIT;
                     if let Some(why) = why_no_seal.filter(|_| is_overdue && !said_stuck) {
                         said_stuck = true;
-                        note(format_args!(
+                        print_stderr(format_args!(
                             "{accepted}: {why}. Ctrl-C ends the waiting, and the node keeps the record"
                         ));
                     }
                 }
                 Err(failure)
-                    if is_temporary(&failure) && clock.now().mono.0 < last_answer + RESTART_MS =>
+                    if is_temporary(&failure)
+                        && clock.now().mono.0 < last_answer + NODE_RESTART_WAIT_MS =>
                 {
                     if !std::mem::replace(&mut said_gone, true) {
-                        note(format_args!(
+                        print_stderr(format_args!(
                             "{accepted}: {}; waiting for the node",
                             failure.message()
                         ));
@@ -101,10 +106,10 @@ impl WriteRequest<'_> {
 
     /// The record as it is now, and why no seal can come.
     fn poll(&self, number: u64) -> Result<(RecordDocument, Option<String>), Failure> {
-        let StatusDocument { verdict, .. } = self.api.value("/v1/status")?;
-        let record = match self.api.value::<RecordDocument>(&format!("/v1/records/{number}")) {
+        let StatusDocument { verdict, .. } = self.api.fetch_json("/v1/status")?;
+        let record = match self.api.fetch_json::<RecordDocument>(&format!("/v1/records/{number}")) {
             Ok(record) if record.check(self.new).is_ok() => record,
-            Err(failure) if !failure.is("not_found") => return Err(failure),
+            Err(failure) if !failure.has_code("not_found") => return Err(failure),
             // The node has a new database, or has given the record another number.
             Ok(_) | Err(_) => self.post()?,
         };
@@ -116,7 +121,7 @@ impl WriteRequest<'_> {
     }
 
     fn post(&self) -> Result<RecordDocument, Failure> {
-        let answer = self.api.post_once("/v1/records", Some(self.key), self.new)?;
+        let answer = self.api.post_idempotent("/v1/records", Some(self.key), self.new)?;
         let record: RecordDocument = api::parse(&answer)?;
         record.check(self.new).map(|()| record)
     }
@@ -125,8 +130,8 @@ impl WriteRequest<'_> {
 /// Whether the same request may succeed when it is retried.
 fn is_temporary(failure: &Failure) -> bool {
     matches!(failure.exit(), Exit::Unreachable | Exit::Storage)
-        || failure.is("not_ready")
-        || failure.is("fetching_records")
+        || failure.has_code("not_ready")
+        || failure.has_code("fetching_records")
 }
 
 impl RecordDocument {

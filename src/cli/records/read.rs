@@ -13,16 +13,16 @@ use hypernode_core::types::text::plain;
 use smol::Timer;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::text::date;
-use crate::base::text::number::{positive, whole};
-use crate::base::text::output::{Output, note};
+use crate::base::text::number::{parse_positive, parse_unsigned};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage};
 
 /// The time between two polls for new blocks.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Show what members have written: time, who, number, topic, text. By default the newest 100
 /// records, and all of the last 1000 blocks. Records of programs, such as cold keys and the calls
@@ -51,11 +51,11 @@ pub(crate) struct Read {
     pub sender: Option<String>,
 
     /// begin with the block of this height; 1 shows everything
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub from: Option<u64>,
 
     /// only so many of the newest records
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub last: Option<u64>,
 
     /// go on with what is sealed from now on, until Ctrl-C. Only sealed records are shown then,
@@ -73,24 +73,29 @@ struct Cursor {
     /// The height of the next block to read.
     next: Height,
     /// How many records at the beginning are left out.
-    skip: usize,
+    records_to_skip: usize,
     /// Whether no record has been printed yet.
-    is_empty: bool,
+    has_printed_nothing: bool,
     /// The topics of programs whose records were left out.
-    hidden: BTreeSet<String>,
+    hidden_topics: BTreeSet<String>,
 }
 
 impl Cursor {
     fn at(next: Height) -> Cursor {
-        Cursor { next, skip: 0, is_empty: true, hidden: BTreeSet::new() }
+        Cursor {
+            next,
+            records_to_skip: 0,
+            has_printed_nothing: true,
+            hidden_topics: BTreeSet::new(),
+        }
     }
 
     /// Says which records are not shown, unless it has said so before.
-    fn note_hidden(&mut self, topics: Vec<String>) {
-        let new = topics.into_iter().filter(|topic| self.hidden.insert(topic.clone()));
+    fn report_hidden_topics(&mut self, topics: Vec<String>) {
+        let new = topics.into_iter().filter(|topic| self.hidden_topics.insert(topic.clone()));
         let options: Vec<String> = new.map(|topic| format!("--topic {topic}")).collect();
         if !options.is_empty() {
-            note(format_args!(
+            print_stderr(format_args!(
                 "records of programs are hidden; to see them: {}",
                 options.join(", ")
             ));
@@ -99,7 +104,7 @@ impl Cursor {
 }
 
 /// Explains why a node has no records to show.
-fn no_records(api: &Api) -> &'static str {
+fn explain_no_records(api: &ApiClient) -> &'static str {
     match api.status().is_ok_and(|status| status.sync.behind) {
         true => "this node does not have the blocks yet: see `hypernode status`",
         false => "there are no records yet",
@@ -107,8 +112,8 @@ fn no_records(api: &Api) -> &'static str {
 }
 
 impl Read {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
             if !text.as_deref().is_none_or(is_topic_of_rules_2) {
                 return Err(Failure::usage(format!(
@@ -125,38 +130,40 @@ impl Read {
         };
         let mut is_gone = false;
         let has_older = self.from.is_none()
-            && (cursor.skip > 0 || !self.newest(&api, cursor.next, 1)?.0.is_empty());
+            && (cursor.records_to_skip > 0
+                || !self.newest_record_heights(&api, cursor.next, 1)?.0.is_empty());
         if has_older && !self.json {
-            note("there are older records: --from 1 shows them all");
+            print_stderr("there are older records: --from 1 shows them all");
         }
         loop {
             match self.print_page(&api, &mut cursor, out) {
                 Ok(true) => is_gone = false,
                 Ok(false) if !self.follow => {
-                    if let (true, None, false) = (cursor.is_empty, self.from, self.json) {
-                        note(if self.topic.is_some() {
+                    if let (true, None, false) = (cursor.has_printed_nothing, self.from, self.json)
+                    {
+                        print_stderr(if self.topic.is_some() {
                             "no record has this topic"
                         } else if self.prefix.is_some() || self.sender.is_some() {
                             "there is no such record"
-                        } else if !cursor.hidden.is_empty() {
+                        } else if !cursor.hidden_topics.is_empty() {
                             "there are no other records yet"
                         } else {
-                            no_records(&api)
+                            explain_no_records(&api)
                         });
                     }
                     return Ok(Exit::Done);
                 }
                 Ok(false) => {
                     is_gone = false;
-                    smol::block_on(Timer::after(PAUSE));
+                    smol::block_on(Timer::after(POLL_INTERVAL));
                 }
                 // The node may be restarting.
                 Err(failure) if self.follow && failure.exit() == Exit::Unreachable => {
                     if !is_gone {
-                        note(format_args!("{}; waiting for it", failure.line()));
+                        print_stderr(format_args!("{}; waiting for it", failure.line()));
                     }
                     is_gone = true;
-                    smol::block_on(Timer::after(PAUSE));
+                    smol::block_on(Timer::after(POLL_INTERVAL));
                 }
                 Err(failure) => return Err(failure),
             }
@@ -164,16 +171,16 @@ impl Read {
     }
 
     /// Where the newest records begin.
-    fn start_cursor(&self, api: &Api) -> Result<Cursor, Failure> {
-        let count = self
-            .last
-            .map_or(RecordsDocument::NEWEST, |it| usize::try_from(it).unwrap_or(usize::MAX));
-        let (heights, tip) = self.newest(api, Height(u64::MAX), count)?;
+    fn start_cursor(&self, api: &ApiClient) -> Result<Cursor, Failure> {
+        let count = self.last.map_or(RecordsDocument::DEFAULT_RECORD_COUNT, |it| {
+            usize::try_from(it).unwrap_or(usize::MAX)
+        });
+        let (heights, tip) = self.newest_record_heights(api, Height(u64::MAX), count)?;
         let first = heights.iter().take(count).next_back().copied().unwrap_or(Height(1));
         Ok(match self.last {
             Some(_) => {
-                let skip = heights.iter().skip(count).filter(|it| **it == first).count();
-                Cursor { skip, ..Cursor::at(first) }
+                let records_to_skip = heights.iter().skip(count).filter(|it| **it == first).count();
+                Cursor { records_to_skip, ..Cursor::at(first) }
             }
             None => Cursor::at(first.min(RecordsDocument::first_recent_height(tip))),
         })
@@ -181,15 +188,15 @@ impl Read {
 
     /// The heights of the records below a height, the newest first: at least `count`, if there are
     /// so many. And the highest block read.
-    fn newest(
+    fn newest_record_heights(
         &self,
-        api: &Api,
+        api: &ApiClient,
         mut before: Height,
         count: usize,
     ) -> Result<(Vec<Height>, Height), Failure> {
         let (mut heights, mut top, mut progress) = (Vec::new(), Height(0), Progress::new());
         loop {
-            let answer = self.ask(api, "before", before)?.document;
+            let answer = self.fetch_filtered_page(api, "before", before)?.document;
             heights.extend(answer.records.iter().rev().filter_map(|record| record.height));
             top = top.max(answer.searched.to);
             match answer.older.filter(|_| heights.len() < count) {
@@ -201,14 +208,19 @@ impl Read {
     }
 
     /// One answer of the node, without the records of programs unless they are asked for.
-    fn ask(&self, api: &Api, direction: &str, height: Height) -> Result<RecordsPage, Failure> {
-        let path = self.path(direction, height);
+    fn fetch_filtered_page(
+        &self,
+        api: &ApiClient,
+        direction: &str,
+        height: Height,
+    ) -> Result<RecordsPage, Failure> {
+        let path = self.api_path(direction, height);
         if self.json || self.topic.is_some() || self.prefix.is_some() {
             return self.fetch(api, &path);
         }
         match self.fetch(api, &format!("{path}&programs=0")) {
             // A node of 0.2.0 does not know `programs=0`, so filter here.
-            Err(failure) if failure.is("bad_query") => {
+            Err(failure) if failure.has_code("bad_query") => {
                 let mut page = self.fetch(api, &path)?;
                 let records = page.document.records.drain(..);
                 let (hidden, shown): (Vec<_>, _) =
@@ -221,7 +233,7 @@ impl Read {
         }
     }
 
-    fn path(&self, direction: &str, height: Height) -> String {
+    fn api_path(&self, direction: &str, height: Height) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let filter = [("topic", &self.topic), ("prefix", &self.prefix), ("sender", &self.sender)];
         query.extend_pairs(
@@ -230,18 +242,18 @@ impl Read {
         format!("/v1/records?{}", query.append_pair(direction, &height.to_string()).finish())
     }
 
-    fn fetch(&self, api: &Api, path: &str) -> Result<RecordsPage, Failure> {
-        let (mut answer, mut progress) = (api.value(path), Progress::new());
-        let is_early = |it: &&Failure| self.follow && it.is("fetching_records");
+    fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsPage, Failure> {
+        let (mut answer, mut progress) = (api.fetch_json(path), Progress::new());
+        let is_early = |it: &&Failure| self.follow && it.has_code("fetching_records");
         answer
             .as_ref()
             .err()
             .filter(is_early)
-            .inspect(|it| note(format_args!("{}; waiting for them", it.message())));
+            .inspect(|it| print_stderr(format_args!("{}; waiting for them", it.message())));
         while let Some(failure) = answer.as_ref().err().filter(is_early) {
             progress.show(failure.message());
-            smol::block_on(Timer::after(PAUSE));
-            answer = api.value(path);
+            smol::block_on(Timer::after(POLL_INTERVAL));
+            answer = api.fetch_json(path);
         }
         answer
     }
@@ -249,18 +261,18 @@ impl Read {
     /// Prints some blocks' records. Returns whether there are more blocks.
     fn print_page(
         &self,
-        api: &Api,
+        api: &ApiClient,
         cursor: &mut Cursor,
         out: &mut Output,
     ) -> Result<bool, Failure> {
         let RecordsPage { document: mut answer, hidden_topics, .. } =
-            self.ask(api, "from", cursor.next)?;
-        cursor.note_hidden(hidden_topics.unwrap_or_default());
-        let skip = std::mem::take(&mut cursor.skip).min(answer.records.len());
+            self.fetch_filtered_page(api, "from", cursor.next)?;
+        cursor.report_hidden_topics(hidden_topics.unwrap_or_default());
+        let skip = std::mem::take(&mut cursor.records_to_skip).min(answer.records.len());
         answer.records.drain(..skip);
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };
         for record in answer.records.into_iter().filter(|record| record.sealed || !self.follow) {
-            cursor.is_empty = false;
+            cursor.has_printed_nothing = false;
             if self.json {
                 out.json("record", &record)?;
             } else {
@@ -275,7 +287,7 @@ impl Read {
 }
 
 fn line(record: &RecordDocument) -> String {
-    let time = record.timestamp.map(date::to_second).unwrap_or_default();
+    let time = record.timestamp.map(date::format_to_second).unwrap_or_default();
     let sender = title(record.sender_name, &record.sender_address);
     let topic = if record.topic.is_empty() { "-" } else { &record.topic };
     let text = plain(&record.content);

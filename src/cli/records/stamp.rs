@@ -17,18 +17,18 @@ use serde::Serialize;
 
 use super::order::WriteRequest;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::file;
 use crate::base::text::date;
-use crate::base::text::output::{Output, note, shown};
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::shell::http::document::{NewRecord, ProofDocument};
 
 /// The topic of records that hold a file's hash.
 pub(crate) const TOPIC: &str = "stamp";
 /// How much of a file is read between two reports of progress.
-const PROGRESS_MIB: u64 = 16;
+const PROGRESS_STEP_MIB: u64 = 16;
 
 /// Make a proof that a file exists now: its hash is written into the chain, the file itself goes
 /// nowhere. Others check the proof with `hypernode verify`, or with verify.py, which needs no
@@ -78,10 +78,10 @@ struct Stamped<'a> {
 
 impl Stamp {
     /// Makes or renews the proof.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let (proof, path) = match (&self.file, &self.renew) {
-            (Some(file), None) => self.make(&api, file)?,
+            (Some(file), None) => self.create_proof(&api, file)?,
             (None, Some(old)) => self.renew(&api, old)?,
             (Some(_), Some(_)) | (None, None) => {
                 return Err(Failure::usage("name a file, or a proof with --renew"));
@@ -92,7 +92,7 @@ impl Stamp {
             let (timestamp, height) = (header.timestamp.0, header.height);
             out.json("stamp", &Stamped { proof: &path, timestamp, height })?;
         } else {
-            let (path, date) = (shown(&path), date::in_words(header.timestamp));
+            let (path, date) = (escape_path(&path), date::format_in_words(header.timestamp));
             let seal = proof.seals.last().map(|seal| seal.certificate.checkpoint.index);
             let tied = seal.map(|index| format!(", and is tied to seal {index}"));
             let tied = tied.filter(|_| self.renew.is_some()).unwrap_or_default();
@@ -103,21 +103,22 @@ impl Stamp {
 
     /// Writes the file's hash and saves its proof. The hash is the idempotency key, so repeating
     /// the command writes no second record.
-    fn make(&self, api: &Api, file: &Path) -> Result<(Proof, PathBuf), Failure> {
+    fn create_proof(&self, api: &ApiClient, file: &Path) -> Result<(Proof, PathBuf), Failure> {
         let path = self.out.clone().unwrap_or_else(|| default_proof_path(file));
         let place = file::check_creatable(&path, "proof");
         // Report an unwritable proof before hashing, unless the input is missing. An existing proof
         // is reported later, when we know whether it matches.
-        if file.exists() && place.as_ref().is_err_and(|failure| !failure.is("exists")) {
+        if file.exists() && place.as_ref().is_err_and(|failure| !failure.has_code("exists")) {
             place.clone()?;
         }
-        let new = file_record(file)?;
-        place
-            .map_err(|failure| if failure.is("exists") { exists(&path, &new) } else { failure })?;
+        let new = stamp_record_for_file(file)?;
+        place.map_err(|failure| {
+            if failure.has_code("exists") { proof_exists_failure(&path, &new) } else { failure }
+        })?;
         let order = WriteRequest { api, new: &new, key: &new.content };
         let record = order.submit()?;
         if !record.sealed && api.why_no_seal().is_none() {
-            note("the hash is on its way; waiting for the members to seal it");
+            print_stderr("the hash is on its way; waiting for the members to seal it");
         }
         let again = |failure: Failure| {
             failure.action("give the same command again: it goes on with the same record")
@@ -133,13 +134,14 @@ impl Stamp {
         Ok((proof, path))
     }
 
-    fn renew(&self, api: &Api, old: &Path) -> Result<(Proof, PathBuf), Failure> {
-        let (before, _) = find(old)?;
+    fn renew(&self, api: &ApiClient, old: &Path) -> Result<(Proof, PathBuf), Failure> {
+        let (before, _) = find_proof_in_file(old)?;
         let path = self.out.clone().unwrap_or_else(|| old.to_owned());
         let is_there = file::exists(&path)?;
         // Only this proof may be replaced, and no text that stands around it.
         if is_there
-            && !find(&path).is_ok_and(|(held, is_alone)| is_alone && held.message == before.message)
+            && !find_proof_in_file(&path)
+                .is_ok_and(|(held, is_alone)| is_alone && held.message == before.message)
         {
             let message = format!("{} holds something else than this proof", path.display());
             return Err(Failure::new(Exit::Failed, "exists", message)
@@ -147,7 +149,7 @@ impl Stamp {
         }
         let proof = fetch(api, before.header.header.height, &before.message.id(), false)?;
         match is_there {
-            true => file::rewrite(&path, &self.text_of(&proof))?,
+            true => file::replace_keeping_mode(&path, &self.text_of(&proof))?,
             false => file::create(&path, &self.text_of(&proof), 0o644, "proof")?,
         }
         Ok((proof, path))
@@ -160,7 +162,7 @@ impl Stamp {
 
 /// The error for an existing file at the proof's path. It says whether that file proves the same
 /// content.
-fn exists(path: &Path, wanted: &NewRecord) -> Failure {
+fn proof_exists_failure(path: &Path, wanted: &NewRecord) -> Failure {
     let held = read(path).ok().map(|proof| proof.message.body);
     let is_same = matches!(held, Some(Body::Record(record)) if record.content == wanted.content);
     let message = match is_same {
@@ -176,23 +178,24 @@ fn exists(path: &Path, wanted: &NewRecord) -> Failure {
     Failure::new(Exit::Failed, "exists", message).action(action)
 }
 
-fn fetch(api: &Api, height: Height, id: &TxId, is_first: bool) -> Result<Proof, Failure> {
+fn fetch(api: &ApiClient, height: Height, id: &TxId, is_first: bool) -> Result<Proof, Failure> {
     let first = if is_first { "&first=1" } else { "" };
-    let answer: ProofDocument = api.value(&format!("/v1/proofs/{id}?height={height}{first}"))?;
-    Proof::parse(&answer.proof).map_err(|error| no_proof("the node's answer", &error))
+    let answer: ProofDocument =
+        api.fetch_json(&format!("/v1/proofs/{id}?height={height}{first}"))?;
+    Proof::parse(&answer.proof).map_err(|error| invalid_proof_failure("the node's answer", &error))
 }
 
 pub(crate) fn read(path: &Path) -> Result<Proof, Failure> {
-    find(path).map(|(proof, _)| proof)
+    find_proof_in_file(path).map(|(proof, _)| proof)
 }
 
 /// Reads the proof in a file, and returns whether the file holds nothing else.
-fn find(path: &Path) -> Result<(Proof, bool), Failure> {
-    let text = file::read_leniently(path, PROOF_BYTES_MAX as u64, "proof")?;
-    Proof::find(&text).map_err(|error| no_proof(&shown(path), &error))
+fn find_proof_in_file(path: &Path) -> Result<(Proof, bool), Failure> {
+    let text = file::read_any_encoding(path, PROOF_BYTES_MAX as u64, "proof")?;
+    Proof::find(&text).map_err(|error| invalid_proof_failure(&escape_path(path), &error))
 }
 
-fn no_proof(what: &str, error: &ProofError) -> Failure {
+fn invalid_proof_failure(what: &str, error: &ProofError) -> Failure {
     let action = match error {
         ProofError::Missing => {
             "name the file that `hypernode stamp` has made; save one from a mail as plain text"
@@ -200,7 +203,7 @@ fn no_proof(what: &str, error: &ProofError) -> Failure {
         _ => "ask for it again, as an attachment",
     };
     Failure::new(Exit::Failed, "not_proven", format!("{what} is no proof"))
-        .because(error)
+        .with_cause(error)
         .action(action)
 }
 
@@ -213,15 +216,17 @@ pub(crate) fn default_proof_path(file: &Path) -> PathBuf {
 fn hash_file(path: &Path, hasher: &mut Blake2b<U32>) -> io::Result<()> {
     let (mut file, mut progress) = (File::open(path)?, Progress::new());
     let (all, mut done) = (file.metadata()?.len() >> 20, 0);
-    while io::copy(&mut (&mut file).take(PROGRESS_MIB << 20), hasher)? == PROGRESS_MIB << 20 {
-        done += PROGRESS_MIB;
+    while io::copy(&mut (&mut file).take(PROGRESS_STEP_MIB << 20), hasher)?
+        == PROGRESS_STEP_MIB << 20
+    {
+        done += PROGRESS_STEP_MIB;
         progress.show(format_args!("reading the file: {done} of {} MiB", all.max(done)));
     }
     Ok(())
 }
 
 /// Hashes a file, and returns the record that stamps it.
-pub(crate) fn file_record(path: &Path) -> Result<NewRecord, Failure> {
+pub(crate) fn stamp_record_for_file(path: &Path) -> Result<NewRecord, Failure> {
     let mut hasher = Blake2b::<U32>::new();
     hash_file(path, &mut hasher).map_err(|error| {
         let message = format!("{} cannot be read", path.display());

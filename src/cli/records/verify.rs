@@ -13,10 +13,10 @@ use serde::Serialize;
 
 use super::stamp;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
 use crate::base::text::date;
-use crate::base::text::output::{Output, shown};
+use crate::base::text::output::{Output, escape_path};
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has
 /// founded the network.
@@ -63,17 +63,17 @@ struct Verified {
 }
 
 impl Verify {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
         let path = self.proof.clone().unwrap_or_else(|| stamp::default_proof_path(&self.file));
         let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {
             Ok(_) => failure.action("name the file first, and then its proof"),
             Err(_) => failure,
         })?;
-        let due = stamp::file_record(&self.file)?;
+        let due = stamp::stamp_record_for_file(&self.file)?;
         let proven = proof.check(&network, &Verifier::default()).map_err(|error| {
             let message = format!("{} proves nothing", path.display());
-            let failure = Failure::new(Exit::Failed, "not_proven", message).because(&error);
+            let failure = Failure::new(Exit::Failed, "not_proven", message).with_cause(&error);
             let start = |root: &Root| root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index);
             match (error == ProofError::OtherRoot, start(&proof.root) < start(&Root::of(&network)))
             {
@@ -119,11 +119,11 @@ impl Verify {
             None => "a seal that the network file lists".to_owned(),
             Some((signed, voters)) => format!("{signed} of {voters} members"),
         };
-        let (date, writer) = (date::in_words(proven.at), title(proven.name, &address));
-        let file = shown(&self.file);
+        let (date, writer) = (date::format_in_words(proven.at), title(proven.name, &address));
+        let file = escape_path(&self.file);
         out.line(format_args!("{file} existed on {date}, written by {writer}, sealed by {seal}"))?;
         if let Some(time) = proven.seal.vouched_time() {
-            let (date, slot) = (date::in_words(time), words(network.clock.slot_ms));
+            let (date, slot) = (date::format_in_words(time), words(network.clock.slot_ms));
             out.line(format_args!("By their own clocks, the members vouch that it existed on {date}, give or take {slot}."))?;
         }
         let (index, id) = (proven.seal.index, proven.seal.id());

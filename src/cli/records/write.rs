@@ -10,17 +10,17 @@ use hypernode_core::types::record::LONG_CONTENT_MAX;
 
 use super::order::WriteRequest;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::{file, secret};
-use crate::base::text::number::positive;
-use crate::base::text::output::{Output, note};
+use crate::base::text::number::parse_positive;
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::disk::text_encoding;
 use crate::shell::http::document::NewRecord;
 
 /// The most bytes that are read from standard input. In UTF-16, a CRLF takes four bytes for one of
 /// the record.
-const INPUT_MAX: u64 = 4 * LONG_CONTENT_MAX as u64 + 6;
+const STDIN_BYTES_MAX: u64 = 4 * LONG_CONTENT_MAX as u64 + 6;
 
 /// Write a text into the chain: all members have it, in one order, and nobody can change it any
 /// more.
@@ -42,7 +42,7 @@ pub(crate) struct Write {
 
     /// number that the record is to have. If this node has written one with it, nothing more is
     /// written: so a script can repeat the command
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub number: Option<u64>,
 
     /// wait until the record is sealed, which means that it stays for good
@@ -59,9 +59,9 @@ pub(crate) struct Write {
 }
 
 impl Write {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let content = if self.text.is_empty() { from_input()? } else { self.text.join(" ") };
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let content = if self.text.is_empty() { read_stdin_text()? } else { self.text.join(" ") };
         let new = NewRecord { topic: self.topic, content, number: self.number };
         let order =
             WriteRequest { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
@@ -72,7 +72,7 @@ impl Write {
         let number = record.number;
         if is_program_topic(&new.topic) && !self.json {
             let topic = &new.topic;
-            note(format_args!(
+            print_stderr(format_args!(
                 "such topics are for programs: `hypernode read` shows it only with --topic {topic}"
             ));
         }
@@ -94,16 +94,16 @@ impl Write {
 }
 
 /// The text from standard input, with the line ends of Unix, and without the one that `echo` adds.
-fn from_input() -> Result<String, Failure> {
+fn read_stdin_text() -> Result<String, Failure> {
     if io::stdin().is_terminal() {
-        note("type the text, and end it with Ctrl-D");
+        print_stderr("type the text, and end it with Ctrl-D");
     }
     let too_long = || {
         let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
         Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
     };
-    let bytes = file::read_stdin_bytes(INPUT_MAX)
-        .map_err(|it| if it.is("too_long") { too_long() } else { it })?;
+    let bytes = file::read_stdin_bytes(STDIN_BYTES_MAX)
+        .map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
     let text = text_encoding::decode(bytes).map_err(|_| {
         Failure::new(Exit::Usage, "input", "standard input is no text in UTF-8").action(
             "convert it, such as with `iconv -f windows-1252`; write bytes in hex or base64",

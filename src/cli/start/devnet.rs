@@ -8,9 +8,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::SLOTS_MAX;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::duration::{self, precise};
-use crate::base::text::number::{count, positive};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::duration::{self, format_precise};
+use crate::base::text::number::{format_count, parse_positive};
 use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
 use crate::services::devnet::directory::Directory;
 use crate::services::devnet::files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
@@ -29,7 +29,7 @@ const SLOT_SECONDS_MAX: u64 = 86_400;
 #[argh(subcommand, name = "devnet")]
 pub(crate) struct Devnet {
     /// number of nodes; 5 otherwise
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub nodes: Option<u64>,
 
     /// length of a slot, in whole seconds such as 2s or 1m; 2s otherwise
@@ -37,7 +37,7 @@ pub(crate) struct Devnet {
     pub slot: Option<Duration>,
 
     /// forging slots in a round, before the seal slot; 5 otherwise
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub slots: Option<u64>,
 
     /// register the nodes on a PoW ledger of their own, ledger.db in the directory, and mine two
@@ -58,7 +58,7 @@ pub(crate) struct Devnet {
     pub etcd: bool,
 
     /// end after so many rounds, with a summary
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub rounds: Option<u64>,
 
     /// directory for keys, configurations, databases and logs; devnet otherwise
@@ -75,14 +75,14 @@ pub(crate) struct Devnet {
 }
 
 impl Devnet {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let options = self.network_options()?;
         let directory = Directory::open(&self.dir)?;
         let kept = self.keep && directory.contains(NETWORK_FILE);
         let mut runner = match kept {
             true => {
                 let files = DevnetFiles::read(&directory)?;
-                self.check_matches(&files)?;
+                self.check_options_match(&files)?;
                 Runner::start_existing(&directory, files, self.run_options())?
             }
             false => Runner::start_new(&directory, options, self.run_options())?,
@@ -133,7 +133,7 @@ impl Devnet {
     }
 
     /// Fails if `--nodes`, `--slot` or `--slots` contradict the existing devnet.
-    fn check_matches(&self, files: &DevnetFiles) -> Result<(), Failure> {
+    fn check_options_match(&self, files: &DevnetFiles) -> Result<(), Failure> {
         let clock = files.network.clock;
         let nodes = self.nodes.is_none_or(|nodes| nodes == files.nodes.len() as u64);
         let slot = self.slot.is_none_or(|slot| slot.as_millis() == u128::from(clock.slot_ms));
@@ -151,7 +151,7 @@ fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failur
     let Summary { nodes, rounds, forging_slots, blocks, missed, forks, final_tip, .. } = summary;
     out.line("")?;
     let counted = rounds.saturating_sub(1);
-    let (nodes, rounds) = (count(*nodes as u64, "node"), count(*rounds, "round"));
+    let (nodes, rounds) = (format_count(*nodes as u64, "node"), format_count(*rounds, "round"));
     match (blocks * 100).checked_div(*forging_slots) {
         None => out.line(format_args!("{nodes}; no round but the first, which is not counted"))?,
         Some(percent) => {
@@ -162,7 +162,7 @@ fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failur
             for (reason, count) in missed {
                 out.line(format_args!("{count} missed: {reason}"))?;
             }
-            out.line(format_args!("{} beside the chain", count(*forks, "valid block")))?;
+            out.line(format_args!("{} beside the chain", format_count(*forks, "valid block")))?;
             out.line(describe_seals(summary, counted))?;
         }
     }
@@ -183,10 +183,10 @@ fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failur
 }
 
 fn describe_seals(summary: &Summary, counted: u64) -> String {
-    let text = format!("{} of {} sealed", summary.sealed_rounds, count(counted, "round"));
+    let text = format!("{} of {} sealed", summary.sealed_rounds, format_count(counted, "round"));
     match (summary.seal_delay_ms, summary.seal_delay_max_ms) {
         (Some(median), Some(most)) => {
-            let (median, most) = (precise(median), precise(most));
+            let (median, most) = (format_precise(median), format_precise(most));
             format!("{text}, {median} after the last slot (median), {most} at most")
         }
         _ => text,

@@ -10,9 +10,9 @@ use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
 use super::launch;
-use super::new_node::{NewNode, absolute, all_addresses};
+use super::new_node::{NewNode, absolute, wildcard_endpoint};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::value::parse_contact;
 use crate::base::input::{config, network_file};
 use crate::base::text::output::Output;
@@ -57,24 +57,30 @@ struct Report {
 impl Init {
     /// Makes everything that is missing, the configuration last: a node whose configuration exists
     /// is complete.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
-        let node = NewNode::begin(self.dir.as_deref())?;
+        let node = NewNode::prepare_unconfigured(self.dir.as_deref())?;
         let founder = network.founders.iter().find(|it| it.public_key == node.public_key);
         let listen = match founder.and_then(|founder| founder.endpoint) {
             // Behind a router the public address is not ours to listen on.
             Some(endpoint) if endpoint.ip.is_loopback() => endpoint,
-            Some(endpoint) => all_addresses(endpoint.port),
-            None => all_addresses(config::PORT),
+            Some(endpoint) => wildcard_endpoint(endpoint.port),
+            None => wildcard_endpoint(config::PORT),
         };
-        node.finish(&network, &choice_in_file(&self.network)?, listen, &[], self.contact.as_ref())?;
+        node.finish(
+            &network,
+            &network_config_value(&self.network)?,
+            listen,
+            &[],
+            self.contact.as_ref(),
+        )?;
         let report = Report {
             address: network.address_of(&node.public_key),
             public_key: node.public_key,
             founder: founder.is_some(),
             config: node.config,
             key: node.key,
-            key_kept: node.key_kept,
+            key_kept: node.key_existed,
             network: self.network,
         };
         if self.json {
@@ -87,7 +93,7 @@ impl Init {
 }
 
 /// How a configuration names a network: a file by its absolute path.
-fn choice_in_file(choice: &str) -> Result<String, Failure> {
+fn network_config_value(choice: &str) -> Result<String, Failure> {
     match choice {
         "main" | "test" => Ok(choice.to_owned()),
         path => Ok(absolute(Path::new(path))?.to_string_lossy().into_owned()),
@@ -103,7 +109,7 @@ fn print(report: &Report, network: &Network, out: &mut Output) -> Result<(), Fai
     out.line("")?;
     let next = match report.config == Path::new(config::FILE) {
         true => "sudo systemctl start hypernode".to_owned(),
-        false => launch::command(&report.config),
+        false => launch::start_command_text(&report.config),
     };
     if network.founders.is_empty() {
         out.line(format_args!(

@@ -8,13 +8,13 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::invitation::{Invitation, one_time_key};
 use crate::base::input::secret;
 use crate::base::text::duration::words;
-use crate::base::text::number::count;
-use crate::base::text::output::{Output, note};
+use crate::base::text::number::format_count;
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
@@ -54,18 +54,18 @@ pub(crate) struct Invite {
 
 impl Invite {
     /// Prints an invitation, or revokes some.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         match (self.revoke, self.invitation.is_empty()) {
             (true, _) => self.revoke(&api, out),
-            (false, true) => self.make(&api, out),
+            (false, true) => self.create_invitation(&api, out),
             (false, false) => {
                 Err(Failure::usage("an invitation is made without a name: your friend chooses one"))
             }
         }
     }
 
-    fn revoke(&self, api: &Api, out: &mut Output) -> Outcome {
+    fn revoke(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
         let mut change = InvitationChange::RevokeAll;
         if !self.invitation.is_empty() {
             let invitation = Invitation::given(&self.invitation)?;
@@ -88,7 +88,7 @@ impl Invite {
         let EndedInvitations { revoked, requests } = api::parse(&text)?;
         out.line(match revoked {
             0 => "This node knows of no open invitation. For one from an older version or database, give its line after --revoke.".to_owned(),
-            _ => format!("Revoked: {}. Members that are away learn it when they are back.", count(revoked as u64, "invitation")),
+            _ => format!("Revoked: {}. Members that are away learn it when they are back.", format_count(revoked as u64, "invitation")),
         })?;
         requests
             .iter()
@@ -96,18 +96,19 @@ impl Invite {
         Ok(Exit::Done)
     }
 
-    fn make(&self, api: &Api, out: &mut Output) -> Outcome {
+    fn create_invitation(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
         let secret = secret::random()?;
         let change = InvitationChange::Make { key: one_time_key(&secret).public() };
         let answer: InvitationDocument = api::parse(&api.post("/v1/invitations", &change)?)?;
-        let report = answer.line(secret, self.address.clone()).ok_or_else(|| {
-            Failure::new(
-                Exit::Failed,
-                "no_address",
-                "this node does not know where others can reach it",
-            )
-            .action("say it with --address, such as --address 192.168.1.11:6969")
-        })?;
+        let report =
+            answer.complete_with_secret(secret, self.address.clone()).ok_or_else(|| {
+                Failure::new(
+                    Exit::Failed,
+                    "no_address",
+                    "this node does not know where others can reach it",
+                )
+                .action("say it with --address, such as --address 192.168.1.11:6969")
+            })?;
         if self.json {
             out.json("invite", &report)?;
             return Ok(Exit::Done);
@@ -115,21 +116,21 @@ impl Invite {
         // The line alone goes to standard output, so that it can be piped.
         let now = SystemClock::start().now().wall;
         let left = words(Timestamp::from_secs(report.until).since(now));
-        note(format_args!("send this line to one friend; it can be used for {left}:"));
+        print_stderr(format_args!("send this line to one friend; it can be used for {left}:"));
         out.line(&report.invitation)?;
         out.flush()?;
-        note("your friend types: hypernode join LINE --name NAME");
+        print_stderr("your friend types: hypernode join LINE --name NAME");
         let hosts: Vec<String> = report.endpoints.iter().map(HostPort::to_string).collect();
-        note(format_args!("your friend must be able to connect to {}", hosts.join(" or ")));
-        let StatusDocument { verdict, .. } = api.value("/v1/status")?;
+        print_stderr(format_args!("your friend must be able to connect to {}", hosts.join(" or ")));
+        let StatusDocument { verdict, .. } = api.fetch_json("/v1/status")?;
         for reason in
             verdict.reasons.iter().filter(|it| ["wrong_name", "port_closed"].contains(&&*it.code))
         {
-            note(&reason.text);
+            print_stderr(&reason.text);
         }
         if report.is_private {
             let port = report.endpoints[0].port();
-            note(format_args!(
+            print_stderr(format_args!(
                 "it works for friends in the same home network or VPN. For others, forward port {port} to this machine in your \
                  router, and name your public address: --address ADDRESS:{port}"
             ));

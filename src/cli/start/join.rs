@@ -21,18 +21,18 @@ use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
 use super::launch;
-use super::new_node::{NewNode, all_addresses};
+use super::new_node::{NewNode, wildcard_endpoint};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::config::value::{endpoint, parse_contact};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::config::value::{parse_contact, parse_listen};
 use crate::base::input::config::{Layers, PORT};
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::input::invitation::Invitation;
 use crate::base::input::secret;
 use crate::base::text::duration::words;
-use crate::base::text::output::{Output, note, shown};
-use crate::cli::input::cold_file::{ColdFile, too_many_orders};
-use crate::cli::input::peer_client::{NO_ROUTE, PeerClient, with_peer};
+use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
+use crate::cli::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
 
 /// Join the network of a friend who has sent you an invitation. The members then admit you with one
 /// command.
@@ -54,7 +54,7 @@ pub(crate) struct Join {
     pub dir: Option<PathBuf>,
 
     /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
-    #[argh(option, from_str_fn(endpoint))]
+    #[argh(option, from_str_fn(parse_listen))]
     pub listen: Option<Endpoint>,
 
     /// instead of an invitation: the file that `hypernode key cold` has made. This board takes the
@@ -99,24 +99,24 @@ struct Report<'a> {
 struct JoinAnswer {
     /// The name under which the members see our request, and whether a member has it already.
     /// `None` if we are a member.
-    standing: Option<(Name, bool)>,
+    name_and_is_taken: Option<(Name, bool)>,
     /// The network, with the invitation's seal listed as a checkpoint.
     network: Network,
 }
 
 impl Join {
     /// Creates the node and asks to join. If the node exists, only the request is repeated.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let node = match &self.cold_key {
             Some(path) => self.with_cold_key(path, out)?,
             None => self.with_invitation(out)?,
         };
         if !self.json {
-            node.advise_contact(self.contact.as_ref(), out)?;
+            node.warn_if_no_contact(self.contact.as_ref(), out)?;
         }
         if self.no_start {
             if !self.json {
-                out.line(format_args!("Next: {}", launch::command(&node.config)))?;
+                out.line(format_args!("Next: {}", launch::start_command_text(&node.config)))?;
             }
             return Ok(Exit::Done);
         }
@@ -129,11 +129,13 @@ impl Join {
         }
         let invitation = Invitation::given(&self.invitation)?;
         let node = self.prepare(invitation.network_id)?;
-        let given =
-            self.name.map_or_else(|| host_name::with_key_suffix(&node.public_key, "--name"), Ok);
+        let given = self
+            .name
+            .map_or_else(|| host_name::hostname_with_key_suffix(&node.public_key, "--name"), Ok);
         let name = given?;
-        let JoinAnswer { standing, network } = ask_members(&invitation, node.public_key, name)?;
-        self.finish(&node, &network, &invitation.endpoints, standing.is_none())?;
+        let JoinAnswer { name_and_is_taken: standing, network } =
+            ask_members(&invitation, node.public_key, name)?;
+        self.write_node_files(&node, &network, &invitation.endpoints, standing.is_none())?;
         if self.json {
             let name = standing.map_or(name, |(name, _)| name);
             out.json("join", &Report::new(&network, &node, Some(name), standing.is_none()))?;
@@ -149,7 +151,7 @@ impl Join {
                 "with --cold-key you keep your name, and need no invitation",
             ));
         }
-        let file = ColdFile::read(path)?;
+        let file = ColdKeyFile::read(path)?;
         let (network, node) = (&file.network, self.prepare(file.network.id())?);
         let peers: Vec<HostPort> =
             self.peer.iter().chain(&file.peers).take(PEERS_MAX).cloned().collect();
@@ -165,11 +167,11 @@ impl Join {
                 .take(PEERS_MAX),
         );
         let ColdAnswer { cold, is_needed, .. } =
-            claim_with_cold_key(&file, &hosts, &secret::read(&node.key)?, self.force)?;
+            reclaim_membership(&file, &hosts, &secret::read(&node.key)?, self.force)?;
         let is_member = cold.board == node.public_key;
-        self.finish(&node, network, &peers, is_member)?;
+        self.write_node_files(&node, network, &peers, is_member)?;
         if is_needed && !is_member {
-            note(
+            print_stderr(
                 "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
             );
         }
@@ -185,38 +187,38 @@ impl Join {
                 network.name
             ))?;
             out.line("If it takes longer, `hypernode members` and `status` on another member's node show why.")?;
-            out.line(format_args!("Take {} away from this board again.", shown(path)))?;
+            out.line(format_args!("Take {} away from this board again.", escape_path(path)))?;
         }
         Ok(node)
     }
 
     fn prepare(&self, network_id: Hash) -> Result<NewNode, Failure> {
         let node = NewNode::prepare(self.dir.as_deref())?;
-        if node.is_complete {
+        if node.config_existed {
             let layers = Layers::read(Some(&node.config))?;
             if layers.network()?.id() != network_id {
                 let message = "this node belongs to another network";
                 return Err(Failure::new(Exit::Failed, "exists", message)
                     .action("choose another place with --dir, and another port with --listen"));
             }
-            if self.contact.is_some() && layers.contact()? != self.contact {
-                note(format_args!(
+            if self.contact.is_some() && layers.alert_contact()? != self.contact {
+                print_stderr(format_args!(
                     "the contact is not changed, since this node exists already: set it in {}",
-                    shown(&node.config)
+                    escape_path(&node.config)
                 ));
             }
         }
         Ok(node)
     }
 
-    fn finish(
+    fn write_node_files(
         &self,
         node: &NewNode,
         network: &Network,
         peers: &[HostPort],
         is_member: bool,
     ) -> Result<(), Failure> {
-        if node.is_complete {
+        if node.config_existed {
             return Ok(());
         }
         if is_member {
@@ -224,7 +226,7 @@ impl Join {
             node.mark_key_as_used()?;
         }
         let (file, listen) =
-            (node.write_network(network)?, self.listen.unwrap_or(all_addresses(PORT)));
+            (node.write_network(network)?, self.listen.unwrap_or(wildcard_endpoint(PORT)));
         node.finish(network, &file.to_string_lossy(), listen, peers, self.contact.as_ref())
     }
 }
@@ -285,8 +287,8 @@ fn ask_members(
     let action = if invitation.endpoints.iter().all(HostPort::is_private) {
         "this invitation works only in your friend's home network or VPN. If you are in it, ask whether the node runs; if not, ask for one \
          made with `hypernode invite --address`"
-    } else if failures.iter().all(|failure| failure.advice() == Some(NO_ROUTE)) {
-        NO_ROUTE
+    } else if failures.iter().all(|failure| failure.advice() == Some(NO_ROUTE_ADVICE)) {
+        NO_ROUTE_ADVICE
     } else {
         "ask your friend whether the node runs, whether these addresses are right, and whether its port is open; then give the same command again"
     };
@@ -335,17 +337,17 @@ async fn request_join(
             break (*verdict, definition.clone());
         }
     };
-    let standing = check(verdict)?;
+    let name_and_is_taken = interpret_verdict(verdict)?;
     Ok(JoinAnswer {
-        standing,
-        network: network_of(invitation, &definition, checkpoint, &recoveries)?,
+        name_and_is_taken,
+        network: build_invited_network(invitation, &definition, checkpoint, &recoveries)?,
     })
 }
 
 /// Builds the network from a definition that must match the invitation's id. The invitation's seal
 /// is listed after the recovery checkpoints. The blocks below that seal refer to those checkpoints,
 /// so the node cannot sync past a forged one.
-fn network_of(
+fn build_invited_network(
     invitation: &Invitation,
     definition: &[u8],
     checkpoint: Option<Checkpoint>,
@@ -358,9 +360,9 @@ fn network_of(
     if hash("network", &[definition]) != invitation.network_id {
         return Err(other());
     }
-    let bare = Network::from_definition(definition).map_err(|error| other().because(&error))?;
+    let bare = Network::from_definition(definition).map_err(|error| other().with_cause(&error))?;
     let mut network = Network::parse(&format!("{}\n{recoveries}", bare.to_toml()))
-        .map_err(|error| other().because(&error))?;
+        .map_err(|error| other().with_cause(&error))?;
     if network.id() != bare.id() {
         return Err(other());
     }
@@ -375,12 +377,12 @@ fn network_of(
         network.checkpoints.extend(checkpoint.map(Listed::new));
     }
     // Read again as the node will read it, which checks the listed seal, too.
-    Network::parse(&network.to_toml()).map_err(|error| other().because(&error))
+    Network::parse(&network.to_toml()).map_err(|error| other().with_cause(&error))
 }
 
 /// The name under which our request stands, and whether a member has it already. `None` if we are a
 /// member.
-fn check(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
+fn interpret_verdict(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
     let exit = if matches!(verdict, JoinVerdict::Full) { Exit::Later } else { Exit::Failed };
     let (code, why, action) = match verdict {
         JoinVerdict::Stands { name, is_taken } => return Ok(Some((name, is_taken))),
@@ -412,8 +414,8 @@ fn check(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
 ///
 /// Nothing that members answer is written to the node's files, so a dishonest one can only cause a
 /// delay.
-fn claim_with_cold_key(
-    file: &ColdFile,
+fn reclaim_membership(
+    file: &ColdKeyFile,
     hosts: &[HostPort],
     board: &SecretKey,
     force: bool,
@@ -424,8 +426,8 @@ fn claim_with_cold_key(
             async |client: &mut PeerClient<'_>| send_cold_order(client, file, board, force).await;
         match with_peer(file.network.id(), host, talk) {
             Ok(cold) => return Ok(cold),
-            Err(failure) if failure.exit() == Exit::Unreachable => note(failure.message()),
-            Err(failure) if failure.is("running") => return Err(failure),
+            Err(failure) if failure.exit() == Exit::Unreachable => print_stderr(failure.message()),
+            Err(failure) if failure.has_code("running") => return Err(failure),
             Err(failure) => refusal = refusal.or(Some(failure)),
         }
     }
@@ -438,7 +440,7 @@ fn claim_with_cold_key(
 
 async fn send_cold_order(
     client: &mut PeerClient<'_>,
-    file: &ColdFile,
+    file: &ColdKeyFile,
     board: &SecretKey,
     force: bool,
 ) -> Result<ColdAnswer, Failure> {
@@ -485,7 +487,7 @@ fn cold_failure(why: ColdRefusal) -> Failure {
             Failure::new(Exit::Failed, "used", "the key of this node has been in use")
                 .action("move the node's files away, or choose another place with --dir")
         }
-        ColdRefusal::TooMany => too_many_orders().action(by_hand),
+        ColdRefusal::TooMany => cold_order_limit_failure().action(by_hand),
         ColdRefusal::Invalid | ColdRefusal::Later => Failure::new(
             Exit::Later,
             "not_ready",

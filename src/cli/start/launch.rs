@@ -6,36 +6,36 @@ use std::process::Command;
 
 use super::run::Run;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config;
-use crate::base::text::output::{Output, note, shell_quote};
+use crate::base::text::output::{Output, print_stderr, shell_quote};
 
 /// Where packages and administrators put the unit of the service.
-const UNITS: [&str; 3] = [
+const SYSTEMD_UNIT_PATHS: [&str; 3] = [
     "/etc/systemd/system/hypernode.service",
     "/usr/lib/systemd/system/hypernode.service",
     "/lib/systemd/system/hypernode.service",
 ];
 
 /// The command that starts this node, for people.
-pub(crate) fn command(config: &Path) -> String {
-    match is_service(config) {
+pub(crate) fn start_command_text(config: &Path) -> String {
+    match is_service_config(config) {
         true => "sudo systemctl start hypernode".to_owned(),
         false => format!("hypernode run --config {}", shell_quote(config)),
     }
 }
 
 /// Starts the node. Without a service it runs until somebody ends it, and only then this returns.
-pub(crate) fn start(config: &Path, out: &mut Output) -> Outcome {
-    if !is_service(config) {
+pub(crate) fn start(config: &Path, out: &mut Output) -> CommandResult {
+    if !is_service_config(config) {
         out.flush()?;
-        note("the node runs here, until Ctrl-C; give other commands in another terminal");
+        print_stderr("the node runs here, until Ctrl-C; give other commands in another terminal");
         return Run { config: Some(config.to_owned()), ..Run::default() }.run();
     }
     let started = Command::new("systemctl").args(["start", "hypernode"]).status();
     if started.is_ok_and(|status| status.success()) {
         out.flush()?;
-        note("the service has started");
+        print_stderr("the service has started");
         return Ok(Exit::Done);
     }
     Err(Failure::new(Exit::Failed, "service", "the node is ready, but its service does not start")
@@ -43,6 +43,7 @@ pub(crate) fn start(config: &Path, out: &mut Output) -> Outcome {
 }
 
 /// Whether this is the configuration of the installed service.
-fn is_service(config: &Path) -> bool {
-    config == Path::new(config::FILE) && UNITS.iter().any(|unit| Path::new(unit).exists())
+fn is_service_config(config: &Path) -> bool {
+    config == Path::new(config::FILE)
+        && SYSTEMD_UNIT_PATHS.iter().any(|unit| Path::new(unit).exists())
 }

@@ -10,11 +10,11 @@ use hypernode_core::types::pow::AddressForms;
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::network_file;
 use crate::base::text::duration::words;
-use crate::base::text::number::whole;
+use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 use crate::shell::http::document::ListingDocument;
 use new::New;
@@ -84,11 +84,11 @@ pub(crate) struct Checkpoint {
     pub json: bool,
 
     /// its block is the last one up to the end of this round; what is above it is lost
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub round: u64,
 
     /// its voters are the active members that a block has shown since this round
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub seen_since: u64,
 
     /// another value for a parameter that does harm, such as messages_max=900; may be given again
@@ -151,7 +151,7 @@ impl Network {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::New(new) => new.run(out),
             Action::Show(show) => show.run(out),
@@ -162,7 +162,7 @@ impl Network {
 }
 
 impl Show {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let network = network_file::load(&self.network)?;
         if self.json {
             out.json("network.show", &report(&network))?;
@@ -174,9 +174,9 @@ impl Show {
 }
 
 impl Check {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let text = network_file::read(&self.file)?;
-        let (errors, warnings) = review::review(&text);
+        let (errors, warnings) = review::find_errors_and_warnings(&text);
         let exit = if errors.is_empty() { Exit::Done } else { Exit::Configuration };
         if self.json {
             let network = Definition::parse(&text).ok();
@@ -223,7 +223,7 @@ fn report(network: &Definition) -> Report<'_> {
         first_round: network.first_round.0,
         source: network.source,
         founders: &network.founders,
-        checkpoints: network.checkpoints.iter().map(listed_row).collect(),
+        checkpoints: network.checkpoints.iter().map(checkpoint_row).collect(),
         constants: &network.constants,
         parameters: network.parameters,
         ledger: (network.source == Source::Ledger).then_some(&network.ledger),
@@ -231,7 +231,7 @@ fn report(network: &Definition) -> Report<'_> {
     }
 }
 
-fn listed_row(listed: &Listed) -> ListedRow {
+fn checkpoint_row(listed: &Listed) -> ListedRow {
     let checkpoint = &listed.checkpoint;
     ListedRow {
         index: checkpoint.index,
@@ -270,7 +270,7 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
         let endpoint = founder.endpoint.map_or_else(String::new, |it| format!("  {it}"));
         out.line(format_args!("founder      {address}  weight {weight}{name}{endpoint}"))?;
     }
-    for row in network.checkpoints.iter().map(listed_row) {
+    for row in network.checkpoints.iter().map(checkpoint_row) {
         let ListedRow { index, round, height, block, id, electorate } = row;
         let brings = electorate.map_or(String::new(), |count| format!("  brings {count} voters"));
         out.line(format_args!("checkpoint   {index}  {id}{brings}"))?;
@@ -296,8 +296,8 @@ fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
 
 impl Checkpoint {
     /// Prints the checkpoint as TOML, to be appended to the network file.
-    fn run(self, out: &mut Output) -> Outcome {
-        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+    fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
         let Checkpoint { round, seen_since, .. } = self;
         let mut path = format!("/v1/checkpoint?round={round}&seen_since={seen_since}");
         for setting in &self.parameter {
@@ -313,9 +313,9 @@ impl Checkpoint {
             path += &format!("&{setting}");
         }
         if self.json {
-            return api.print(&path, out);
+            return api.fetch_and_print(&path, out);
         }
-        let listing: ListingDocument = api.value(&path)?;
+        let listing: ListingDocument = api.fetch_json(&path)?;
         let ListingDocument { index, id, electorate, toml, .. } = listing;
         let voters = electorate.len();
         out.line(format_args!("# seal {index}, id {id}, voters: {voters}"))?;

@@ -17,36 +17,36 @@ use super::launch;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{config, file, secret, sign_state};
-use crate::base::text::output::{Output, note, shown};
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
 /// A file beside the sign state, from the making of a key until its node is complete. It holds the
 /// public key. Without it, a command that is given again would take the key for one that may have
 /// signed, and the node would first listen for up to half an hour.
-const UNUSED_KEY: &str = "unused-key";
+const UNUSED_KEY_MARKER_FILE: &str = "unused-key";
 
 /// A node with a key and directories, and without a configuration so far.
 pub(crate) struct NewNode {
     pub config: PathBuf,
     pub key: PathBuf,
     data_dir: PathBuf,
-    sign_dir: PathBuf,
+    sign_state_dir: PathBuf,
     api_socket: PathBuf,
     pub public_key: PublicKey,
     /// Whether the key was there before.
-    pub key_kept: bool,
+    pub key_existed: bool,
     /// Whether the configuration was there before: the node is complete.
-    pub is_complete: bool,
+    pub config_existed: bool,
 }
 
 impl NewNode {
     /// Like `prepare`, but fails if the node already has a configuration.
-    pub(crate) fn begin(dir: Option<&Path>) -> Result<NewNode, Failure> {
+    pub(crate) fn prepare_unconfigured(dir: Option<&Path>) -> Result<NewNode, Failure> {
         let node = NewNode::prepare(dir)?;
-        if node.is_complete {
+        if node.config_existed {
             let message = format!("{} exists already", node.config.display());
-            let start = launch::command(&node.config);
+            let start = launch::start_command_text(&node.config);
             return Err(Failure::new(Exit::Failed, "exists", message)
                 .action(format!("this node has been made already; to start it: {start}")));
         }
@@ -60,14 +60,14 @@ impl NewNode {
             None => Ok(PathBuf::from(installed)),
         };
         let mut node = NewNode {
-            config: place(config::NAME, config::FILE)?,
+            config: place(config::CONFIG_FILE_NAME, config::FILE)?,
             key: place("key.pem", config::KEY_FILE)?,
             data_dir: place("data", config::DATA_DIR)?,
-            sign_dir: place("sign", config::SIGN_DIR)?,
+            sign_state_dir: place("sign", config::SIGN_DIR)?,
             api_socket: place("api.sock", config::API_SOCKET)?,
             public_key: PublicKey([0; 32]),
-            key_kept: false,
-            is_complete: false,
+            key_existed: false,
+            config_existed: false,
         };
         let with_advice = |failure: Failure| {
             match dir {
@@ -78,23 +78,23 @@ impl NewNode {
             ),
         }
         };
-        node.is_complete = file::exists(&node.config).map_err(with_advice)?;
+        node.config_existed = file::exists(&node.config).map_err(with_advice)?;
         if node.api_socket.as_os_str().len() > SOCKET_PATH_MAX {
             let message = format!("{} is too long for a Unix socket", node.api_socket.display());
             return Err(Failure::new(Exit::Configuration, "api_socket", message)
                 .action("choose a directory with a shorter path"));
         }
         let folders = [node.config.parent(), node.key.parent()].into_iter().flatten();
-        for folder in folders.chain([node.data_dir.as_path(), &node.sign_dir]) {
+        for folder in folders.chain([node.data_dir.as_path(), &node.sign_state_dir]) {
             make_folder(folder).map_err(with_advice)?;
         }
-        node.key_kept = file::exists(&node.key).map_err(with_advice)?;
-        if !node.key_kept {
+        node.key_existed = file::exists(&node.key).map_err(with_advice)?;
+        if !node.key_existed {
             secret::create(&node.key, &secret::generate()?).map_err(with_advice)?;
         }
         node.public_key = secret::read(&node.key)?.public();
-        if !node.key_kept && !node.is_complete {
-            let mark = node.sign_dir.join(UNUSED_KEY);
+        if !node.key_existed && !node.config_existed {
+            let mark = node.sign_state_dir.join(UNUSED_KEY_MARKER_FILE);
             file::replace(&mark, node.public_key.to_string().as_bytes(), 0o644)?;
         }
         Ok(node)
@@ -110,7 +110,7 @@ impl NewNode {
                     let message = format!("{} cannot be moved aside", path.display());
                     file::io_failure("file", message, &error)
                 })?;
-            note(format_args!("the old network file is {} now", aside.display()));
+            print_stderr(format_args!("the old network file is {} now", aside.display()));
         }
         file::create(&path, &network.to_toml(), 0o644, "network file")?;
         Ok(path)
@@ -126,14 +126,14 @@ impl NewNode {
         peers: &[HostPort],
         contact: Option<&Contact>,
     ) -> Result<(), Failure> {
-        let mark = std::fs::read_to_string(self.sign_dir.join(UNUSED_KEY));
-        if !self.key_kept || mark.is_ok_and(|key| key == self.public_key.to_string()) {
-            sign_state::begin(&self.sign_dir, network, self.public_key)?;
+        let mark = std::fs::read_to_string(self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE));
+        if !self.key_existed || mark.is_ok_and(|key| key == self.public_key.to_string()) {
+            sign_state::begin(&self.sign_state_dir, network, self.public_key)?;
         }
         self.mark_key_as_used()?;
         file::create(
             &self.config,
-            &self.text(choice, listen, peers, contact),
+            &self.config_text(choice, listen, peers, contact),
             0o644,
             "configuration",
         )
@@ -141,32 +141,34 @@ impl NewNode {
 
     /// From now on the key counts as one that may have signed.
     pub(super) fn mark_key_as_used(&self) -> Result<(), Failure> {
-        let mark = self.sign_dir.join(UNUSED_KEY);
+        let mark = self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE);
         match std::fs::remove_file(&mark) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(file::io_failure("file", format!("{} cannot be deleted", shown(&mark)), &error))
-            }
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(file::io_failure(
+                "file",
+                format!("{} cannot be deleted", escape_path(&mark)),
+                &error,
+            )),
             _ => Ok(()),
         }
     }
 
     /// Warns the owner of a new node that no alerts are sent without a contact.
-    pub(crate) fn advise_contact(
+    pub(crate) fn warn_if_no_contact(
         &self,
         contact: Option<&Contact>,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        if contact.is_some() || self.is_complete {
+        if contact.is_some() || self.config_existed {
             return Ok(());
         }
-        let config = shown(&self.config);
+        let config = escape_path(&self.config);
         out.line(format_args!(
             "Nobody will tell you when this node fails until you set `contact` in {config}."
         ))
     }
 
     /// The configuration. Paths beside it are relative, so that the directory can be moved.
-    fn text(
+    fn config_text(
         &self,
         choice: &str,
         listen: Endpoint,
@@ -181,7 +183,7 @@ impl NewNode {
             ("listen", listen.to_string()),
             ("key", beside(&self.key)),
             ("data_dir", beside(&self.data_dir)),
-            ("sign_dir", beside(&self.sign_dir)),
+            ("sign_dir", beside(&self.sign_state_dir)),
             ("api_socket", beside(&self.api_socket)),
         ];
         if !peers.is_empty() {
@@ -199,7 +201,7 @@ impl NewNode {
 }
 
 /// The endpoint for listening on `port` at all addresses of the machine.
-pub(crate) fn all_addresses(port: u16) -> Endpoint {
+pub(crate) fn wildcard_endpoint(port: u16) -> Endpoint {
     Endpoint { ip: Family::V6.unspecified(), port }
 }
 
@@ -207,7 +209,7 @@ pub(crate) fn all_addresses(port: u16) -> Endpoint {
 pub(crate) fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(|error| {
         Failure::new(Exit::Failed, "directory", format!("{} cannot be resolved", path.display()))
-            .because(&error)
+            .with_cause(&error)
             .action("name it in full")
     })
 }

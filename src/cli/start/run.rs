@@ -10,19 +10,19 @@ use hypernode_core::types::endpoint::Endpoint;
 use log::LevelFilter;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::raw::Key;
 use crate::base::input::config::{Config, Layers, NodeSettings};
 use crate::base::input::parent;
-use crate::base::text::number::size;
-use crate::base::text::output::{shown, start_log};
+use crate::base::text::number::parse_byte_size;
+use crate::base::text::output::{escape_path, start_log};
 use crate::shell::disk::file_permissions;
 use crate::shell::driver::{self, ExtraOptions, Fresh, Reload, RunOptions};
 use crate::shell::engine::recording::Recorder;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
 /// not replay more.
-const RECORD_BYTES: u64 = 256 * 1024 * 1024;
+const RECORDING_BYTES_DEFAULT: u64 = 256 * 1024 * 1024;
 
 /// Run the node, until SIGTERM or Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug, Default)]
@@ -41,22 +41,23 @@ pub(crate) struct Run {
     pub record: Option<PathBuf>,
 
     /// the most that this directory holds; 256MiB otherwise
-    #[argh(option, from_str_fn(record_limit))]
+    #[argh(option, from_str_fn(parse_recording_limit))]
     pub record_limit: Option<u64>,
 }
 
 impl Run {
-    pub(crate) fn run(self) -> Outcome {
-        let layers = self.layers()?;
+    pub(crate) fn run(self) -> CommandResult {
+        let layers = self.config_layers()?;
         parent::exit_with_parent(&layers)?;
         let settings = load_settings(&layers)?;
-        let NodeSettings { config, levels, http, keep, etcd } = &settings;
+        let NodeSettings { config, log_levels, http, keep, etcd_listen } = &settings;
         start_log(config.log)?;
-        levels.apply();
-        let store = Some((store_command(&layers, *etcd, config.log), etcd.is_some()));
+        log_levels.apply();
+        let store =
+            Some((kv_store_command(&layers, *etcd_listen, config.log), etcd_listen.is_some()));
         let extras =
             ExtraOptions { port: http.clone(), keep: *keep, store, recorder: self.recorder()? };
-        driver::run_with((options(config.clone()), extras), self.reload(settings))
+        driver::run_with((options(config.clone()), extras), self.reload_callback(settings))
             .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         Ok(Exit::Done)
     }
@@ -67,17 +68,17 @@ impl Run {
             return self.record_limit.map_or(Ok(None), alone);
         };
         log::info!("recording into {}", dir.display());
-        Recorder::create(dir, self.record_limit.unwrap_or(RECORD_BYTES)).map(Some).map_err(
-            |error| {
+        Recorder::create(dir, self.record_limit.unwrap_or(RECORDING_BYTES_DEFAULT))
+            .map(Some)
+            .map_err(|error| {
                 let exit = Exit::from_code(file_permissions::exit_code(&error));
-                Failure::new(exit, "recording", format!("cannot record in {}", shown(dir)))
-                    .because(&error)
+                Failure::new(exit, "recording", format!("cannot record in {}", escape_path(dir)))
+                    .with_cause(&error)
                     .action("name a directory that the node's user can write")
-            },
-        )
+            })
     }
 
-    fn layers(&self) -> Result<Layers, Failure> {
+    fn config_layers(&self) -> Result<Layers, Failure> {
         let mut layers = Layers::read(self.config.as_deref())?;
         layers.raw.flag("--log", Key::Log, self.log.clone());
         Ok(layers)
@@ -85,21 +86,22 @@ impl Run {
 
     /// Returns the callback that rereads the configuration on SIGHUP, and compares it with the one
     /// that the node `started` with.
-    fn reload(self, started: NodeSettings) -> Reload {
+    fn reload_callback(self, started: NodeSettings) -> Reload {
         Box::new(move || {
-            let fresh = self.layers().and_then(|it| load_settings(&it)).map_err(|it| it.line())?;
+            let fresh =
+                self.config_layers().and_then(|it| load_settings(&it)).map_err(|it| it.line())?;
             // The driver refuses another network, and then nothing may change.
             if fresh.config.network.id() == started.config.network.id() {
-                fresh.levels.apply();
+                fresh.log_levels.apply();
             }
-            let later = started.changed(&fresh);
+            let later = started.changes_needing_restart(&fresh);
             Ok(Fresh { network: fresh.config.network, log: fresh.config.log, later })
         })
     }
 }
 
-fn record_limit(text: &str) -> Result<u64, String> {
-    size(text)
+fn parse_recording_limit(text: &str) -> Result<u64, String> {
+    parse_byte_size(text)
         .filter(|it| *it > 0)
         .ok_or_else(|| format!("{text:?} is not a size in MiB or GiB, such as 64MiB"))
 }
@@ -119,7 +121,7 @@ fn load_settings(layers: &Layers) -> Result<NodeSettings, Failure> {
 }
 
 /// The key-value store is a process of its own, so that no fault in it can stop a seal.
-fn store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
+fn kv_store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
     // This is our own program also after an update has replaced its file.
     let mut command = Command::new("/proc/self/exe");
     command.arg0("hypernode").args([
@@ -130,7 +132,7 @@ fn store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Com
     ]);
     command.args(layers.file.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
     command.env("HYPERNODE_LOG", log.as_str());
-    parent::tie_child(&mut command);
+    parent::make_child_exit_with_us(&mut command);
     command
 }
 

@@ -7,7 +7,7 @@ use argh::{ArgsInfo, FromArgs};
 
 use super::tree;
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
+use crate::base::failure::CommandResult;
 use crate::base::text::output::Output;
 
 mod bash;
@@ -46,7 +46,7 @@ impl FromStr for Shell {
 }
 
 impl Completions {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let entries = tree::entries();
         out.text(match self.shell {
             Shell::Bash => bash::script(&entries),

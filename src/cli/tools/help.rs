@@ -3,14 +3,14 @@
 use std::fmt::Write;
 
 /// Commands that serve one purpose.
-pub(crate) struct Group {
+pub(crate) struct CommandGroup {
     pub title: &'static str,
     /// Each command's name and its summary of at most 46 characters.
     pub commands: &'static [(&'static str, &'static str)],
 }
 
-pub(crate) const GROUPS: [Group; 7] = [
-    Group {
+pub(crate) const GROUPS: [CommandGroup; 7] = [
+    CommandGroup {
         title: "Get started",
         commands: &[
             ("devnet", "run a private network on this machine"),
@@ -21,7 +21,7 @@ pub(crate) const GROUPS: [Group; 7] = [
             ("run", "run the node"),
         ],
     },
-    Group {
+    CommandGroup {
         title: "Health",
         commands: &[
             ("status", "show how the node is"),
@@ -33,7 +33,7 @@ pub(crate) const GROUPS: [Group; 7] = [
             ("replay", "run a recording of a node again"),
         ],
     },
-    Group {
+    CommandGroup {
         title: "Members",
         commands: &[
             ("members", "list the members, or vote to change them"),
@@ -42,7 +42,7 @@ pub(crate) const GROUPS: [Group; 7] = [
             ("registry", "show who is registered in a PoW ledger"),
         ],
     },
-    Group {
+    CommandGroup {
         title: "Records",
         commands: &[
             ("write", "write a text that nobody can change"),
@@ -53,7 +53,7 @@ pub(crate) const GROUPS: [Group; 7] = [
             ("gateway", "serve that store where no member runs"),
         ],
     },
-    Group {
+    CommandGroup {
         title: "Chain",
         commands: &[
             ("round", "show a round with its jurors and blocks"),
@@ -70,7 +70,7 @@ pub(crate) const GROUPS: [Group; 7] = [
             ("ping", "ask any node who it is, and for its clock"),
         ],
     },
-    Group {
+    CommandGroup {
         title: "Maintain",
         commands: &[
             ("config", "show or check the configuration"),
@@ -84,7 +84,7 @@ pub(crate) const GROUPS: [Group; 7] = [
             ("first-boot", "set a board up from the file on its card"),
         ],
     },
-    Group {
+    CommandGroup {
         title: "Tools",
         commands: &[
             ("sim", "simulate a network with faults"),
@@ -127,7 +127,8 @@ mod tests {
     #[test]
     fn each_command_is_in_one_group() {
         let listed = GROUPS.iter().flat_map(|group| group.commands).map(|(name, _)| *name);
-        let (mut listed, mut all) = (listed.collect::<Vec<_>>(), tree::entries()[0].commands());
+        let (mut listed, mut all) =
+            (listed.collect::<Vec<_>>(), tree::entries()[0].subcommand_names());
         listed.sort_unstable();
         all.sort_unstable();
         assert_eq!(listed, all);

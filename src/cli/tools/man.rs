@@ -4,9 +4,9 @@
 use argh::{ArgsInfo, FromArgs};
 
 use super::help::{self, GROUPS};
-use super::tree::{self, Entry};
+use super::tree::{self, CommandEntry};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config;
 use crate::base::text::output::Output;
 use crate::cli::maintain::config::EXAMPLE;
@@ -47,7 +47,7 @@ const EXAMPLES: [(&str, &str); 6] = [
 ];
 
 impl Man {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let entries = tree::entries();
         let page = match self.command.as_deref() {
             None => main_page(&entries),
@@ -59,11 +59,11 @@ impl Man {
 }
 
 /// Renders the page hypernode(1).
-fn main_page(entries: &[Entry]) -> String {
+fn main_page(entries: &[CommandEntry]) -> String {
     let (program, commands) = entries.split_first().expect("the program itself comes first");
     let mut page = Page::new("hypernode", &title(program));
     page.section("SYNOPSIS");
-    page.command("hypernode COMMAND [ARGUMENTS]");
+    page.add_command_line("hypernode COMMAND [ARGUMENTS]");
     page.section("DESCRIPTION");
     page.paragraph(program.info.description);
     page.paragraph(
@@ -81,78 +81,78 @@ fn main_page(entries: &[Entry]) -> String {
         page.section(&group.title.to_uppercase());
         tree::entries_in_group(commands, group)
             .into_iter()
-            .for_each(|entry| describe(&mut page, entry));
+            .for_each(|entry| add_command_details(&mut page, entry));
     }
     page.section("CONFIGURATION");
     page.paragraph("Every key, with what is built in:");
     page.verbatim(EXAMPLE);
     page.section("FILES");
     for (path, what) in FILES {
-        page.term(path, what);
+        page.add_definition(path, what);
     }
     page.section("ENVIRONMENT");
-    page.term(
+    page.add_definition(
         "HYPERNODE_*",
         "A key of the configuration in capitals, such as `HYPERNODE_DATA_DIR`: it counts more than the files and less \
          than an option. Other names with this prefix are left alone.",
     );
-    page.term("HYPERNODE_TOKEN", "The token for `--api http://HOST:PORT`.");
-    page.term("NO_COLOR", "When it is set and not empty, nothing is coloured.");
-    exit_codes(&mut page);
+    page.add_definition("HYPERNODE_TOKEN", "The token for `--api http://HOST:PORT`.");
+    page.add_definition("NO_COLOR", "When it is set and not empty, nothing is coloured.");
+    add_exit_codes(&mut page);
     page.section("EXAMPLES");
     for (command, what) in EXAMPLES {
-        page.term(command, what);
+        page.add_definition(command, what);
     }
     page.text()
 }
 
 /// Renders the page hypernode-COMMAND(1).
-fn command_page(entries: &[Entry], name: &str) -> Result<String, Failure> {
+fn command_page(entries: &[CommandEntry], name: &str) -> Result<String, Failure> {
     let (program, commands) = entries.split_first().expect("the program itself comes first");
     let mut own = commands.iter().filter(|entry| entry.words.first() == Some(&name)).peekable();
     let Some(first) = own.peek() else {
-        let known = program.commands().join(", ");
+        let known = program.subcommand_names().join(", ");
         return Err(Failure::usage(format!("there is no command {name:?}"))
             .action(format!("name one of {known}")));
     };
     let mut page = Page::new(&format!("hypernode-{name}"), &title(first));
     page.section("COMMANDS");
     for entry in own {
-        describe(&mut page, entry);
+        add_command_details(&mut page, entry);
     }
-    exit_codes(&mut page);
+    add_exit_codes(&mut page);
     page.section("SEE ALSO");
     page.paragraph("`hypernode`(1)");
     Ok(page.text())
 }
 
 /// The first sentence of a command's description, for the NAME section.
-fn title(entry: &Entry) -> String {
-    let text = tree::plain(entry.info.description);
+fn title(entry: &CommandEntry) -> String {
+    let text = tree::one_line_description(entry.info.description);
     let sentence = text.split(". ").next().unwrap_or_default();
     let mut letters = sentence.chars();
     letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
 }
 
-fn describe(page: &mut Page, entry: &Entry) {
+fn add_command_details(page: &mut Page, entry: &CommandEntry) {
     page.subsection(&format!("hypernode {}", entry.words.join(" ")));
     if !entry.info.commands.is_empty() {
         page.paragraph(entry.info.description);
         return;
     }
-    page.command(&entry.usage());
+    page.add_command_line(&entry.usage());
     page.paragraph(entry.info.description);
     for positional in entry.info.positionals {
-        page.term(&positional.name.to_uppercase(), positional.description);
+        page.add_definition(&positional.name.to_uppercase(), positional.description);
     }
     for flag in entry.options().filter(|flag| flag.long != "--help") {
-        page.term(&tree::option_usage(flag), flag.description);
+        page.add_definition(&tree::option_usage(flag), flag.description);
     }
 }
 
-fn exit_codes(page: &mut Page) {
+fn add_exit_codes(page: &mut Page) {
     page.section("EXIT STATUS");
     for exit in Exit::ALL {
-        page.term(&(exit as u8).to_string(), exit.meaning());
+        page.add_definition(&(exit as u8).to_string(), exit.meaning());
     }
 }

@@ -10,16 +10,16 @@ use hypernode_core::types::pow::{OrderKind, units_of_decimal};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::text::duration;
-use crate::base::text::number::{count, positive, unix_ms};
+use crate::base::text::number::{format_count, parse_positive, parse_seconds_as_ms};
 use crate::base::text::output::Output;
 use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
 use crate::shell::disk::ledger::{DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
 
 /// The most blocks that one command may mine.
-const BLOCKS_MAX: u64 = 100_000;
+const MINED_BLOCKS_MAX: u64 = 100_000;
 
 /// Write a PoW ledger for a private network, without a PoW node: `devnet --ledger` makes one and
 /// mines on it.
@@ -46,7 +46,7 @@ pub(crate) enum Action {
 #[argh(subcommand, name = "new")]
 pub(crate) struct New {
     /// unix time of its block; now otherwise
-    #[argh(option, from_str_fn(unix_ms))]
+    #[argh(option, from_str_fn(parse_seconds_as_ms))]
     pub at: Option<u64>,
 
     /// print one JSON object
@@ -63,11 +63,11 @@ pub(crate) struct New {
 #[argh(subcommand, name = "mine")]
 pub(crate) struct Mine {
     /// how many; 1 otherwise
-    #[argh(option, from_str_fn(positive), default = "1")]
+    #[argh(option, from_str_fn(parse_positive), default = "1")]
     pub blocks: u64,
 
     /// unix time of the first; now otherwise
-    #[argh(option, from_str_fn(unix_ms))]
+    #[argh(option, from_str_fn(parse_seconds_as_ms))]
     pub at: Option<u64>,
 
     /// time between two of them, such as 1s or 1m; none otherwise
@@ -159,7 +159,7 @@ pub(crate) struct Unregister {
 #[argh(subcommand, name = "rollback")]
 pub(crate) struct Rollback {
     /// how many
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub blocks: u64,
 
     /// print one JSON object
@@ -191,7 +191,7 @@ impl PowLedger {
         }
     }
 
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         match self.action {
             Action::New(new) => new.run(out),
             Action::Mine(mine) => mine.run(out),
@@ -204,21 +204,21 @@ impl PowLedger {
 }
 
 impl New {
-    fn run(self, out: &mut Output) -> Outcome {
-        let made = DummyLedger::create(&self.file, time(self.at));
+    fn run(self, out: &mut Output) -> CommandResult {
+        let made = DummyLedger::create(&self.file, time_or_now(self.at));
         let ledger = made.map_err(|error| ledger_failure(&self.file, &error))?;
         print_state(&self.file, &ledger, self.json, out)
     }
 }
 
 impl Mine {
-    fn run(self, out: &mut Output) -> Outcome {
-        if self.blocks > BLOCKS_MAX {
-            let message = format!("--blocks: at most {BLOCKS_MAX} at once");
+    fn run(self, out: &mut Output) -> CommandResult {
+        if self.blocks > MINED_BLOCKS_MAX {
+            let message = format!("--blocks: at most {MINED_BLOCKS_MAX} at once");
             return Err(Failure::usage(message));
         }
         let mut ledger = open(&self.file)?;
-        let mut at = time(self.at);
+        let mut at = time_or_now(self.at);
         let spacing = self.spacing.unwrap_or_default().as_millis();
         let spacing = u64::try_from(spacing).unwrap_or(u64::MAX);
         for _ in 0..self.blocks {
@@ -230,14 +230,14 @@ impl Mine {
 }
 
 impl Rollback {
-    fn run(self, out: &mut Output) -> Outcome {
+    fn run(self, out: &mut Output) -> CommandResult {
         let mut ledger = open(&self.file)?;
         ledger.roll_back(self.blocks).map_err(|error| ledger_failure(&self.file, &error))?;
         print_state(&self.file, &ledger, self.json, out)
     }
 }
 
-fn time(at: Option<u64>) -> Timestamp {
+fn time_or_now(at: Option<u64>) -> Timestamp {
     at.map_or_else(|| SystemClock::start().now().wall, Timestamp)
 }
 
@@ -245,7 +245,7 @@ fn open(file: &Path) -> Result<DummyLedger, Failure> {
     DummyLedger::open(file).map_err(|error| ledger_failure(file, &error))
 }
 
-fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) -> Outcome {
+fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) -> CommandResult {
     let height = ledger.height().map_err(|error| ledger_failure(file, &error))?;
     let waiting = ledger.waiting().map_err(|error| ledger_failure(file, &error))?;
     if json {
@@ -253,7 +253,7 @@ fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) 
     } else {
         let waits = match waiting {
             0 => String::new(),
-            _ => format!(", {} for the next block", count(waiting, "transaction")),
+            _ => format!(", {} for the next block", format_count(waiting, "transaction")),
         };
         out.line(format_args!("{}: block {height}{waits}", file.display()))?;
     }
@@ -261,7 +261,7 @@ fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) 
 }
 
 impl Pay {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let amount =
             units_of_decimal(&self.amount).filter(|units| *units >= 0).ok_or_else(|| {
                 let message =
@@ -271,25 +271,25 @@ impl Pay {
         let (operation, data) = (String::new(), String::new());
         let sent =
             Sent { sender: self.from, recipient: self.to, amount, fee: FEE, operation, data };
-        send(&self.file, &sent, self.json, out)
+        send_transaction(&self.file, &sent, self.json, out)
     }
 }
 
 impl Register {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let sent = registry_transaction(self.owner, OrderKind::Register, self.data);
-        send(&self.file, &sent, self.json, out)
+        send_transaction(&self.file, &sent, self.json, out)
     }
 }
 
 impl Unregister {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let sent = registry_transaction(self.sender, OrderKind::Unregister, self.data);
-        send(&self.file, &sent, self.json, out)
+        send_transaction(&self.file, &sent, self.json, out)
     }
 }
 
-fn send(file: &Path, sent: &Sent, json: bool, out: &mut Output) -> Outcome {
+fn send_transaction(file: &Path, sent: &Sent, json: bool, out: &mut Output) -> CommandResult {
     let ledger = open(file)?;
     ledger.send(sent).map_err(|error| ledger_failure(file, &error))?;
     print_state(file, &ledger, json, out)

@@ -10,12 +10,12 @@ use hypernode_sim::{
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::number::{count, positive};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::number::{format_count, parse_positive};
+use crate::base::text::output::{Output, print_stderr};
 
 /// The time budget for shrinking a failed run to the faults that matter.
-const SHRINK_MS: u128 = 30_000;
+const SHRINK_BUDGET_MS: u128 = 30_000;
 const SHRINK_RUNS_MAX: u128 = 200;
 
 /// Simulate a network in virtual time, with faults; the same seed gives the same run.
@@ -37,11 +37,11 @@ pub(crate) struct Sim {
     pub closed_ports: bool,
 
     /// number of members; 10 otherwise
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub nodes: Option<u64>,
 
     /// rounds of 19 + 1 slots of 180 s; 6 otherwise. From 24 on, nodes prune and jump
-    #[argh(option, from_str_fn(positive))]
+    #[argh(option, from_str_fn(parse_positive))]
     pub rounds: Option<u64>,
 
     /// none, default, 50% of the default, or kind=amount,… such as crash=3,partition=1; default
@@ -93,7 +93,7 @@ struct ClosedPortsSummary {
 impl Sim {
     /// Runs the simulation. Exits with 1 if an invariant was violated.
     #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let usage =
             |name: &str, most: u32| Failure::usage(format!("--{name}: 1 to {most} are possible"));
         let within =
@@ -133,8 +133,9 @@ impl Sim {
         }
         out.flush()?;
         // With `--json` the failed run is not shrunk, since scripts need only the result.
-        let runs = if self.json { 0 } else { (SHRINK_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
-        explain(&report, u32::try_from(runs).unwrap_or(0));
+        let runs =
+            if self.json { 0 } else { (SHRINK_BUDGET_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
+        print_minimal_faults(&report, u32::try_from(runs).unwrap_or(0));
         Ok(Exit::Failed)
     }
 }
@@ -146,7 +147,7 @@ fn run_closed_ports(
     rounds: Option<u32>,
     json: bool,
     out: &mut Output,
-) -> Outcome {
+) -> CommandResult {
     if nodes.is_some_and(|nodes| !(2..=CLOSED_PORTS_NODES_MAX).contains(&nodes)) {
         let message =
             format!("--nodes: with --closed-ports, 2 to {CLOSED_PORTS_NODES_MAX} are possible");
@@ -156,10 +157,10 @@ fn run_closed_ports(
     let run = hypernode_sim::run_closed_ports(seed, nodes, rounds);
     let elapsed = start.elapsed().as_millis();
     let summary = ClosedPortsSummary {
-        for_friends: run.is_for_friends,
+        for_friends: run.uses_friends_preset,
         routers: run.routers.iter().map(|router| router.name()).collect(),
         outages: run.outages.len(),
-        outages_checked: run.outages_checked,
+        outages_checked: run.outages_requiring_alert,
         messages: run.mails.len(),
     };
     if json {
@@ -172,7 +173,7 @@ fn run_closed_ports(
         return Ok(Exit::Done);
     }
     out.flush()?;
-    note(format_args!("replay: {}", run.command()));
+    print_stderr(format_args!("replay: {}", run.command()));
     Ok(Exit::Failed)
 }
 
@@ -185,12 +186,12 @@ fn print_outages(
     out.line(format_args!("{rules}, behind these routers: {}", summary.routers.join(", ")))?;
     out.line(format_args!(
         "{}, of which {} had to be told; {} to owners",
-        count(summary.outages as u64, "outage"),
+        format_count(summary.outages as u64, "outage"),
         summary.outages_checked,
-        count(summary.messages as u64, "message"),
+        format_count(summary.messages as u64, "message"),
     ))?;
     run.outages.iter().try_for_each(|outage| out.line(format_args!("  {outage}")))?;
-    let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.about);
+    let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.subject_host);
     alerts.try_for_each(|mail| out.line(format_args!("  {mail}")))
 }
 
@@ -227,8 +228,8 @@ fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(
     let options = &report.options;
     let network = format!(
         "{}, {}",
-        count(u64::from(options.nodes), "node"),
-        count(u64::from(options.rounds), "round")
+        format_count(u64::from(options.nodes), "node"),
+        format_count(u64::from(options.rounds), "round")
     );
     out.line(format_args!("{} {:?}: {network}", style.bold("seed"), options.seed))?;
     let list = |counts: Vec<(&str, u64)>| {
@@ -246,19 +247,20 @@ fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(
     ))?;
     out.line(format_args!(
         "{}, decided in {}; two votes for one step seen {} times",
-        count(report.seals, "seal"),
-        count(report.views, "view"),
+        format_count(report.seals, "seal"),
+        format_count(report.views, "view"),
         report.byzantine_votes.equivocations,
     ))?;
     if report.prunings + report.jumps > 0 {
-        let (prunings, jumps) = (count(report.prunings, "time"), count(report.jumps, "jump"));
+        let (prunings, jumps) =
+            (format_count(report.prunings, "time"), format_count(report.jumps, "jump"));
         out.line(format_args!("nodes pruned {prunings}; {jumps} to the newest seal"))?;
     }
     if report.conflicts > 0 {
         let broken = format!(
             "agreement broken: two checkpoints certified for {}; {} halted",
-            count(report.conflicts, "seal"),
-            count(report.halted, "honest node"),
+            format_count(report.conflicts, "seal"),
+            format_count(report.halted, "honest node"),
         );
         out.line(style.warn(broken))?;
     }
@@ -270,17 +272,17 @@ fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(
     ))?;
     out.line(format_args!(
         "{} in {}.{:03} s, {} in the chain, {} sent a node",
-        count(report.events, "event"),
+        format_count(report.events, "event"),
         elapsed_ms / 1000,
         elapsed_ms % 1000,
-        count(report.blocks, "block"),
-        count(report.traffic.bytes_sent() / u64::from(options.nodes), "byte"),
+        format_count(report.blocks, "block"),
+        format_count(report.traffic.bytes_sent() / u64::from(options.nodes), "byte"),
     ))?;
     out.line(format_args!("trace hash: {}", report.trace_hash))?;
     if report.violations.is_empty() {
         return out.line(style.good("no violation"));
     }
-    let found = count(report.violations.len() as u64, "violation");
+    let found = format_count(report.violations.len() as u64, "violation");
     out.line(style.bad(found))?;
     for violation in &report.violations {
         out.line(format_args!("  {violation}"))?;
@@ -290,14 +292,14 @@ fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(
 
 /// Prints a reduced set of faults that still causes a violation, and the command that replays the
 /// run.
-fn explain(report: &Report, runs_max: u32) {
+fn print_minimal_faults(report: &Report, runs_max: u32) {
     if runs_max > 0 && !report.plan.is_empty() {
         let least = hypernode_sim::shrink(report, runs_max);
         let (kept, all) = (least.plan.len(), report.plan.len());
-        note(format_args!("{kept} of {all} faults are enough for a violation:"));
+        print_stderr(format_args!("{kept} of {all} faults are enough for a violation:"));
         for fault in &least.plan {
-            note(format_args!("  {fault}"));
+            print_stderr(format_args!("  {fault}"));
         }
     }
-    note(format_args!("replay: {}", report.options.command()));
+    print_stderr(format_args!("replay: {}", report.options.command()));
 }

@@ -2,11 +2,11 @@
 
 use argh::{ArgsInfo, CommandInfoWithArgs, FlagInfo, FlagInfoKind, Optionality};
 
-use super::help::Group;
+use super::help::CommandGroup;
 use crate::cli::Arguments;
 
 /// A command and the words that lead to it.
-pub(crate) struct Entry {
+pub(crate) struct CommandEntry {
     /// `["registry", "list"]`; none for the program itself.
     pub words: Vec<&'static str>,
     pub info: CommandInfoWithArgs,
@@ -14,7 +14,7 @@ pub(crate) struct Entry {
 
 /// The kind of an argument, which decides how a shell completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Value {
+pub(crate) enum ValueKind {
     /// A file or a directory.
     Path,
     /// One of these words.
@@ -26,35 +26,38 @@ pub(crate) enum Value {
 }
 
 /// The program and all its commands, each before those below it.
-pub(crate) fn entries() -> Vec<Entry> {
+pub(crate) fn entries() -> Vec<CommandEntry> {
     let mut found = Vec::new();
     collect(Vec::new(), Arguments::get_args_info(), &mut found);
     found
 }
 
 /// The commands of a group in the order of the help, each before those below it.
-pub(crate) fn entries_in_group<'a>(entries: &'a [Entry], group: &Group) -> Vec<&'a Entry> {
+pub(crate) fn entries_in_group<'a>(
+    entries: &'a [CommandEntry],
+    group: &CommandGroup,
+) -> Vec<&'a CommandEntry> {
     let of = |name| entries.iter().filter(move |entry| entry.words.first() == Some(name));
     group.commands.iter().flat_map(|(name, _)| of(name)).collect()
 }
 
-fn collect(words: Vec<&'static str>, info: CommandInfoWithArgs, found: &mut Vec<Entry>) {
+fn collect(words: Vec<&'static str>, info: CommandInfoWithArgs, found: &mut Vec<CommandEntry>) {
     let below = info.commands.clone();
-    found.push(Entry { words: words.clone(), info });
+    found.push(CommandEntry { words: words.clone(), info });
     for command in below {
         let words = [&words[..], &[command.name]].concat();
         collect(words, command.command, found);
     }
 }
 
-impl Entry {
+impl CommandEntry {
     /// The words as a path, such as `/registry/list`; empty for the program itself.
     pub(crate) fn path(&self) -> String {
         self.words.iter().map(|word| format!("/{word}")).collect()
     }
 
     /// The names of the subcommands.
-    pub(crate) fn commands(&self) -> Vec<&'static str> {
+    pub(crate) fn subcommand_names(&self) -> Vec<&'static str> {
         self.info.commands.iter().map(|command| command.name).collect()
     }
 
@@ -83,8 +86,11 @@ impl Entry {
     }
 
     /// The kind of the command's first positional argument.
-    pub(crate) fn positional(&self) -> Value {
-        self.info.positionals.first().map_or(Value::Other, |first| value_of(first.name))
+    pub(crate) fn first_positional_kind(&self) -> ValueKind {
+        self.info
+            .positionals
+            .first()
+            .map_or(ValueKind::Other, |first| value_kind_by_name(first.name))
     }
 }
 
@@ -97,29 +103,29 @@ pub(crate) fn option_usage(flag: &FlagInfo<'_>) -> String {
 }
 
 /// The kind of an option's value, or `None` for a switch.
-pub(crate) fn value_of_option(flag: &FlagInfo<'_>) -> Option<Value> {
+pub(crate) fn option_value_kind(flag: &FlagInfo<'_>) -> Option<ValueKind> {
     match flag.kind {
         FlagInfoKind::Switch => None,
-        FlagInfoKind::Option { .. } => Some(value_of(flag.long.trim_start_matches('-'))),
+        FlagInfoKind::Option { .. } => Some(value_kind_by_name(flag.long.trim_start_matches('-'))),
     }
 }
 
 /// The kind of an argument by its name, which means the same in every command.
-fn value_of(name: &str) -> Value {
+fn value_kind_by_name(name: &str) -> ValueKind {
     match name {
         "config" | "api" | "dir" | "data-dir" | "ledger" | "file" | "remember" | "on-change" => {
-            Value::Path
+            ValueKind::Path
         }
-        "record" | "recording" | "old" | "cold-key" => Value::Path,
-        "network" => Value::WordOrPath(&["main", "test"]),
-        "log" => Value::Word(&["error", "warn", "info", "debug", "trace"]),
-        "shell" => Value::Word(&["bash", "zsh", "fish"]),
-        _ => Value::Other,
+        "record" | "recording" | "old" | "cold-key" => ValueKind::Path,
+        "network" => ValueKind::WordOrPath(&["main", "test"]),
+        "log" => ValueKind::Word(&["error", "warn", "info", "debug", "trace"]),
+        "shell" => ValueKind::Word(&["bash", "zsh", "fish"]),
+        _ => ValueKind::Other,
     }
 }
 
 /// A description on one line, without a full stop.
-pub(crate) fn plain(description: &str) -> String {
+pub(crate) fn one_line_description(description: &str) -> String {
     let text = description.split_whitespace().collect::<Vec<_>>().join(" ");
     text.trim_end_matches('.').to_owned()
 }
@@ -132,10 +138,11 @@ mod tests {
     fn options_that_take_files_complete_file_names() {
         for entry in entries() {
             let positionals = entry.info.positionals.iter();
-            let named = positionals.map(|one| (one.name, one.description, value_of(one.name)));
+            let named =
+                positionals.map(|one| (one.name, one.description, value_kind_by_name(one.name)));
             let options = entry
                 .options()
-                .filter_map(|flag| Some((flag.long, flag.description, value_of_option(flag)?)));
+                .filter_map(|flag| Some((flag.long, flag.description, option_value_kind(flag)?)));
             for (name, description, value) in named.chain(options) {
                 let words = ["file", "directory", "socket", "configuration", "path of"];
                 // Only a description that starts with such a word describes a path.
@@ -145,7 +152,7 @@ mod tests {
                         words.iter().any(|word| rest.starts_with(word))
                     });
                 assert!(
-                    !is_path || value != Value::Other,
+                    !is_path || value != ValueKind::Other,
                     "{} {name}: {description}",
                     entry.words.join(" ")
                 );

@@ -4,7 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
+use crate::base::failure::CommandResult;
 use crate::base::text::output::Output;
 
 /// Say what this binary is: version, target, and commit where known.
@@ -24,7 +24,7 @@ struct Report {
 }
 
 impl Version {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let report = Report {
             version: env!("CARGO_PKG_VERSION"),
             target: env!("HYPERNODE_TARGET"),

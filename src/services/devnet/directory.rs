@@ -13,12 +13,12 @@ use crate::shell::disk::directory::{Lock, LockError};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
 /// The file that marks a directory as created by a devnet.
-const MARKER: &str = ".hypernode-devnet";
+const MARKER_FILE: &str = ".hypernode-devnet";
 /// The exact contents that the marker file must have.
 const MARKER_TEXT: &str =
     "Made by `hypernode devnet`, which may remove everything in this directory.\n";
 /// The lock file that a running devnet holds.
-const LOCK: &str = "lock";
+const LOCK_FILE: &str = "lock";
 
 /// A devnet's directory, locked by this process.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl Directory {
             Contents::Nothing => {
                 let made = DirBuilder::new().recursive(true).mode(0o755).create(&path);
                 made.map_err(|error| failure(&path, "cannot be made", &error))?;
-                file::create(&path.join(MARKER), MARKER_TEXT, 0o644, "marker")?;
+                file::create(&path.join(MARKER_FILE), MARKER_TEXT, 0o644, "marker")?;
             }
             Contents::Foreign => {
                 let message = format!("{} is not empty and no devnet made it", path.display());
@@ -46,11 +46,11 @@ impl Directory {
                     .action("choose another with --dir; it has not been touched"));
             }
         }
-        let lock = Lock::acquire(&path.join(LOCK)).map_err(|error| match error {
+        let lock = Lock::acquire(&path.join(LOCK_FILE)).map_err(|error| match error {
             LockError::Held { .. } => {
                 let message = format!("a devnet runs in {} already", path.display());
                 Failure::new(Exit::Failed, "directory_in_use", message)
-                    .because(&error)
+                    .with_cause(&error)
                     .action("end it, or choose another with --dir")
             }
             LockError::Io(error) => failure(&path, "cannot be locked", &error),
@@ -89,7 +89,7 @@ impl Directory {
     }
 
     /// Refuses a directory in which this socket's path would be too long for the kernel.
-    pub(crate) fn check_socket(&self, socket: &Path) -> Result<(), Failure> {
+    pub(crate) fn check_socket_path_length(&self, socket: &Path) -> Result<(), Failure> {
         let length = socket.as_os_str().len();
         if length <= SOCKET_PATH_MAX {
             return Ok(());
@@ -116,7 +116,7 @@ fn contents(path: &Path) -> Result<Contents, Failure> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Contents::Nothing),
         Err(error) => return Err(failure(path, "cannot be read", &error)),
     };
-    if fs::read(path.join(MARKER)).is_ok_and(|text| text == MARKER_TEXT.as_bytes()) {
+    if fs::read(path.join(MARKER_FILE)).is_ok_and(|text| text == MARKER_TEXT.as_bytes()) {
         return Ok(Contents::Ours);
     }
     let empty = entries.into_iter().next().is_none();
@@ -152,7 +152,7 @@ mod tests {
         let foreign = Directory::open(&outside).expect_err("it is not ours");
         assert!(foreign.line().contains("no devnet made it"), "{}", foreign.line());
         assert!(outside.join("keep").exists());
-        fs::write(outside.join(MARKER), "something else").unwrap();
+        fs::write(outside.join(MARKER_FILE), "something else").unwrap();
         assert!(Directory::open(&outside).is_err());
     }
 
@@ -170,7 +170,7 @@ mod tests {
     fn path_too_long_for_sockets_is_refused_before_start() {
         let folder = tempfile::tempdir().expect("a folder");
         let directory = Directory::open(&folder.path().join("x".repeat(100))).expect("it is made");
-        let refused = directory.check_socket(&directory.path().join("node-1/api.sock"));
+        let refused = directory.check_socket_path_length(&directory.path().join("node-1/api.sock"));
         assert!(refused.is_err_and(|failure| failure.line().contains("at most")));
     }
 }

@@ -18,8 +18,8 @@ use super::ledger::{self, LEDGER_FILE};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::config::value::ETCD_PORT;
-use crate::base::input::config::{NAME, PORT};
-use crate::base::input::file::unwritable;
+use crate::base::input::config::{CONFIG_FILE_NAME, PORT};
+use crate::base::input::file::write_failure;
 use crate::base::input::{network_file, secret, sign_state};
 
 pub(crate) const NETWORK_FILE: &str = "network.toml";
@@ -56,7 +56,7 @@ pub(crate) struct DevnetNode {
 impl DevnetNode {
     /// The path of the node's configuration.
     pub(crate) fn config(&self) -> PathBuf {
-        self.dir.join(NAME)
+        self.dir.join(CONFIG_FILE_NAME)
     }
 
     /// The path of the node's API socket.
@@ -74,7 +74,7 @@ impl DevnetNode {
         Endpoint { port: ETCD_PORT, ..self.endpoint }
     }
 
-    pub(crate) fn sign_dir(&self) -> PathBuf {
+    pub(crate) fn sign_state_dir(&self) -> PathBuf {
         self.dir.join("sign")
     }
 
@@ -90,7 +90,7 @@ impl DevnetNode {
 
     fn new(root: &Path, network: &Network, number: usize) -> DevnetNode {
         let founder = &network.founders[number];
-        let name = name(number);
+        let name = node_name(number);
         DevnetNode {
             dir: root.join(&name),
             name,
@@ -103,7 +103,7 @@ impl DevnetNode {
     }
 }
 
-fn name(number: usize) -> String {
+fn node_name(number: usize) -> String {
     format!("node-{}", number + 1)
 }
 
@@ -124,14 +124,14 @@ impl DevnetFiles {
         origin: Timestamp,
     ) -> Result<DevnetFiles, Failure> {
         let root = directory.path();
-        let last = root.join(name(usize::from(options.nodes) - 1));
-        directory.check_socket(&last.join("api.sock"))?;
+        let last = root.join(node_name(usize::from(options.nodes) - 1));
+        directory.check_socket_path_length(&last.join("api.sock"))?;
         directory.clear(is_made_by_devnet)?;
         let net = pick_subnet(options.nodes)?;
         let mut founders = Vec::new();
         for number in 0..options.nodes {
-            let dir = root.join(name(usize::from(number)));
-            fs::create_dir(&dir).map_err(|error| unwritable(&dir, &error))?;
+            let dir = root.join(node_name(usize::from(number)));
+            fs::create_dir(&dir).map_err(|error| write_failure(&dir, &error))?;
             let key = secret::generate()?;
             secret::create(&dir.join("key.pem"), &key)?;
             founders.push((key.public(), endpoint(net, number)));
@@ -141,10 +141,10 @@ impl DevnetFiles {
         let files = DevnetFiles::read(directory)?;
         if options.ledger {
             let nodes: Vec<_> = files.nodes.iter().map(|it| (it.endpoint, it.address)).collect();
-            ledger::make(&root.join(LEDGER_FILE), &files.network, &nodes)?;
+            ledger::create_ledger(&root.join(LEDGER_FILE), &files.network, &nodes)?;
         }
         for (member, founder) in files.nodes.iter().zip(&files.network.founders) {
-            sign_state::begin(&member.sign_dir(), &files.network, founder.public_key)?;
+            sign_state::begin(&member.sign_state_dir(), &files.network, founder.public_key)?;
         }
         Ok(files)
     }
@@ -223,7 +223,7 @@ forge_peers_min = 0
         .expect("a string takes all text");
     }
     for (number, (key, endpoint)) in founders.iter().enumerate() {
-        let name = name(number);
+        let name = node_name(number);
         write!(
             text,
             "\n[[founders]]\nname = \"{name}\"\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n"
@@ -259,7 +259,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let draft = path.with_extension("new");
     fs::write(&draft, text)
         .and_then(|()| fs::rename(&draft, path))
-        .map_err(|error| unwritable(path, &error))
+        .map_err(|error| write_failure(path, &error))
 }
 
 #[cfg(test)]

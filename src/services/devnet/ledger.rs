@@ -11,53 +11,54 @@ use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 
 /// The name of the ledger in the directory of a devnet.
 pub(crate) const LEDGER_FILE: &str = "ledger.db";
 /// The coins that each owner starts with: the collateral for weight 1, and plenty for fees.
-const COINS: i128 = 10_100;
+const INITIAL_COINS_PER_OWNER: i128 = 10_100;
 /// How many blocks are mined on top of the registrations. This must exceed the ledger's `depth`.
 const CONFIRMATIONS: u64 = 4;
 /// The time between the blocks that are mined before the devnet starts.
-const SPACING_MS: u64 = 1_000;
+const PREMINED_BLOCK_GAP_MS: u64 = 1_000;
 const BLOCKS_IN_SLOT: u64 = 2;
 /// The fee of a transaction: a hundredth of a coin.
 pub(crate) const FEE: i128 = COIN / 100;
 
 pub(crate) struct Miner {
     ledger: DummyLedger,
-    every_ms: u64,
-    due: Timestamp,
+    block_interval_ms: u64,
+    next_block_at: Timestamp,
     /// Whether the last attempt failed, so that a lasting error is logged only once.
     is_failing: bool,
 }
 
 /// The PoW address that registers a node. It is derived from the node's public key.
-pub(crate) fn owner(network: &Network, number: usize) -> PowAddress {
+pub(crate) fn owner_address(network: &Network, number: usize) -> PowAddress {
     let digest = hash("devnet-owner", &[&network.founders[number].public_key.0]);
     PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
 }
 
 /// Makes the ledger of a devnet: all its nodes are registered well before round 0.
-pub(crate) fn make(
+pub(crate) fn create_ledger(
     path: &Path,
     network: &Network,
     nodes: &[(Endpoint, Address)],
 ) -> Result<(), Failure> {
     let begin = || -> Result<(), DummyError> {
-        let mut at = Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * SPACING_MS);
+        let mut at =
+            Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * PREMINED_BLOCK_GAP_MS);
         let mut ledger = DummyLedger::create(path, at)?;
         let mut mine = |ledger: &mut DummyLedger| {
-            at = at.plus(SPACING_MS);
+            at = at.plus(PREMINED_BLOCK_GAP_MS);
             ledger.mine("miner", at).map(|_| ())
         };
         for number in 0..nodes.len() {
             ledger.send(&Sent {
                 sender: "faucet".to_owned(),
-                recipient: owner(network, number).to_string(),
-                amount: COINS * COIN,
+                recipient: owner_address(network, number).to_string(),
+                amount: INITIAL_COINS_PER_OWNER * COIN,
                 fee: 0,
                 operation: String::new(),
                 data: String::new(),
@@ -66,7 +67,7 @@ pub(crate) fn make(
         mine(&mut ledger)?;
         for (number, (endpoint, address)) in nodes.iter().enumerate() {
             let data = format!("{endpoint}:{address}");
-            let sender = owner(network, number).to_string();
+            let sender = owner_address(network, number).to_string();
             ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
         }
         (0..=CONFIRMATIONS).try_for_each(|_| mine(&mut ledger))
@@ -78,19 +79,19 @@ impl Miner {
     /// Opens the ledger of an existing devnet for mining.
     pub(crate) fn open(path: &Path, network: &Network) -> Result<Miner, Failure> {
         let ledger = DummyLedger::open(path).map_err(|error| ledger_failure(path, &error))?;
-        let every_ms = network.clock.slot_ms / BLOCKS_IN_SLOT;
-        Ok(Miner { ledger, every_ms, due: Timestamp(0), is_failing: false })
+        let block_interval_ms = network.clock.slot_ms / BLOCKS_IN_SLOT;
+        Ok(Miner { ledger, block_interval_ms, next_block_at: Timestamp(0), is_failing: false })
     }
 
     /// Mines a block when it is time for one.
     pub(crate) fn mine_if_due(&mut self, now: Timestamp) {
-        if now < self.due {
+        if now < self.next_block_at {
             return;
         }
-        self.due = now.plus(self.every_ms);
+        self.next_block_at = now.plus(self.block_interval_ms);
         let mined = self.ledger.mine("miner", now);
         if let (Err(error), false) = (&mined, self.is_failing) {
-            note(format_args!("the PoW ledger stands still: {error}"));
+            print_stderr(format_args!("the PoW ledger stands still: {error}"));
         }
         self.is_failing = mined.is_err();
     }
@@ -116,5 +117,5 @@ pub(crate) fn ledger_failure(file: &Path, error: &DummyError) -> Failure {
         DummyError::Database(_) => (Exit::Failed, "database", "look at the file and its folder"),
     };
     let message = format!("ledger {}", file.display());
-    Failure::new(exit, code, message).because(error).action(action)
+    Failure::new(exit, code, message).with_cause(error).action(action)
 }

@@ -23,7 +23,7 @@ use crate::shell::disk::directory::{Lock, LockError};
 
 /// How often a node is polled after SIGTERM before it is killed. The polls take 3 seconds in all.
 const STOP_POLLS: usize = 300;
-const STOP_PAUSE: Duration = Duration::from_millis(10);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The processes, in the order of the members.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(crate) struct NodeProcesses {
 struct Node {
     member: DevnetNode,
     child: Child,
-    ended: Option<ExitStatus>,
+    exit_status: Option<ExitStatus>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl NodeProcesses {
     pub(crate) fn start(members: &[DevnetNode], has_etcd: bool) -> Result<NodeProcesses, Failure> {
         let binary = std::env::current_exe().map_err(|error| {
             Failure::new(Exit::Failed, "binary", "our own binary has gone")
-                .because(&error)
+                .with_cause(&error)
                 .action("start it anew, from where it is now")
         })?;
         let mut processes = NodeProcesses { nodes: Vec::with_capacity(members.len()) };
@@ -59,10 +59,10 @@ impl NodeProcesses {
             let child = spawn(&binary, member, has_etcd).map_err(|error| {
                 let message = format!("{} cannot be started", member.name);
                 Failure::new(Exit::Failed, "spawn", message)
-                    .because(&error)
+                    .with_cause(&error)
                     .action("the system is out of memory or processes: ask for fewer --nodes")
             })?;
-            processes.nodes.push(Node { member: member.clone(), child, ended: None });
+            processes.nodes.push(Node { member: member.clone(), child, exit_status: None });
         }
         Ok(processes)
     }
@@ -70,20 +70,20 @@ impl NodeProcesses {
     /// Checks whether a node's process is running, suspended or has exited.
     pub(crate) fn state(&mut self, number: usize) -> ProcessState {
         let node = &mut self.nodes[number];
-        if node.ended.is_none() {
+        if node.exit_status.is_none() {
             // `try_wait` fails only if something else has already reaped the child.
-            node.ended = node.child.try_wait().ok().flatten();
+            node.exit_status = node.child.try_wait().ok().flatten();
         }
-        match node.ended {
+        match node.exit_status {
             Some(status) => ProcessState::Ended(status),
-            None if is_stopped(node.child.id()) => ProcessState::Stopped,
+            None if is_suspended(node.child.id()) => ProcessState::Stopped,
             None => ProcessState::Running,
         }
     }
 
     /// Sends SIGTERM to all nodes, and kills those that do not exit in time.
     pub(crate) fn stop(&mut self) {
-        for node in self.nodes.iter().filter(|node| node.ended.is_none()) {
+        for node in self.nodes.iter().filter(|node| node.exit_status.is_none()) {
             terminate(node.child.id());
         }
         for _ in 0..STOP_POLLS {
@@ -92,10 +92,10 @@ impl NodeProcesses {
             }
             pause();
         }
-        for node in self.nodes.iter_mut().filter(|node| node.ended.is_none()) {
+        for node in self.nodes.iter_mut().filter(|node| node.exit_status.is_none()) {
             // The child has not been reaped, so its process id cannot have been reused.
             let _ = node.child.kill();
-            node.ended = node.child.wait().ok();
+            node.exit_status = node.child.wait().ok();
         }
         for node in &self.nodes {
             stop_restarted_node(&node.member);
@@ -139,7 +139,7 @@ fn spawn(binary: &Path, member: &DevnetNode, has_etcd: bool) -> std::io::Result<
         }
     }
     // The child exits with us, even if we die while it is still starting.
-    parent::tie_child(&mut command);
+    parent::make_child_exit_with_us(&mut command);
     // The HTTP port is set in the environment, because an older version could not read a file with
     // that key.
     let layers = Layers::read(Some(&member.config())).ok();
@@ -189,11 +189,11 @@ fn stop_restarted_node(member: &DevnetNode) {
 }
 
 fn pause() {
-    smol::block_on(smol::Timer::after(STOP_PAUSE));
+    smol::block_on(smol::Timer::after(STOP_POLL_INTERVAL));
 }
 
 /// Whether a process is stopped, as /proc says: the letter after the name in parentheses.
-fn is_stopped(process: u32) -> bool {
+fn is_suspended(process: u32) -> bool {
     let text = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     let state = text.rsplit_once(')').and_then(|(_, rest)| rest.trim_start().chars().next());
     matches!(state, Some('T' | 't'))

@@ -23,14 +23,14 @@ pub(crate) use seals::{SealLog, SeenSeal};
 
 /// Slots and blocks remembered: days of the shortest slots, in a few tens of MiB. The oldest rounds
 /// leave first and are no longer counted.
-const KEPT_MAX: usize = 200_000;
+const SLOTS_AND_BLOCKS_KEPT_MAX: usize = 200_000;
 
 /// Missed, though its juror forged: the block is not under the final tip.
-const ORPHANED: &str = "orphaned";
+const MISS_REASON_ORPHANED: &str = "orphaned";
 /// Missed, and the juror did not answer during its slot.
-const NOT_RUNNING: &str = "not_running";
+const MISS_REASON_NOT_RUNNING: &str = "not_running";
 /// Missed, and the juror that answered during its slot has not said why.
-const UNKNOWN: &str = "unknown";
+const MISS_REASON_UNKNOWN: &str = "unknown";
 
 /// The statuses, blocks and seals that the devnet's nodes have reported.
 pub(crate) struct Observations {
@@ -42,13 +42,13 @@ pub(crate) struct Observations {
     /// The index of each slot's juror, as reported during that slot.
     jurors: BTreeMap<(Round, Slot), usize>,
     /// Slots during which a node answered.
-    heard: BTreeSet<(Round, Slot, usize)>,
+    nodes_heard_in_slot: BTreeSet<(Round, Slot, usize)>,
     seals: SealLog,
 }
 
 /// The blocks and the seal in a node's answer that had not been seen before.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct News {
+pub(crate) struct NewBlocksAndSeal {
     /// The new blocks, in slot order.
     pub blocks: Vec<RecentBlock>,
     pub seal: Option<SeenSeal>,
@@ -99,14 +99,14 @@ impl Observations {
             blocks: BTreeMap::new(),
             duties: BTreeMap::new(),
             jurors: BTreeMap::new(),
-            heard: BTreeSet::new(),
+            nodes_heard_in_slot: BTreeSet::new(),
             seals: SealLog::new(files.network.clock),
         }
     }
 
     /// Records a node's answer, and returns what was new in it.
-    pub(crate) fn observe(&mut self, answer: PollResult) -> News {
-        let mut news = News::default();
+    pub(crate) fn observe(&mut self, answer: PollResult) -> NewBlocksAndSeal {
+        let mut news = NewBlocksAndSeal::default();
         if let Some(status) = &answer.status {
             self.record_status(answer.node, status);
             news.seal = self.seals.observe(status.time, &status.seal);
@@ -131,13 +131,13 @@ impl Observations {
     }
 
     /// Whether every node has answered.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub(crate) fn all_nodes_answered(&self) -> bool {
         self.statuses.iter().all(Option::is_some)
     }
 
     fn record_status(&mut self, node: usize, status: &Status) {
         if let Some(place) = status.round.zip(status.slot) {
-            self.heard.insert((place.0, place.1, node));
+            self.nodes_heard_in_slot.insert((place.0, place.1, node));
             let address = status.juror.map(|key| self.network.address_of(&key));
             let of = |address| self.members.iter().position(|(_, member)| *member == address);
             // A node that lacks blocks may not know the newest seal, nor the jurors that follow
@@ -173,7 +173,7 @@ impl Observations {
     }
 
     /// Whether a block of this slot was seen.
-    pub(crate) fn is_filled(&self, round: Round, slot: Slot) -> bool {
+    pub(crate) fn slot_has_block(&self, round: Round, slot: Slot) -> bool {
         let lowest = BlockHash(hypernode_core::types::hash::Hash([0; 32]));
         let mut from = self.blocks.range((round, slot, lowest)..);
         from.next().is_some_and(|((r, s, _), _)| (*r, *s) == (round, slot))
@@ -185,7 +185,7 @@ impl Observations {
 
     /// The late seal, as seen by the node in the highest view, and the names of the voters that it
     /// has not heard from.
-    pub(crate) fn waiting(&self) -> Option<(&OpenSeal, Vec<String>)> {
+    pub(crate) fn late_seal_and_missing_voters(&self) -> Option<(&OpenSeal, Vec<String>)> {
         let sealed = self.seals.newest().map_or(0, |seal| seal.index);
         let statuses = self.statuses.iter().flatten();
         let open = statuses.filter_map(|status| status.seal.open.as_ref());
@@ -201,15 +201,16 @@ impl Observations {
     }
 
     /// The newest blocks, and slots before this one that have none, newest first.
-    pub(crate) fn newest(&self, now: (Round, Slot), most: usize) -> Vec<SeenSlot<'_>> {
+    pub(crate) fn newest_slots(&self, now: (Round, Slot), most: usize) -> Vec<SeenSlot<'_>> {
         let blocks = self.blocks.iter().rev().take(most);
         let blocks = blocks.map(|((round, slot, _), it)| ((*round, *slot), SeenSlot::Block(it)));
         // The juror of a seal slot forges only for records.
         let is_forging = |slot: &Slot| self.network.clock.is_forging(*slot);
         let before = self.jurors.range(..now).rev().filter(|((_, slot), _)| is_forging(slot));
-        let empty = before.filter(|((round, slot), _)| !self.is_filled(*round, *slot)).take(most);
+        let empty =
+            before.filter(|((round, slot), _)| !self.slot_has_block(*round, *slot)).take(most);
         let missed = empty.map(|(place @ &(round, slot), juror)| {
-            (*place, SeenSlot::Missed { round, slot, juror: *juror, why: self.reason(place) })
+            (*place, SeenSlot::Missed { round, slot, juror: *juror, why: self.miss_reason(place) })
         });
         let mut all: Vec<((Round, Slot), SeenSlot<'_>)> = blocks.chain(missed).collect();
         all.sort_by_key(|(place, _)| std::cmp::Reverse(*place));
@@ -243,7 +244,7 @@ impl Observations {
             .collect();
         let mut missed = BTreeMap::new();
         for place in counted.iter().filter(|place| !filled.contains(place)) {
-            *missed.entry(self.reason(place).to_owned()).or_insert(0) += 1;
+            *missed.entry(self.miss_reason(place).to_owned()).or_insert(0) += 1;
         }
         let blocks = counted.iter().filter(|place| filled.contains(place)).count() as u64;
         let is_fork = |seen: &&RecentBlock| {
@@ -265,22 +266,22 @@ impl Observations {
         }
     }
 
-    fn reason(&self, place: &(Round, Slot)) -> &'static str {
+    fn miss_reason(&self, place: &(Round, Slot)) -> &'static str {
         match self.duties.get(place) {
             Some(Duty { missed: Some(why), .. }) => why.name(),
-            Some(Duty { forged: Some(_), .. }) => ORPHANED,
-            Some(_) | None if self.has_heard_juror(place) => UNKNOWN,
-            Some(_) | None => NOT_RUNNING,
+            Some(Duty { forged: Some(_), .. }) => MISS_REASON_ORPHANED,
+            Some(_) | None if self.has_heard_juror(place) => MISS_REASON_UNKNOWN,
+            Some(_) | None => MISS_REASON_NOT_RUNNING,
         }
     }
 
     fn has_heard_juror(&self, (round, slot): &(Round, Slot)) -> bool {
         let juror = self.juror(*round, *slot);
-        juror.is_some_and(|juror| self.heard.contains(&(*round, *slot, juror)))
+        juror.is_some_and(|juror| self.nodes_heard_in_slot.contains(&(*round, *slot, juror)))
     }
 
     fn first_kept(&self) -> Round {
-        match self.blocks.len() < KEPT_MAX {
+        match self.blocks.len() < SLOTS_AND_BLOCKS_KEPT_MAX {
             true => Round(0),
             false => {
                 self.blocks.first_key_value().map_or(Round(0), |((round, ..), _)| round.next())
@@ -289,17 +290,17 @@ impl Observations {
     }
 
     fn evict_oldest(&mut self) {
-        while self.blocks.len() > KEPT_MAX {
+        while self.blocks.len() > SLOTS_AND_BLOCKS_KEPT_MAX {
             self.blocks.pop_first();
         }
-        while self.duties.len() > KEPT_MAX {
+        while self.duties.len() > SLOTS_AND_BLOCKS_KEPT_MAX {
             self.duties.pop_first();
         }
-        while self.jurors.len() > KEPT_MAX {
+        while self.jurors.len() > SLOTS_AND_BLOCKS_KEPT_MAX {
             self.jurors.pop_first();
         }
-        while self.heard.len() > KEPT_MAX {
-            self.heard.pop_first();
+        while self.nodes_heard_in_slot.len() > SLOTS_AND_BLOCKS_KEPT_MAX {
+            self.nodes_heard_in_slot.pop_first();
         }
     }
 }

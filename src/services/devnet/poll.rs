@@ -10,7 +10,7 @@ use hypernode_core::types::point::Point;
 use serde::de::DeserializeOwned;
 use smol::channel::{Receiver, Sender};
 
-use crate::base::text::number::count;
+use crate::base::text::number::format_count;
 use crate::shell::engine::RecentBlock;
 use crate::shell::http::client::{self, ClientError};
 use crate::shell::http::document::{
@@ -18,10 +18,10 @@ use crate::shell::http::document::{
 };
 
 /// Blocks asked for at a time. A slot brings one or two; what is older is seen at other nodes.
-const BLOCKS_COUNT: usize = 64;
+const BLOCKS_PER_REQUEST: usize = 64;
 /// While the tip is unchanged, recent blocks are fetched once in this many polls, to find blocks on
 /// forks.
-const BLOCKS_EVERY: u32 = 4;
+const POLLS_PER_BLOCK_FETCH: u32 = 4;
 /// How many answers may be queued for each node.
 const QUEUE_PER_NODE: usize = 2;
 
@@ -57,17 +57,17 @@ pub(crate) fn start(
 }
 
 /// The best chain of a node from its end down to the first block at or after `from`, newest first.
-pub(crate) fn chain(
+pub(crate) fn fetch_best_chain(
     socket: &Path,
     tip: Point,
     from: Round,
 ) -> Result<Vec<HeaderDocument>, ClientError> {
     /// Headers that one answer may hold.
-    const PAGE: u64 = 512;
+    const HEADERS_PER_PAGE: u64 = 512;
     let mut chain: Vec<HeaderDocument> = Vec::new();
     let mut end = tip.height.0 + 1;
     while end > 0 {
-        let start = end.saturating_sub(PAGE);
+        let start = end.saturating_sub(HEADERS_PER_PAGE);
         let path = format!("/v1/headers?start={start}&count={}", end - start);
         let HeadersDocument { headers } = get(socket, &path)?;
         for link in headers.into_iter().rev() {
@@ -98,14 +98,14 @@ fn poll_forever(
         let mut blocks = Vec::new();
         if let Some(status) = &answer {
             let moved = tip.replace(status.tip.point) != Some(status.tip.point);
-            if moved || polls % BLOCKS_EVERY == 0 {
-                let path = format!("/v1/blocks/recent?count={BLOCKS_COUNT}");
+            if moved || polls % POLLS_PER_BLOCK_FETCH == 0 {
+                let path = format!("/v1/blocks/recent?count={BLOCKS_PER_REQUEST}");
                 blocks =
                     get(socket, &path).map_or(Vec::new(), |answer: RecentDocument| answer.blocks);
             }
         }
         if let Some(status) = answer.as_ref().filter(|it| records && it.round != wrote_in) {
-            if write(socket, status) {
+            if write_sample_record(socket, status) {
                 wrote_in = status.round;
             }
         }
@@ -119,9 +119,9 @@ fn poll_forever(
 }
 
 /// Has a node write a sample record. Returns whether the node accepted it.
-fn write(socket: &Path, status: &Status) -> bool {
+fn write_sample_record(socket: &Path, status: &Status) -> bool {
     let (others, height) =
-        (count(status.peers.masternodes as u64, "member"), status.tip.point.height);
+        (format_count(status.peers.masternodes as u64, "member"), status.tip.point.height);
     let content = format!("I am connected to {others}, and our chain has {height} blocks");
     let record = NewRecord { topic: "devnet".to_owned(), content, number: None };
     let body = serde_json::to_vec(&record).expect("plain data");

@@ -19,27 +19,28 @@ use super::ledger::{LEDGER_FILE, Miner};
 use super::node_processes::{NodeProcesses, ProcessState};
 use super::observations::{Observations, Summary, common_tip};
 use super::poll::{self, PollResult};
-use super::view::{DevnetView, Snapshot};
+use super::view::{DevnetView, FrameInput};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::HeaderDocument;
 
-/// The time that nodes get to start before round 0, to which `START_MS_PER_NODE` is added for each.
-const START_MS: u64 = 1_500;
-const START_MS_PER_NODE: u64 = 100;
+/// The time that nodes get to start before round 0, to which `STARTUP_MS_PER_NODE` is added for
+/// each.
+const STARTUP_BASE_MS: u64 = 1_500;
+const STARTUP_MS_PER_NODE: u64 = 100;
 /// Nodes must be ready this long before round 0, so that they can connect to each other.
-const READY_MS: u64 = 500;
+const READY_BEFORE_ORIGIN_MS: u64 = 500;
 /// How often a new devnet is started before giving up. Each attempt doubles the time to start.
-const ATTEMPTS: u32 = 3;
+const START_ATTEMPTS_MAX: u32 = 3;
 /// Time that the nodes of a kept devnet get to answer.
-const ANSWER_MS: u64 = 30_000;
+const FIRST_ANSWER_TIMEOUT_MS: u64 = 30_000;
 /// Time that nodes get to agree on a tip when the devnet is asked to end.
-const AGREE_MS: u64 = 1_000;
+const TIP_AGREEMENT_TIMEOUT_MS: u64 = 1_000;
 /// Nodes are polled eight times in a slot, and at least at this interval.
 const POLL_MS_MAX: u64 = 1_000;
 /// The time between two frames of the display.
-const DRAW_MS: u64 = 125;
+const REDRAW_INTERVAL_MS: u64 = 125;
 
 /// A running devnet, with its processes, pollers and display.
 pub(crate) struct Runner {
@@ -84,14 +85,14 @@ impl Runner {
         network: NetworkOptions,
         options: RunOptions,
     ) -> Result<Runner, Failure> {
-        let start_ms = START_MS + START_MS_PER_NODE * u64::from(network.nodes);
+        let start_ms = STARTUP_BASE_MS + STARTUP_MS_PER_NODE * u64::from(network.nodes);
         let clock = SystemClock::start();
-        for attempt in 0..ATTEMPTS {
-            let wait_ms = (start_ms << attempt) + READY_MS;
+        for attempt in 0..START_ATTEMPTS_MAX {
+            let wait_ms = (start_ms << attempt) + READY_BEFORE_ORIGIN_MS;
             let origin = Timestamp((clock.now().wall.0 + wait_ms).next_multiple_of(1000));
             let files = DevnetFiles::make(directory, network, origin)?;
             let mut runner = Runner::new(directory, files, options)?;
-            if runner.wait_until_ready(Timestamp(origin.0 - READY_MS))? {
+            if runner.wait_until_ready(Timestamp(origin.0 - READY_BEFORE_ORIGIN_MS))? {
                 return Ok(runner);
             }
         }
@@ -107,7 +108,7 @@ impl Runner {
         options: RunOptions,
     ) -> Result<Runner, Failure> {
         let mut runner = Runner::new(directory, files, options)?;
-        let deadline = runner.now().plus(ANSWER_MS);
+        let deadline = runner.now().plus(FIRST_ANSWER_TIMEOUT_MS);
         match runner.wait_until_ready(deadline)? {
             true => Ok(runner),
             false => Err(Failure::new(Exit::Failed, "not_ready", "not all nodes answer")
@@ -118,7 +119,7 @@ impl Runner {
     /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
     /// summary, and whether all live nodes share one tip.
     pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
-        self.view.open();
+        self.view.print_intro();
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
         let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
@@ -126,27 +127,27 @@ impl Runner {
             if last.is_some_and(|last| clock.is_finished(last, self.now())) {
                 break false;
             }
-            if self.update() == Wakeup::Interrupted {
+            if self.wait_and_redraw() == Wakeup::Interrupted {
                 break true;
             }
         };
         let (rounds, since, until) = match (stopped, last) {
             (false, Some(last)) => {
-                let (seal, end) = seal_slots(clock, last);
+                let (seal, end) = seal_slots_time_span(clock, last);
                 (last.0 - base.0 + 1, seal, seal.plus(end.since(seal) / 5 * 4))
             }
             // After an interruption only the completed rounds count.
             _ => {
                 let rounds = clock.at(self.now()).map_or(0, |(round, _)| round.0 - base.0);
-                (rounds, self.now(), self.now().plus(AGREE_MS))
+                (rounds, self.now(), self.now().plus(TIP_AGREEMENT_TIMEOUT_MS))
             }
         };
-        let tips = self.tips(since, until);
+        let tips = self.wait_for_matching_tips(since, until);
         if let Some(last) = last.filter(|_| !stopped) {
             self.wait_until_sealed(last);
         }
-        let agreed = self.is_agreed(&tips);
-        let chain = self.chain(&tips, base.next())?;
+        let agreed = self.live_nodes_share_tip(&tips);
+        let chain = self.fetch_most_common_chain(&tips, base.next())?;
         let summary = self.observed.summarise(base, rounds, &chain, &tips);
         self.processes.stop();
         Ok((summary, agreed))
@@ -159,7 +160,7 @@ impl Runner {
     ) -> Result<Runner, Failure> {
         let failed = |error: io::Error| {
             Failure::new(Exit::Failed, "system", "the system gives no signals or threads")
-                .because(&error)
+                .with_cause(&error)
                 .action("end other programs")
         };
         // Catch signals before starting any node, so that the nodes are always stopped with us.
@@ -195,11 +196,11 @@ impl Runner {
 
     /// Whether all nodes answer before `deadline`.
     fn wait_until_ready(&mut self, deadline: Timestamp) -> Result<bool, Failure> {
-        while !self.observed.is_complete() {
+        while !self.observed.all_nodes_answered() {
             if self.now() >= deadline {
                 return Ok(false);
             }
-            if self.update() == Wakeup::Interrupted {
+            if self.wait_and_redraw() == Wakeup::Interrupted {
                 let message = "asked to end before the nodes were ready";
                 return Err(Failure::new(Exit::Failed, "interrupted", message)
                     .action("nothing is left running: start it again"));
@@ -225,7 +226,7 @@ impl Runner {
     }
 
     /// Waits for one frame or a signal, then processes the nodes' answers and redraws.
-    fn update(&mut self) -> Wakeup {
+    fn wait_and_redraw(&mut self) -> Wakeup {
         let signals = &mut self.signals;
         let stop = async {
             match signals.next().await {
@@ -234,7 +235,7 @@ impl Runner {
             }
         };
         let pause = async {
-            Timer::after(Duration::from_millis(DRAW_MS)).await;
+            Timer::after(Duration::from_millis(REDRAW_INTERVAL_MS)).await;
             Wakeup::Elapsed
         };
         let pause = smol::block_on(stop.or(pause));
@@ -242,7 +243,7 @@ impl Runner {
             let news = self.observed.observe(answer);
             self.view.print_news(&news, &self.observed);
         }
-        self.view.waiting(&self.observed);
+        self.view.print_missing_voters(&self.observed);
         let now = self.now();
         if let Some(miner) = &mut self.miner {
             miner.mine_if_due(now);
@@ -250,7 +251,7 @@ impl Runner {
         self.update_process_states();
         let clock = self.files.network.clock;
         let snapshot =
-            Snapshot { now: self.clock.now().wall, clock, process_states: &self.process_states };
+            FrameInput { now: self.clock.now().wall, clock, process_states: &self.process_states };
         self.view.draw(&snapshot, &mut self.observed);
         // Stop if the output is closed (`| head`), unless a JSON summary is still expected.
         if self.view.is_closed() && !self.json { Wakeup::Interrupted } else { pause }
@@ -260,7 +261,7 @@ impl Runner {
         for node in 0..self.process_states.len() {
             let state = self.processes.state(node);
             if state != self.process_states[node] {
-                self.view.state_changed(&self.files.nodes[node], state);
+                self.view.print_state_change(&self.files.nodes[node], state);
                 self.process_states[node] = state;
             }
         }
@@ -268,7 +269,7 @@ impl Runner {
 
     /// The tips of the nodes at `since` or later: as soon as all living ones share one, at the
     /// latest at `until`.
-    fn tips(&mut self, since: Timestamp, until: Timestamp) -> Vec<Option<Point>> {
+    fn wait_for_matching_tips(&mut self, since: Timestamp, until: Timestamp) -> Vec<Option<Point>> {
         loop {
             let tips: Vec<Option<Point>> = (0..self.process_states.len())
                 .map(|node| match self.process_states[node] {
@@ -279,10 +280,10 @@ impl Runner {
                     }
                 })
                 .collect();
-            if self.is_agreed(&tips) || self.now() >= until {
+            if self.live_nodes_share_tip(&tips) || self.now() >= until {
                 return tips;
             }
-            self.update();
+            self.wait_and_redraw();
         }
     }
 
@@ -291,14 +292,14 @@ impl Runner {
         let clock = self.files.network.clock;
         let until = clock.end_of_forging(round).plus(clock.slot_ms + POLL_MS_MAX);
         while !self.observed.seals().is_sealed(round) && self.now() < until {
-            if self.update() == Wakeup::Interrupted {
+            if self.wait_and_redraw() == Wakeup::Interrupted {
                 return;
             }
         }
     }
 
     /// Whether there are living nodes, and all of them share one tip.
-    fn is_agreed(&self, tips: &[Option<Point>]) -> bool {
+    fn live_nodes_share_tip(&self, tips: &[Option<Point>]) -> bool {
         let common = common_tip(tips);
         let agrees = |node: usize| match (tips[node], self.process_states[node]) {
             (tip @ Some(_), _) => tip == common,
@@ -311,20 +312,24 @@ impl Runner {
     }
 
     /// Fetches the headers of the most common chain, from round `from` on.
-    fn chain(&self, tips: &[Option<Point>], from: Round) -> Result<Vec<HeaderDocument>, Failure> {
+    fn fetch_most_common_chain(
+        &self,
+        tips: &[Option<Point>],
+        from: Round,
+    ) -> Result<Vec<HeaderDocument>, Failure> {
         let Some(tip) = common_tip(tips) else { return Ok(Vec::new()) };
         let holder = tips.iter().position(|held| *held == Some(tip)).unwrap_or(0);
         let member = &self.files.nodes[holder];
-        poll::chain(&member.socket(), tip, from).map_err(|error| {
+        poll::fetch_best_chain(&member.socket(), tip, from).map_err(|error| {
             let message = format!("{} does not tell its chain", member.name);
             Failure::new(Exit::Failed, "chain", message)
-                .because(&error)
+                .with_cause(&error)
                 .action(format!("look at {}", member.log().display()))
         })
     }
 }
 
 /// Start and end of the seal slots of a round.
-fn seal_slots(clock: Clock, round: Round) -> (Timestamp, Timestamp) {
+fn seal_slots_time_span(clock: Clock, round: Round) -> (Timestamp, Timestamp) {
     (clock.start_of(round, Slot(clock.slots)), clock.start_of(round.next(), Slot(0)))
 }

@@ -10,9 +10,9 @@ use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 
 use super::files::{DevnetFiles, DevnetNode};
 use super::node_processes::ProcessState;
-use super::observations::{News, Observations, SeenSeal, SeenSlot};
-use crate::base::text::duration::{precise, words};
-use crate::base::text::number::count;
+use super::observations::{NewBlocksAndSeal, Observations, SeenSeal, SeenSlot};
+use crate::base::text::duration::{format_precise, words};
+use crate::base::text::number::format_count;
 use crate::base::text::seal;
 use crate::base::text::style::Style;
 use crate::base::text::table::Table;
@@ -26,32 +26,32 @@ const RESERVED_LINES: usize = 14;
 /// The legend for the bar of slots.
 const LEGEND: &str = "■ has a block  × missed  ▷ now  · to come  ◆ sealed";
 /// The columns and rows to assume if the terminal does not report its size.
-const DEFAULT_SIZE: (usize, usize) = (80, 24);
+const DEFAULT_TERMINAL_SIZE: (usize, usize) = (80, 24);
 
 /// The live display, with what it has last drawn.
 pub(crate) struct DevnetView {
     sink: Sink,
-    terminal: bool,
+    is_terminal: bool,
     style: Style,
-    /// The frame that is on the terminal now. It has `drawn` lines.
+    /// The frame that is on the terminal now. It has `drawn_lines` lines.
     frame: String,
-    drawn: usize,
+    drawn_lines: usize,
     /// The terminal's columns and rows when the frame was drawn.
-    size: (usize, usize),
+    terminal_size: (usize, usize),
     /// Commands to try, of which each round shows the next. The list is never empty.
     hints: Vec<Hint>,
     title: String,
     /// The index and the missing voters of the late seal that was reported last.
-    missing: Option<(u64, Vec<String>)>,
+    reported_missing_voters: Option<(u64, Vec<String>)>,
     is_closed: bool,
 }
 
 /// Something to try, with the command for it.
 struct Hint {
-    what: &'static str,
+    description: &'static str,
     command: String,
     /// A shorter form of the command, for narrow terminals.
-    short: &'static str,
+    short_command: &'static str,
 }
 
 /// The output of the devnet. A reader that stops reading stops neither the devnet nor the miner of
@@ -62,7 +62,7 @@ enum Sink {
 }
 
 /// The time and the process states for which a frame is drawn.
-pub(crate) struct Snapshot<'a> {
+pub(crate) struct FrameInput<'a> {
     pub now: Timestamp,
     pub clock: Clock,
     pub process_states: &'a [ProcessState],
@@ -72,54 +72,56 @@ impl DevnetView {
     /// Creates the display. With `json` it writes to standard error, since standard output is for
     /// the summary.
     pub(crate) fn new(files: &DevnetFiles, json: bool, has_etcd: bool) -> io::Result<DevnetView> {
-        let (writer, terminal) = match json {
+        let (writer, is_terminal) = match json {
             true => (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal()),
             false => (NonblockingWriter::new(io::stdout())?, io::stdout().is_terminal()),
         };
-        let sink = match terminal {
+        let sink = match is_terminal {
             true => Sink::Terminal(writer),
             false => Sink::Lines(LineWriter::new(writer, "")),
         };
         let clock = files.network.clock;
-        let nodes = count(files.nodes.len() as u64, "node");
+        let nodes = format_count(files.nodes.len() as u64, "node");
         let folder = files.nodes.first().and_then(|node| node.dir.parent());
         let etcd = files.nodes.first().filter(|_| has_etcd).map(|node| Hint {
-            what: "put a key",
+            description: "put a key",
             command: format!("etcdctl --endpoints {} put door open", node.etcd()),
-            short: "etcdctl --endpoints ADDRESS:2379 put door open",
+            short_command: "etcdctl --endpoints ADDRESS:2379 put door open",
         });
         Ok(DevnetView {
             sink,
-            terminal,
-            style: Style::for_terminal(terminal),
+            is_terminal,
+            style: Style::for_terminal(is_terminal),
             frame: String::new(),
-            drawn: 0,
-            size: DEFAULT_SIZE,
+            drawn_lines: 0,
+            terminal_size: DEFAULT_TERMINAL_SIZE,
             hints: hints(files).into_iter().chain(etcd).collect(),
-            missing: None,
+            reported_missing_voters: None,
             is_closed: false,
             title: format!(
                 "hypernode devnet: {nodes}, {} + {} slots of {}, in {}",
                 clock.slots,
                 clock.seal_slots,
                 words(clock.slot_ms),
-                folder.map_or(Path::new(""), shorten).display()
+                folder.map_or(Path::new(""), relative_to_cwd).display()
             ),
         })
     }
 
     /// Prints the title and the hints, unless the output is a terminal.
-    pub(crate) fn open(&mut self) {
-        if !self.terminal {
+    pub(crate) fn print_intro(&mut self) {
+        if !self.is_terminal {
             let mut text = format!("{}\n", self.title);
-            self.hints.iter().for_each(|it| text += &format!("{}: {}\n", it.what, it.command));
+            self.hints
+                .iter()
+                .for_each(|it| text += &format!("{}: {}\n", it.description, it.command));
             self.write(&text);
         }
     }
 
     /// Prints a line for each new block and seal, unless the output is a terminal.
-    pub(crate) fn print_news(&mut self, news: &News, observed: &Observations) {
-        if self.terminal {
+    pub(crate) fn print_news(&mut self, news: &NewBlocksAndSeal, observed: &Observations) {
+        if self.is_terminal {
             return;
         }
         for block in &news.blocks {
@@ -131,33 +133,33 @@ impl DevnetView {
     }
 
     /// Prints which voters a late seal waits for, whenever that changes.
-    pub(crate) fn waiting(&mut self, observed: &Observations) {
-        if self.terminal {
+    pub(crate) fn print_missing_voters(&mut self, observed: &Observations) {
+        if self.is_terminal {
             return;
         }
-        let waiting = observed.waiting();
+        let waiting = observed.late_seal_and_missing_voters();
         let Some((open, missing)) = waiting.filter(|(_, missing)| !missing.is_empty()) else {
             return;
         };
         let text = format!("{}\n", seal::describe_late_with_names(open, &missing));
         let now = Some((open.index, missing));
-        if self.missing != now {
-            self.missing = now;
+        if self.reported_missing_voters != now {
+            self.reported_missing_voters = now;
             self.write(&text);
         }
     }
 
     /// Reports that a node's process has exited, been suspended or resumed.
-    pub(crate) fn state_changed(&mut self, member: &DevnetNode, state: ProcessState) {
+    pub(crate) fn print_state_change(&mut self, member: &DevnetNode, state: ProcessState) {
         let name = &member.name;
         let text = match state {
             ProcessState::Running | ProcessState::Stopped => format!("{name}: {state}"),
             ProcessState::Ended(_) => {
-                let again = command("run --config", &member.config());
+                let again = pasteable_command("run --config", &member.config());
                 format!("{name}: {state}; this starts it again: {}", self.style.bold(again))
             }
         };
-        if self.terminal {
+        if self.is_terminal {
             self.erase();
         }
         self.write(&format!("{text}\n"));
@@ -169,16 +171,16 @@ impl DevnetView {
     }
 
     /// Draws a new frame over the previous one.
-    pub(crate) fn draw(&mut self, snapshot: &Snapshot<'_>, observed: &mut Observations) {
-        if !self.terminal {
+    pub(crate) fn draw(&mut self, snapshot: &FrameInput<'_>, observed: &mut Observations) {
+        if !self.is_terminal {
             return;
         }
-        let size @ (width, height) = size();
-        if std::mem::replace(&mut self.size, size) != size && self.drawn > 0 {
+        let size @ (width, height) = terminal_size();
+        if std::mem::replace(&mut self.terminal_size, size) != size && self.drawn_lines > 0 {
             // A resize rewraps the lines, so the position of the old frame is unknown. Clear the
             // screen.
             self.write("\x1b[H\x1b[2J");
-            (self.drawn, self.frame) = (0, String::new());
+            (self.drawn_lines, self.frame) = (0, String::new());
         }
         let mut lines = self.lines(snapshot, observed, height);
         // A line that has scrolled away cannot be drawn over.
@@ -192,7 +194,7 @@ impl DevnetView {
         if frame != self.frame {
             let text = format!("{}{frame}\x1b[J", self.cursor_to_top());
             if self.write(&text) {
-                (self.drawn, self.frame) = (lines.len(), frame);
+                (self.drawn_lines, self.frame) = (lines.len(), frame);
             }
         }
     }
@@ -201,13 +203,13 @@ impl DevnetView {
     fn erase(&mut self) {
         let text = format!("{}\x1b[J", self.cursor_to_top());
         if self.write(&text) {
-            (self.drawn, self.frame) = (0, String::new());
+            (self.drawn_lines, self.frame) = (0, String::new());
         }
     }
 
     /// The escape code that moves the cursor to the frame's first line.
     fn cursor_to_top(&self) -> String {
-        if self.drawn > 0 { format!("\x1b[{}A", self.drawn) } else { String::new() }
+        if self.drawn_lines > 0 { format!("\x1b[{}A", self.drawn_lines) } else { String::new() }
     }
 
     /// Writes without blocking. Returns false if the text was dropped.
@@ -222,7 +224,7 @@ impl DevnetView {
 
     fn lines(
         &self,
-        snapshot: &Snapshot<'_>,
+        snapshot: &FrameInput<'_>,
         observed: &mut Observations,
         height: usize,
     ) -> Vec<String> {
@@ -238,15 +240,15 @@ impl DevnetView {
         let mut table =
             Table::new(&["", ">height", "tip", ">seal", ">forged", ">missed", ">peers", ""]);
         for (node, state) in snapshot.process_states.iter().enumerate().take(room) {
-            table.row(row(node, *state, snapshot, observed));
+            table.add_row(node_row(node, *state, snapshot, observed));
         }
-        lines.extend(table.text().lines().map(str::to_owned));
+        lines.extend(table.render().lines().map(str::to_owned));
         if snapshot.process_states.len() > room {
             lines.push(style.dim(format!("… and {} more", snapshot.process_states.len() - room)));
         }
         lines.push(String::new());
         let room = SLOTS_SHOWN.min(height.saturating_sub(lines.len() + 4));
-        let slots = snapshot.clock.at(snapshot.now).map(|now| observed.newest(now, room));
+        let slots = snapshot.clock.at(snapshot.now).map(|now| observed.newest_slots(now, room));
         let slots = slots.iter().flatten().map(|slot| slot_line(slot, observed, style));
         lines.extend(slots);
         lines.push(String::new());
@@ -254,16 +256,17 @@ impl DevnetView {
         let hint =
             &self.hints[usize::try_from(round % self.hints.len() as u64).expect("there are few")];
         // A truncated command could not be pasted.
-        let fits = hint.what.len() + 2 + hint.command.chars().count() <= self.size.0;
-        let command = if fits { &hint.command } else { hint.short };
-        lines.push(format!("{}: {}", hint.what, style.bold(command)));
+        let fits =
+            hint.description.len() + 2 + hint.command.chars().count() <= self.terminal_size.0;
+        let command = if fits { &hint.command } else { hint.short_command };
+        lines.push(format!("{}: {}", hint.description, style.bold(command)));
         lines.push(style.dim("Ctrl-C ends the devnet"));
         lines
     }
 
     /// The newest seal, or why the next one is late.
     fn seal_status_line(&self, observed: &Observations) -> String {
-        match (observed.waiting(), observed.seals().newest()) {
+        match (observed.late_seal_and_missing_voters(), observed.seals().newest()) {
             (Some((open, missing)), _) => {
                 self.style.warn(seal::describe_late_with_names(open, &missing))
             }
@@ -273,14 +276,14 @@ impl DevnetView {
     }
 
     /// The round as a bar of slots: filled, empty, now, to come; then the seal slots.
-    fn round_line(&self, snapshot: &Snapshot<'_>, observed: &mut Observations) -> String {
+    fn round_line(&self, snapshot: &FrameInput<'_>, observed: &mut Observations) -> String {
         let (clock, style) = (snapshot.clock, self.style);
         let Some((round, now)) = clock.at(snapshot.now) else {
             return format!("round 0 starts in {}", countdown(clock.origin.since(snapshot.now)));
         };
         let mut bar = String::new();
         for slot in (0..clock.slots).map(Slot) {
-            let filled = observed.is_filled(round, slot);
+            let filled = observed.slot_has_block(round, slot);
             bar += &match (filled, slot.cmp(&now)) {
                 (true, _) => style.good("■"),
                 (false, std::cmp::Ordering::Less) => style.bad("×"),
@@ -307,7 +310,7 @@ fn slot_activity(round: Round, slot: Slot, clock: Clock, observed: &Observations
         return "seal slot".to_owned();
     }
     match observed.juror(round, slot) {
-        Some(node) if observed.is_filled(round, slot) => {
+        Some(node) if observed.slot_has_block(round, slot) => {
             format!("{} has forged", observed.name(node))
         }
         Some(node) => format!("{} forges", observed.name(node)),
@@ -322,50 +325,50 @@ fn hints(files: &DevnetFiles) -> [Hint; 6] {
         files.nodes.first().map(|node| format!("http://{}/", node.http())).unwrap_or_default();
     [
         Hint {
-            what: "the page",
+            description: "the page",
             command: page,
-            short: "hypernode page --api FOLDER/node-1/api.sock",
+            short_command: "hypernode page --api FOLDER/node-1/api.sock",
         },
         Hint {
-            what: "log in there",
-            command: command("page --api", &socket),
-            short: "hypernode page --api FOLDER/node-1/api.sock",
+            description: "log in there",
+            command: pasteable_command("page --api", &socket),
+            short_command: "hypernode page --api FOLDER/node-1/api.sock",
         },
         Hint {
-            what: "ask a node",
-            command: command("status --api", &socket),
-            short: "hypernode status --config FOLDER/node-1/hypernode.toml",
+            description: "ask a node",
+            command: pasteable_command("status --api", &socket),
+            short_command: "hypernode status --config FOLDER/node-1/hypernode.toml",
         },
         Hint {
-            what: "read what members write",
-            command: command("read --follow --api", &socket),
-            short: "hypernode read --follow --api FOLDER/node-1/api.sock",
+            description: "read what members write",
+            command: pasteable_command("read --follow --api", &socket),
+            short_command: "hypernode read --follow --api FOLDER/node-1/api.sock",
         },
         Hint {
-            what: "write something",
-            command: format!("{} hello", command("write --api", &socket)),
-            short: "hypernode write --api FOLDER/node-1/api.sock hello",
+            description: "write something",
+            command: format!("{} hello", pasteable_command("write --api", &socket)),
+            short_command: "hypernode write --api FOLDER/node-1/api.sock hello",
         },
         Hint {
-            what: "end a node",
-            command: format!("pkill -f {}", shorten(&other).display()),
-            short: "pkill -f node-2/hypernode.toml",
+            description: "end a node",
+            command: format!("pkill -f {}", relative_to_cwd(&other).display()),
+            short_command: "pkill -f node-2/hypernode.toml",
         },
     ]
 }
 
 /// A command that a person can paste.
-fn command(words: &str, path: &Path) -> String {
+fn pasteable_command(words: &str, path: &Path) -> String {
     let binary = std::env::current_exe().unwrap_or("hypernode".into());
-    format!("{} {words} {}", shorten(&binary).display(), shorten(path).display())
+    format!("{} {words} {}", relative_to_cwd(&binary).display(), relative_to_cwd(path).display())
 }
 
 /// Makes a path relative to the working directory, if it lies below it.
-fn shorten(path: &Path) -> &Path {
+fn relative_to_cwd(path: &Path) -> &Path {
     std::path::absolute(".").ok().and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path)
 }
 
-fn size() -> (usize, usize) {
+fn terminal_size() -> (usize, usize) {
     let size = [rustix::stdio::stdout(), rustix::stdio::stderr()]
         .into_iter()
         .find_map(|handle| rustix::termios::tcgetwinsize(handle).ok());
@@ -373,7 +376,7 @@ fn size() -> (usize, usize) {
         Some(size) if size.ws_col > 0 && size.ws_row > 0 => {
             (usize::from(size.ws_col), usize::from(size.ws_row))
         }
-        _ => DEFAULT_SIZE,
+        _ => DEFAULT_TERMINAL_SIZE,
     }
 }
 
@@ -396,10 +399,10 @@ fn truncate(line: &str, width: usize) -> String {
 }
 
 /// A node's row in the table.
-fn row(
+fn node_row(
     node: usize,
     state: ProcessState,
-    snapshot: &Snapshot<'_>,
+    snapshot: &FrameInput<'_>,
     observed: &Observations,
 ) -> Vec<String> {
     let name = observed.name(node).to_owned();
@@ -413,7 +416,7 @@ fn row(
     let state = match state {
         ProcessState::Running if health > Health::Starting => health.name().to_owned(),
         // An exited node that still answers was restarted by hand.
-        ProcessState::Running | ProcessState::Ended(_) => next(status, snapshot.now),
+        ProcessState::Running | ProcessState::Ended(_) => describe_next_duty(status, snapshot.now),
         ProcessState::Stopped => state.to_string(),
     };
     vec![
@@ -429,7 +432,7 @@ fn row(
 }
 
 /// Describes when a node forges next.
-fn next(status: &Status, now: Timestamp) -> String {
+fn describe_next_duty(status: &Status, now: Timestamp) -> String {
     let Some(next) = status.duties.next else { return String::new() };
     let when = match next.starts_at.since(now) {
         0 => "now".to_owned(),
@@ -462,7 +465,7 @@ fn slot_line(slot: &SeenSlot<'_>, observed: &Observations, style: Style) -> Stri
 fn block_line(block: &RecentBlock, observed: &Observations) -> String {
     let RecentBlock { point, round, slot, .. } = block;
     let (hash, forger) = (point.hash.0.short(), observed.forger(block));
-    let messages = count(u64::from(block.messages), "message");
+    let messages = format_count(u64::from(block.messages), "message");
     format!("block {} {hash}  round {round} slot {slot}  {forger}  {messages}", point.height)
 }
 
@@ -470,7 +473,7 @@ fn seal_line(seal: &SeenSeal) -> String {
     let SeenSeal { index, round, height, delay_ms } = seal;
     format!(
         "seal {index}  round {round}, block {height}, {} after its last slot",
-        precise(*delay_ms)
+        format_precise(*delay_ms)
     )
 }
 

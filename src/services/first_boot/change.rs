@@ -10,7 +10,7 @@ use crate::shell::disk::directory;
 
 /// A file to write or a command to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum SystemChange {
     /// A file with this text and these rights. One that is there is replaced.
     File { path: PathBuf, text: String, mode: u32 },
     /// A command and its standard input. Secrets belong in the input, since all users can see
@@ -18,33 +18,36 @@ pub(crate) enum Change {
     Command { words: Vec<String>, input: String },
 }
 
-impl Change {
+impl SystemChange {
     /// A file that all may read.
-    pub(crate) fn file(path: &str, text: String) -> Change {
-        Change::File { path: path.into(), text, mode: 0o644 }
+    pub(crate) fn file(path: &str, text: String) -> SystemChange {
+        SystemChange::File { path: path.into(), text, mode: 0o644 }
     }
 
     /// A command with empty standard input.
-    pub(crate) fn command(words: &[&str]) -> Change {
-        Change::with_input(words, String::new())
+    pub(crate) fn command(words: &[&str]) -> SystemChange {
+        SystemChange::command_with_stdin(words, String::new())
     }
 
     /// A command that gets `input` on standard input.
-    pub(crate) fn with_input(words: &[&str], input: String) -> Change {
-        Change::Command { words: words.iter().map(|word| (*word).to_owned()).collect(), input }
+    pub(crate) fn command_with_stdin(words: &[&str], input: String) -> SystemChange {
+        SystemChange::Command {
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
+            input,
+        }
     }
 
     /// Writes the file or runs the command.
     pub(crate) fn apply(&self) -> Result<(), String> {
         match self {
-            Change::File { path, text, mode } => {
+            SystemChange::File { path, text, mode } => {
                 let folder = directory::folder_of(path);
                 directory::make(folder)
                     .map_err(|error| format!("{} cannot be made: {error}", folder.display()))?;
                 let written = file::replace(path, text.as_bytes(), *mode);
                 written.map_err(|failure| failure.message().to_owned())
             }
-            Change::Command { words, input } => run(words, input),
+            SystemChange::Command { words, input } => run(words, input),
         }
     }
 }

@@ -13,18 +13,18 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::is_name;
 use serde::{Deserialize, Serialize};
 
-use super::change::{Change, output_of};
+use super::change::{SystemChange, output_of};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::invitation::Invitation;
 use crate::base::input::{config, file, host_name};
 use crate::shell::host::clock::SystemClock;
 
 /// A copy of the section, kept until the board is online.
-const FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
-const FILE_MAX: u64 = 64 * 1024;
+const PENDING_JOIN_FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The file on the boot partition in which the owner can read the result.
-const REPORT: &str = "hypernode-network.txt";
+const REPORT_FILE: &str = "hypernode-network.txt";
 /// The last line of a successful report, which the owner may read months later.
 const REPORT_FOOTER: &str = "This file is not updated. To see how the board is now, log in.";
 
@@ -44,7 +44,7 @@ pub(crate) struct Wish {
 
 impl Wish {
     /// Validates the section, and returns the change that saves it until the board is online.
-    pub(crate) fn changes(self) -> Result<Vec<Change>, String> {
+    pub(crate) fn changes(self) -> Result<Vec<SystemChange>, String> {
         match (&self.join, &self.network) {
             (Some(_), Some(_)) => return Err("has either join or network, not both".to_owned()),
             (None, None) => return Err("needs join = \"INVITATION\"".to_owned()),
@@ -62,7 +62,7 @@ impl Wish {
         let text = toml::to_string(&self).expect("it is plain data");
         self.name()?;
         self.contact()?;
-        Ok(vec![Change::File { path: FILE.into(), text, mode: 0o600 }])
+        Ok(vec![SystemChange::File { path: PENDING_JOIN_FILE.into(), text, mode: 0o600 }])
     }
 
     fn name(&self) -> Result<Option<Name>, String> {
@@ -72,12 +72,12 @@ impl Wish {
 
     fn contact(&self) -> Result<Option<Contact>, String> {
         let text = self.contact.as_deref().unwrap_or_default().trim();
-        config::value::contact(text).map_err(|error| format!("contact: {error}"))
+        config::value::parse_optional_contact(text).map_err(|error| format!("contact: {error}"))
     }
 
     /// The arguments and standard input of the command that joins or creates the network. The
     /// invitation goes into the input, since all users can see arguments.
-    fn command(&self) -> (Vec<String>, &str) {
+    fn command_args_and_stdin(&self) -> (Vec<String>, &str) {
         let (words, as_whom, input) = match (&self.join, &self.network) {
             (Some(invitation), _) => (vec!["join"], "--name", invitation.as_str()),
             (None, network) => {
@@ -98,17 +98,25 @@ impl Wish {
 
 /// Joins or creates the network of the saved section. The result goes to `print`, and into a file
 /// beside `preseed`.
-pub(crate) fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure>) -> Outcome {
-    if !file::exists(Path::new(FILE))? {
+pub(crate) fn run(
+    preseed: &Path,
+    print: impl FnOnce(&str) -> Result<(), Failure>,
+) -> CommandResult {
+    if !file::exists(Path::new(PENDING_JOIN_FILE))? {
         return Ok(Exit::Done);
     }
-    let outcome = file::read(Path::new(FILE), FILE_MAX, "file").and_then(|text| {
-        let wish: Wish = toml::from_str(&text).map_err(|error| {
-            Failure::new(Exit::Configuration, "first_boot", format!("{FILE} is damaged"))
-                .because(&error)
-        })?;
-        join_or_create(&wish)
-    });
+    let outcome =
+        file::read(Path::new(PENDING_JOIN_FILE), FILE_BYTES_MAX, "file").and_then(|text| {
+            let wish: Wish = toml::from_str(&text).map_err(|error| {
+                Failure::new(
+                    Exit::Configuration,
+                    "first_boot",
+                    format!("{PENDING_JOIN_FILE} is damaged"),
+                )
+                .with_cause(&error)
+            })?;
+            join_or_create(&wish)
+        });
     let again = "To try again, write [hypernode] and join = \"INVITATION\" into rpi-preseed.toml.";
     let text = match &outcome {
         Ok(told) => format!("{told}\n{REPORT_FOOTER}\n"),
@@ -118,7 +126,7 @@ pub(crate) fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure
         Err(failure) => format!("{}\n{again}\n", failure.message()),
     };
     print(&text)?;
-    let report = preseed.with_file_name(REPORT);
+    let report = preseed.with_file_name(REPORT_FILE);
     if std::fs::read_to_string(&report).ok().as_ref() != Some(&text) {
         file::replace(&report, text.as_bytes(), 0o644)?;
         rustix::fs::sync();
@@ -126,9 +134,9 @@ pub(crate) fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure
     if outcome.as_ref().is_err_and(|failure| failure.exit() == Exit::Later) {
         return outcome.map(|_| Exit::Later);
     }
-    match std::fs::remove_file(FILE) {
+    match std::fs::remove_file(PENDING_JOIN_FILE) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(file::io_failure("file", format!("{FILE} cannot be deleted"), &error))
+            Err(file::io_failure("file", format!("{PENDING_JOIN_FILE} cannot be deleted"), &error))
         }
         _ => outcome.map(|_| Exit::Done),
     }
@@ -148,10 +156,10 @@ fn join_or_create(wish: &Wish) -> Result<String, Failure> {
             return Err(Failure::new(Exit::Later, "clock", message));
         }
     }
-    let (words, input) = wish.command();
+    let (words, input) = wish.command_args_and_stdin();
     let output = std::env::current_exe()
         .and_then(|program| output_of(program, &words, input))
-        .map_err(|error| Failure::new(Exit::Later, "first_boot", "no start").because(&error))?;
+        .map_err(|error| Failure::new(Exit::Later, "first_boot", "no start").with_cause(&error))?;
     let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let code = output.status.code().and_then(|code| u8::try_from(code).ok());
     match code.map(Exit::from_code) {

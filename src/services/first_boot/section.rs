@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use super::change::Change;
+use super::change::SystemChange;
 use super::join::Wish;
 use super::ssh_key;
 use super::wlan::Wlan;
@@ -37,8 +37,8 @@ const IGNORED_SECTIONS: [&str; 9] = [
 ];
 /// Says whether a password is enough to log in. Of two files that disagree sshd takes the first.
 /// While it is missing nobody can log in.
-pub(crate) const SSH_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
-const ZONES: &str = "/usr/share/zoneinfo";
+pub(crate) const SSHD_CONFIG_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
+const ZONEINFO_DIR: &str = "/usr/share/zoneinfo";
 /// Time zones that Imager offers and a card has, but the machine that checks a file may lack: old
 /// names, which newer systems put into a package of their own, and the youngest zones.
 const RARE_ZONES: &str = "America/Godthab America/Virgin Europe/Kiev Etc/GMT+0 Etc/GMT-0 Etc/Universal Etc/Zulu GMT+0 GMT-0 GMT0 \
@@ -52,7 +52,7 @@ const USER_IDS: Range<u32> = 1_000..60_000;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ParsedSection {
-    Changes(Vec<Change>),
+    Changes(Vec<SystemChange>),
     /// The section is for Raspberry Pi OS only.
     Ignored,
 }
@@ -61,8 +61,8 @@ pub(crate) enum ParsedSection {
 #[derive(Debug, Default)]
 pub(crate) struct Accounts {
     /// The contents of `/etc/passwd` and `/etc/group`.
-    users: String,
-    groups: String,
+    etc_passwd: String,
+    etc_group: String,
     /// The person who may log in: the one that the file names, or who is there already.
     login_user: Option<String>,
     /// Whether the login user has a password, in the file or on this machine.
@@ -71,13 +71,13 @@ pub(crate) struct Accounts {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct System {
+struct SystemSection {
     hostname: String,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Locale {
+struct LocaleSection {
     timezone: Option<String>,
     /// Imager writes this, and our boards have no keyboard.
     #[serde(rename = "keymap")]
@@ -86,7 +86,7 @@ struct Locale {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct User {
+struct UserSection {
     name: String,
     password: Option<String>,
     #[serde(default)]
@@ -99,7 +99,7 @@ struct User {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Ssh {
+struct SshSection {
     /// Imager writes this section only when it is true.
     #[serde(rename = "enabled")]
     _enabled: Option<bool>,
@@ -110,7 +110,7 @@ struct Ssh {
 }
 
 /// The position of a section in the order in which sections are applied.
-pub(crate) fn order(name: &str) -> usize {
+pub(crate) fn section_position(name: &str) -> usize {
     KNOWN_SECTIONS.iter().position(|known| *known == name).unwrap_or(KNOWN_SECTIONS.len())
 }
 
@@ -125,16 +125,16 @@ pub(crate) fn parse(
     if let Some((key, _)) =
         values.find(|(_, value)| KNOWN_SECTIONS.contains(&name) && has_code(value))
     {
-        return Err(format!("{key}: {}", toml_text::BACKSLASH));
+        return Err(format!("{key}: {}", toml_text::BACKSLASH_ERROR));
     }
     let changes = match name {
-        "system" => read::<System>(section)?.changes(),
-        "locale" => read::<Locale>(section)?.changes(),
-        "user" => read::<User>(section)?.changes(accounts),
-        "ssh" => read::<Ssh>(section)?.changes(accounts),
+        "system" => read::<SystemSection>(section)?.changes(),
+        "locale" => read::<LocaleSection>(section)?.changes(),
+        "user" => read::<UserSection>(section)?.changes(accounts),
+        "ssh" => read::<SshSection>(section)?.changes(accounts),
         "wlan" => read::<Wlan>(section)?.changes(),
         "hypernode" => read::<Wish>(section)?.changes(),
-        "update" => update(&read(section)?),
+        "update" => update_section_changes(&read(section)?),
         _ if IGNORED_SECTIONS.contains(&name) => return Ok(ParsedSection::Ignored),
         _ => Err(format!("is no section: there are {}", KNOWN_SECTIONS.join(", "))),
     };
@@ -148,7 +148,7 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     };
     let is_of_type = |error: &str| error.starts_with("invalid type");
     if !is_of_type(&error) {
-        return Err(toml_text::plain_words(&error));
+        return Err(toml_text::simplify_error_message(&error));
     }
     // That message shows the value, and it may be a password without its quotes. So we try each key
     // alone, to name the wrong one.
@@ -168,12 +168,12 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
 }
 
 /// The section `[update]` becomes the settings of `hypernode update`, word for word.
-fn update(section: &Table) -> Result<Vec<Change>, String> {
+fn update_section_changes(section: &Table) -> Result<Vec<SystemChange>, String> {
     let text = section.to_string();
     // The number of the line points into a file that the owner has never seen.
     let without_line = |why: &str| Some(why.strip_prefix("line ")?.split_once(": ")?.1.to_owned());
     Settings::parse(&text).map_err(|why| without_line(&why).unwrap_or(why))?;
-    Ok(vec![Change::file(settings::FILE, text)])
+    Ok(vec![SystemChange::file(settings::FILE, text)])
 }
 
 impl Accounts {
@@ -183,15 +183,15 @@ impl Accounts {
             true => std::fs::read_to_string(path).unwrap_or_default(),
             false => String::new(),
         };
-        let (users, groups) = (read("/etc/passwd"), read("/etc/group"));
-        let mut accounts = Accounts { users, groups, ..Accounts::default() };
+        let (etc_passwd, etc_group) = (read("/etc/passwd"), read("/etc/group"));
+        let mut accounts = Accounts { etc_passwd, etc_group, ..Accounts::default() };
         let of_user = |key| sections.get("user").and_then(|user| user.get(key)?.as_str());
-        let mut persons = accounts.users.lines().filter_map(|line| {
+        let mut persons = accounts.etc_passwd.lines().filter_map(|line| {
             let uid = uid(line)?;
             line.split(':').next().filter(|_| USER_IDS.contains(&uid))
         });
         let login_user = of_user("name").or_else(|| persons.next()).map(str::to_owned);
-        accounts.login_user = login_user.filter(|name| accounts.check(name).is_ok());
+        accounts.login_user = login_user.filter(|name| accounts.check_user_name(name).is_ok());
         accounts.has_password = accounts.login_user().is_some_and(|name| {
             let is_hash = |line: &str| line.starts_with(&format!("{name}:$"));
             of_user("password").is_some() || read("/etc/shadow").lines().any(is_hash)
@@ -204,7 +204,7 @@ impl Accounts {
     }
 
     /// Whether a person can have this name here.
-    fn check(&self, name: &str) -> Result<(), String> {
+    fn check_user_name(&self, name: &str) -> Result<(), String> {
         let is_plain =
             |letter: char| letter.is_ascii_lowercase() || "0123456789_-".contains(letter);
         let begins = name.starts_with(|letter: char| letter.is_ascii_lowercase() || letter == '_');
@@ -223,11 +223,11 @@ impl Accounts {
     }
 
     fn uid_of(&self, name: &str) -> Option<u32> {
-        self.users.lines().find(|line| line.split(':').next() == Some(name)).and_then(uid)
+        self.etc_passwd.lines().find(|line| line.split(':').next() == Some(name)).and_then(uid)
     }
 
     fn has_group(&self, name: &str) -> bool {
-        self.groups.lines().any(|line| line.split(':').next() == Some(name))
+        self.etc_group.lines().any(|line| line.split(':').next() == Some(name))
     }
 }
 
@@ -236,8 +236,8 @@ fn uid(line: &str) -> Option<u32> {
     line.split(':').nth(2)?.parse().ok()
 }
 
-impl System {
-    fn changes(self) -> Result<Vec<Change>, String> {
+impl SystemSection {
+    fn changes(self) -> Result<Vec<SystemChange>, String> {
         let name = self.hostname;
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
         if name.is_empty()
@@ -247,42 +247,42 @@ impl System {
         {
             return Err(format!("hostname: {name:?} has to be of letters, digits and dashes"));
         }
-        let file = Change::file("/etc/hostname", format!("{name}\n"));
-        Ok(vec![file, Change::command(&["hostname", &name])])
+        let file = SystemChange::file("/etc/hostname", format!("{name}\n"));
+        Ok(vec![file, SystemChange::command(&["hostname", &name])])
     }
 }
 
-impl Locale {
-    fn changes(self) -> Result<Vec<Change>, String> {
+impl LocaleSection {
+    fn changes(self) -> Result<Vec<SystemChange>, String> {
         let Some(zone) = self.timezone else { return Ok(Vec::new()) };
-        let path = Path::new(ZONES).join(&zone);
+        let path = Path::new(ZONEINFO_DIR).join(&zone);
         let is_plain = zone.split('/').all(|part| !part.is_empty() && !part.starts_with('.'));
         let is_rare = RARE_ZONES.split(' ').any(|it| it == zone);
-        if !is_plain || Path::new(ZONES).is_dir() && !path.is_file() && !is_rare {
+        if !is_plain || Path::new(ZONEINFO_DIR).is_dir() && !path.is_file() && !is_rare {
             return Err(format!("timezone: there is no {zone:?}; one is Europe/Berlin"));
         }
         let path = path.display().to_string();
-        Ok(vec![Change::command(&["ln", "-sfn", &path, "/etc/localtime"])])
+        Ok(vec![SystemChange::command(&["ln", "-sfn", &path, "/etc/localtime"])])
     }
 }
 
-impl User {
-    fn changes(self, accounts: &Accounts) -> Result<Vec<Change>, String> {
-        let User { name, password, password_encrypted, passwordless_sudo, groups } = self;
-        accounts.check(&name)?;
+impl UserSection {
+    fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, String> {
+        let UserSection { name, password, password_encrypted, passwordless_sudo, groups } = self;
+        accounts.check_user_name(&name)?;
         let mut changes = Vec::new();
         if accounts.uid_of(&name).is_none() {
             // useradd fails if a group has the name already, such as `operator`. That person gets
-            // the group `users`.
+            // the group `etc_passwd`.
             let group = if accounts.has_group(&name) { "--no-user-group" } else { "--user-group" };
             let words = ["useradd", "--create-home", group, "--shell", "/bin/bash", &name];
-            changes.push(Change::command(&words));
+            changes.push(SystemChange::command(&words));
         }
         // The power may have gone before useradd had made the home directory, or before it had
         // given it to the user.
-        changes.push(Change::command(&["mkhomedir_helper", &name]));
+        changes.push(SystemChange::command(&["mkhomedir_helper", &name]));
         let home = format!("/home/{name}");
-        changes.push(Change::command(&["install", "-d", "-o", &name, "-m", "700", &home]));
+        changes.push(SystemChange::command(&["install", "-d", "-o", &name, "-m", "700", &home]));
         // Whoever has only a key has no password that sudo could ask for.
         let is_asked = password.is_some() && !passwordless_sudo;
         if let Some(password) = password {
@@ -295,25 +295,25 @@ impl User {
             }
             let words: &[&str] =
                 if password_encrypted { &["chpasswd", "--encrypted"] } else { &["chpasswd"] };
-            changes.push(Change::with_input(words, format!("{name}:{password}\n")));
+            changes.push(SystemChange::command_with_stdin(words, format!("{name}:{password}\n")));
         }
         // An empty file takes back what an earlier start has allowed.
         let text =
             if is_asked { String::new() } else { format!("{name} ALL=(ALL) NOPASSWD: ALL\n") };
         let path = format!("/etc/sudoers.d/first-boot-{name}").into();
-        changes.push(Change::File { path, text, mode: 0o440 });
+        changes.push(SystemChange::File { path, text, mode: 0o440 });
         // The group `hypernode` gives access to the node's socket. Groups that exist only on
         // Raspberry Pi OS are skipped.
         let groups = groups.iter().map(String::as_str).chain(["sudo", "hypernode"]);
         for group in groups.filter(|group| accounts.has_group(group)) {
-            changes.push(Change::command(&["usermod", "--append", "--groups", group, &name]));
+            changes.push(SystemChange::command(&["usermod", "--append", "--groups", group, &name]));
         }
         Ok(changes)
     }
 }
 
-impl Ssh {
-    fn changes(self, accounts: &Accounts) -> Result<Vec<Change>, String> {
+impl SshSection {
+    fn changes(self, accounts: &Accounts) -> Result<Vec<SystemChange>, String> {
         let mut changes = Vec::new();
         let keys = self.authorized_keys.join("\n").replace('\r', "") + "\n";
         if keys.contains("PRIVATE KEY") {
@@ -337,13 +337,16 @@ impl Ssh {
             let script = format!(
                 "umask 077; cd ~{login_user} && mkdir -p .ssh && cat > .ssh/new && mv .ssh/new .ssh/authorized_keys"
             );
-            changes.push(Change::with_input(
+            changes.push(SystemChange::command_with_stdin(
                 &["runuser", "-u", login_user, "--", "sh", "-c", &script],
                 keys,
             ));
         }
         let choice = if self.password_authentication { "yes" } else { "no" };
-        changes.push(Change::file(SSH_FILE, format!("PasswordAuthentication {choice}\n")));
+        changes.push(SystemChange::file(
+            SSHD_CONFIG_FILE,
+            format!("PasswordAuthentication {choice}\n"),
+        ));
         Ok(changes)
     }
 }
@@ -354,12 +357,15 @@ mod tests {
 
     #[test]
     fn person_with_the_name_of_a_group_gets_no_group_of_that_name() {
-        let accounts = Accounts { groups: "operator:x:37:\n".to_owned(), ..Accounts::default() };
+        let accounts = Accounts { etc_group: "operator:x:37:\n".to_owned(), ..Accounts::default() };
         for (name, group) in [("operator", "--no-user-group"), ("anna", "--user-group")] {
             let section = Table::from_iter([("name".to_owned(), name.into())]);
-            let user = read::<User>(section.into()).expect("it is right");
+            let user = read::<UserSection>(section.into()).expect("it is right");
             let words = ["useradd", "--create-home", group, "--shell", "/bin/bash", name];
-            assert_eq!(user.changes(&accounts).expect("it is right")[0], Change::command(&words));
+            assert_eq!(
+                user.changes(&accounts).expect("it is right")[0],
+                SystemChange::command(&words)
+            );
         }
     }
 }

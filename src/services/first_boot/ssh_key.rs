@@ -11,12 +11,12 @@ pub(crate) fn is_valid(line: &str) -> bool {
     let mut words = line.split_ascii_whitespace();
     let (Some(kind), Some(text)) = (words.next(), words.next()) else { return false };
     let bytes = Base64::decode_to_vec(text, None).unwrap_or_default();
-    fields(&bytes).is_some_and(|fields| fields.len() >= 2 && fields[0] == kind.as_bytes())
+    split_key_fields(&bytes).is_some_and(|fields| fields.len() >= 2 && fields[0] == kind.as_bytes())
 }
 
 /// Splits a key into its fields, each of which follows its length (RFC 4253, section 6.6). `None`
 /// if the last one is cut off.
-fn fields(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
+fn split_key_fields(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
     let mut fields = Vec::new();
     while !bytes.is_empty() {
         let (length, rest) = bytes.split_first_chunk()?;

@@ -1,6 +1,6 @@
 //! Files as Imager writes them, and with the mistakes that people make.
 
-use super::change::Change;
+use super::change::SystemChange;
 use super::*;
 
 /// As Raspberry Pi Imager 2 writes it, with our section at its end.
@@ -54,7 +54,7 @@ fn mistakes(text: &str) -> Vec<String> {
 fn file_of_imager_is_taken_in() {
     let results = apply_sections(sections(IMAGER), false);
     assert_eq!(results.mistakes, [""; 0]);
-    assert_eq!(results.done, ["system", "locale", "user", "ssh", "wlan", "hypernode"]);
+    assert_eq!(results.applied, ["system", "locale", "user", "ssh", "wlan", "hypernode"]);
     assert_eq!(results.ignored, ["connect"]);
 }
 
@@ -68,9 +68,9 @@ fn secrets_are_in_no_arguments_and_in_no_file_that_others_may_read() {
         let ParsedSection::Changes(changes) = parsed else { continue };
         for change in changes {
             let (open, closed) = match change {
-                Change::File { text, mode, .. } if mode & 0o077 > 0 => (text, String::new()),
-                Change::File { text, .. } => (String::new(), text),
-                Change::Command { words, input } => (words.join(" "), input),
+                SystemChange::File { text, mode, .. } if mode & 0o077 > 0 => (text, String::new()),
+                SystemChange::File { text, .. } => (String::new(), text),
+                SystemChange::Command { words, input } => (words.join(" "), input),
             };
             for secret in ["$y$", "0f0f0f"] {
                 assert!(!open.contains(secret), "{open}");
@@ -159,7 +159,8 @@ fn file_that_is_missing_misnamed_or_no_text_is_a_mistake_with_advice() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("rpi-preseed.toml");
     let preseed = Preseed { file: file.clone(), is_dry_run: true };
-    let mistakes = || preseed.apply_file().mistakes.concat() + &preseed.unread_files().concat();
+    let mistakes =
+        || preseed.apply_file().mistakes.concat() + &preseed.ignored_file_warnings().concat();
     assert!(mistakes().contains("rpi-preseed.example.toml"), "{}", mistakes());
     std::fs::write(&file, b"[wlan]\nssid = \"M\xfcller\"").expect("it is written");
     assert!(mistakes().contains("line 2 that is not saved in UTF-8"), "{}", mistakes());
@@ -174,11 +175,11 @@ fn files_of_an_older_imager_are_a_mistake_until_they_are_deleted() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("rpi-preseed.toml");
     let preseed = Preseed { file, is_dry_run: true };
-    assert_eq!(preseed.unread_files(), [""; 0]);
+    assert_eq!(preseed.ignored_file_warnings(), [""; 0]);
     for name in ["user-data", "network-config"] {
         std::fs::write(folder.path().join(name), "").expect("it is written");
     }
-    let said = preseed.unread_files().concat();
+    let said = preseed.ignored_file_warnings().concat();
     assert!(said.contains("Imager 2.0.11 or later"), "{said}");
     assert!(said.contains("delete user-data and network-config:"), "{said}");
 }
@@ -205,7 +206,7 @@ fn only_what_is_wrong_stays_in_the_file() {
     let results = apply_sections(sections(text), false);
     std::fs::write(&file, text).expect("it is written");
     let mut before = std::fs::File::open(&file).expect("it is there");
-    preseed.retain_sections(&results.left).expect("it is written");
+    preseed.retain_sections(&results.failed_sections).expect("it is written");
     let mut deleted = String::new();
     std::io::Read::read_to_string(&mut before, &mut deleted).expect("it is open");
     assert!(deleted.len() == text.len() && deleted.bytes().all(|byte| byte == 0), "{deleted}");
@@ -223,12 +224,12 @@ fn only_what_is_wrong_stays_in_the_file() {
 fn changes_are_made_and_a_failed_command_says_why() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("new/secret");
-    let file = Change::File { path: path.clone(), text: "one".to_owned(), mode: 0o600 };
+    let file = SystemChange::File { path: path.clone(), text: "one".to_owned(), mode: 0o600 };
     assert_eq!((file.apply(), file.apply()), (Ok(()), Ok(())), "also when it is there");
     let script = format!("cat >> {}", path.display());
-    let command = Change::with_input(&["sh", "-c", &script], " two".to_owned());
+    let command = SystemChange::command_with_stdin(&["sh", "-c", &script], " two".to_owned());
     assert_eq!(command.apply(), Ok(()));
     assert_eq!(std::fs::read_to_string(&path).expect("it is there"), "one two");
-    let failing = Change::command(&["sh", "-c", "echo no room >&2; exit 1"]);
+    let failing = SystemChange::command(&["sh", "-c", "echo no room >&2; exit 1"]);
     assert_eq!(failing.apply(), Err("sh failed: no room".to_owned()));
 }

@@ -3,7 +3,7 @@
 use hypernode_core::types::hex;
 use serde::Deserialize;
 
-use super::change::Change;
+use super::change::SystemChange;
 
 /// The codes of ISO 3166-1, that of Kosovo, and 00 for the rules that hold everywhere.
 const COUNTRIES: &str = "00 AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW BY BZ CA CC \
@@ -46,7 +46,7 @@ enum KeyManagement {
 
 impl Wlan {
     /// The changes to the system, or the mistake in the section.
-    pub(crate) fn changes(self) -> Result<Vec<Change>, String> {
+    pub(crate) fn changes(self) -> Result<Vec<SystemChange>, String> {
         let ssid = match (&self.ssid, &self.ssid_hex) {
             (_, Some(hex)) => hex.clone(),
             (Some(name), None) => hex::encode(name.as_bytes()),
@@ -55,22 +55,22 @@ impl Wlan {
         if !(2..=64).contains(&ssid.len()) || ssid.len() % 2 > 0 || !is_hex(&ssid) {
             return Err("ssid: the name of a wifi has 1 to 32 characters".to_owned());
         }
-        let country = country(self.country.as_deref().unwrap_or("00"))?;
-        let (hidden, key) = (u8::from(self.hidden), self.key()?);
+        let country = parse_country_code(self.country.as_deref().unwrap_or("00"))?;
+        let (hidden, key) = (u8::from(self.hidden), self.auth_config_lines()?);
         let text = format!(
             "country={country}\nnetwork={{\n  ssid={ssid}\n  scan_ssid={hidden}\n  {key}\n}}\n"
         );
         let path = "/etc/wpa_supplicant/wpa_supplicant-wlan0.conf".into();
         let service = "wpa_supplicant@wlan0.service";
         Ok(vec![
-            Change::File { path, text, mode: 0o600 },
-            Change::command(&["systemctl", "enable", service]),
-            Change::command(&["systemctl", "--no-block", "restart", service]),
+            SystemChange::File { path, text, mode: 0o600 },
+            SystemChange::command(&["systemctl", "enable", service]),
+            SystemChange::command(&["systemctl", "--no-block", "restart", service]),
         ])
     }
 
     /// The authentication lines for wpa_supplicant's configuration.
-    fn key(&self) -> Result<String, String> {
+    fn auth_config_lines(&self) -> Result<String, String> {
         let password = self.password.as_deref().filter(|password| !password.is_empty());
         let Some(password) = password else {
             return match self.key_mgmt {
@@ -108,7 +108,7 @@ impl Wlan {
 }
 
 /// The code of a country. With one that does not exist, the wifi would lack channels.
-fn country(typed: &str) -> Result<String, String> {
+fn parse_country_code(typed: &str) -> Result<String, String> {
     let code = match typed.trim().to_ascii_uppercase().as_str() {
         "UK" => "GB".to_owned(),
         code => code.to_owned(),

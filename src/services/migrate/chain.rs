@@ -26,11 +26,11 @@ use types::{Header, StoredHeader, StoredSeal, Tx};
 mod types;
 
 /// The tables whose keys begin with an area byte of their own, indexed by that byte.
-const AREAS: [&str; 8] =
+const TABLES_BY_KEY_PREFIX: [&str; 8] =
     ["marks", "pool", "duties", "seals", "states", "prepared", "evidence", "halt"];
-/// The area byte that the tables in `KINDS` share.
-const CHAIN: u8 = 8;
-const KINDS: [&str; 3] = ["main", "headers", "bodies"];
+/// The area byte that the tables in `CHAIN_TABLES` share.
+const CHAIN_KEY_PREFIX: u8 = 8;
+const CHAIN_TABLES: [&str; 3] = ["main", "headers", "bodies"];
 
 /// An old database, locked.
 pub(crate) struct OldDatabase {
@@ -74,16 +74,16 @@ struct Block<'a> {
 
 /// The rows of one height.
 #[derive(Default)]
-struct Height {
+struct BlocksAtHeight {
     number: u64,
-    best: Option<Hash>,
+    best_block: Option<Hash>,
     blocks: BTreeMap<Hash, (Option<StoredHeader>, Option<Vec<Tx>>)>,
 }
 
 struct Exporter<W> {
-    to: W,
-    height: Height,
-    export: Export,
+    writer: W,
+    height: BlocksAtHeight,
+    summary: Export,
 }
 
 /// Whether the database in a data directory is an old one.
@@ -132,31 +132,32 @@ impl OldDatabase {
     pub(crate) fn export(&self) -> Result<Export, Failure> {
         let file = file::with_suffix(&self.dir, "format-1.jsonl");
         let mut export = Export::default();
-        let draft = files::draft(&file, &self.dir.join("data.mdb"), |to| {
+        let draft = files::write_draft(&file, &self.dir.join("data.mdb"), |to| {
             export = self.write(BufWriter::new(to))?;
             Ok(())
         })?;
-        files::create(draft, &file)?;
+        files::commit_draft(draft, &file)?;
         Ok(Export { file, ..export })
     }
 
-    fn write(&self, to: impl Write) -> io::Result<Export> {
-        let mut exporter = Exporter { to, height: Height::default(), export: Export::default() };
+    fn write(&self, writer: impl Write) -> io::Result<Export> {
+        let mut exporter =
+            Exporter { writer, height: BlocksAtHeight::default(), summary: Export::default() };
         let id = raw::read_metadata(&self.dir)?.network;
-        exporter.line(&Line::Network { schema: "hypernode.old-chain/1", id })?;
+        exporter.write_line(&Line::Network { schema: "hypernode.old-chain/1", id })?;
         let mut progress = Progress::new();
         let flaws = raw::visit_rows(
             &self.dir,
             &mut |percent| progress.show(format_args!("written out {percent} %")),
-            &mut |place, stored| exporter.row(place, stored),
+            &mut |place, stored| exporter.export_row(place, stored),
         )?;
         exporter.flush_height()?;
         for flaw in &flaws.kept {
             let (key, why) = (flaw.key.clone(), &flaw.why);
-            exporter.line(&Line::Damaged { table: "tree", key, value: None, why })?;
+            exporter.write_line(&Line::Damaged { table: "tree", key, value: None, why })?;
         }
-        exporter.to.flush()?;
-        Ok(Export { damaged: exporter.export.damaged + flaws.count, ..exporter.export })
+        exporter.writer.flush()?;
+        Ok(Export { damaged: exporter.summary.damaged + flaws.count, ..exporter.summary })
     }
 
     /// Makes room for the new database. Returns where the old one is now.
@@ -164,37 +165,37 @@ impl OldDatabase {
         let aside = file::with_suffix(&self.dir, "format-1");
         let moved = fs::rename(&self.dir, &aside)
             .and_then(|()| directory::sync(directory::folder_of(&aside)));
-        moved.map_err(|error| file::unwritable(&aside, &error))?;
+        moved.map_err(|error| file::write_failure(&aside, &error))?;
         Ok(aside)
     }
 }
 
 impl<W: Write> Exporter<W> {
-    fn row(&mut self, place: &[u8], stored: &[u8]) -> io::Result<()> {
+    fn export_row(&mut self, place: &[u8], stored: &[u8]) -> io::Result<()> {
         let (table, key) = table_and_key(place).unwrap_or(("unknown", place.to_vec()));
         let read = match (table, strip_checksum(table, &key, stored)) {
             ("main" | "headers" | "bodies", Some(value)) => {
                 self.add_block_row(table, &key, value)?
             }
-            ("seals", Some(value)) => self.seal(value)?,
+            ("seals", Some(value)) => self.export_seal(value)?,
             (_, Some(value)) => {
                 let (key, value) = (hex::encode(&key), hex::encode(value));
-                self.line(&Line::Row { table, key, value }).map(|()| true)?
+                self.write_line(&Line::Row { table, key, value }).map(|()| true)?
             }
             (_, None) => false,
         };
         if read {
             return Ok(());
         }
-        self.export.damaged += 1;
+        self.summary.damaged += 1;
         let (key, value) = (Some(hex::encode(&key)), Some(hex::encode(stored)));
-        self.line(&Line::Damaged { table, key, value, why: "it is not what was written" })
+        self.write_line(&Line::Damaged { table, key, value, why: "it is not what was written" })
     }
 
-    fn seal(&mut self, value: &[u8]) -> io::Result<bool> {
+    fn export_seal(&mut self, value: &[u8]) -> io::Result<bool> {
         let Some(seal) = decode(value) else { return Ok(false) };
-        self.export.seals += 1;
-        self.line(&Line::Seal(&seal)).map(|()| true)
+        self.summary.seals += 1;
+        self.write_line(&Line::Seal(&seal)).map(|()| true)
     }
 
     /// Adds a row to the current height. Returns false if the row cannot be decoded.
@@ -206,8 +207,8 @@ impl<W: Write> Exporter<W> {
         }
         let Ok(hash) = hash.try_into().map(Hash) else {
             // The value is the block's hash followed by undo data, which is not exported.
-            self.height.best = value.first_chunk().copied().map(Hash);
-            return Ok(self.height.best.is_some());
+            self.height.best_block = value.first_chunk().copied().map(Hash);
+            return Ok(self.height.best_block.is_some());
         };
         let (header, body) = self.height.blocks.entry(hash).or_default();
         Ok(match table {
@@ -217,11 +218,11 @@ impl<W: Write> Exporter<W> {
     }
 
     fn flush_height(&mut self) -> io::Result<()> {
-        let Height { number, best, blocks } = std::mem::take(&mut self.height);
+        let BlocksAtHeight { number, best_block: best, blocks } = std::mem::take(&mut self.height);
         for (hash, (stored, messages)) in &blocks {
             let signed = stored.as_ref().map(|stored| &stored.header);
-            self.export.blocks += 1;
-            self.line(&Line::Block(Block {
+            self.summary.blocks += 1;
+            self.write_line(&Line::Block(Block {
                 height: number,
                 hash: *hash,
                 best: best == Some(*hash),
@@ -233,20 +234,20 @@ impl<W: Write> Exporter<W> {
         Ok(())
     }
 
-    fn line(&mut self, line: &Line<'_>) -> io::Result<()> {
-        serde_json::to_writer(&mut self.to, line)?;
-        self.to.write_all(b"\n")
+    fn write_line(&mut self, line: &Line<'_>) -> io::Result<()> {
+        serde_json::to_writer(&mut self.writer, line)?;
+        self.writer.write_all(b"\n")
     }
 }
 
 fn table_and_key(place: &[u8]) -> Option<(&'static str, Vec<u8>)> {
     let (area, key) = place.split_first()?;
-    if *area != CHAIN {
-        return Some((AREAS.get(usize::from(*area))?, key.to_vec()));
+    if *area != CHAIN_KEY_PREFIX {
+        return Some((TABLES_BY_KEY_PREFIX.get(usize::from(*area))?, key.to_vec()));
     }
     let (height, rest) = key.split_at_checked(8)?;
     let (kind, hash) = rest.split_first()?;
-    Some((KINDS.get(usize::from(*kind))?, [height, hash].concat()))
+    Some((CHAIN_TABLES.get(usize::from(*kind))?, [height, hash].concat()))
 }
 
 /// Verifies and strips a value's checksum. Values in `marks` have none.

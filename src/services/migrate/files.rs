@@ -7,47 +7,51 @@ use std::path::{Path, PathBuf};
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::file::{self, unwritable, with_suffix};
+use crate::base::input::file::{self, with_suffix, write_failure};
 use crate::shell::disk::directory::LockError;
 use crate::shell::disk::draft::Draft;
 
 /// A file that is to become `path`, filled by `write`, with the owner and mode of `like`.
-pub(crate) fn draft(
+pub(crate) fn write_draft(
     path: &Path,
     like: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<Draft, Failure> {
     let made = Draft::with_permissions_of(path, like)
         .and_then(|mut draft| write(draft.file()).map(|()| draft));
-    made.map_err(|error| unwritable(path, &error))
+    made.map_err(|error| write_failure(path, &error))
 }
 
 /// Gives a draft its name. A file of that name is an error, unless an earlier run wrote the same.
-pub(crate) fn create(draft: Draft, path: &Path) -> Result<(), Failure> {
+pub(crate) fn commit_draft(draft: Draft, path: &Path) -> Result<(), Failure> {
     if !file::exists(path)? {
-        return draft.create(path).map_err(|error| unwritable(path, &error));
+        return draft.persist_noclobber(path).map_err(|error| write_failure(path, &error));
     }
-    if is_same(draft.path(), path).unwrap_or(false) { Ok(()) } else { Err(already_exists(path)) }
+    if have_same_contents(draft.path(), path).unwrap_or(false) {
+        Ok(())
+    } else {
+        Err(already_exists(path))
+    }
 }
 
 /// Copies a file to its name with a suffix, and puts another in its place. Returns the copy.
-pub(crate) fn replace(
+pub(crate) fn replace_with_backup(
     path: &Path,
     suffix: &str,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<PathBuf, Failure> {
     // Replace a symlink's target and not the link, since other nodes may share the file.
-    let path = &fs::canonicalize(path).map_err(|error| unwritable(path, &error))?;
+    let path = &fs::canonicalize(path).map_err(|error| write_failure(path, &error))?;
     let kept = with_suffix(path, suffix);
     let copy = |to: &mut File| io::copy(&mut File::open(path)?, to).map(|_| ());
-    create(draft(&kept, path, copy)?, &kept)?;
-    draft(path, path, write)?.replace(path).map_err(|error| unwritable(path, &error))?;
+    commit_draft(write_draft(&kept, path, copy)?, &kept)?;
+    write_draft(path, path, write)?.persist(path).map_err(|error| write_failure(path, &error))?;
     Ok(kept)
 }
 
-/// Like [`replace`], with `text` as the new contents.
+/// Like [`replace_with_backup`], with `text` as the new contents.
 pub(crate) fn replace_text(path: &Path, suffix: &str, text: &str) -> Result<PathBuf, Failure> {
-    replace(path, suffix, |file| file.write_all(text.as_bytes()))
+    replace_with_backup(path, suffix, |file| file.write_all(text.as_bytes()))
 }
 
 pub(crate) fn already_exists(path: &Path) -> Failure {
@@ -59,7 +63,7 @@ pub(crate) fn already_exists(path: &Path) -> Failure {
 pub(crate) fn lock_failure(dir: &Path, error: LockError) -> Failure {
     match error {
         LockError::Held { .. } => Failure::new(Exit::Later, "in_use", dir.display().to_string())
-            .because(&error)
+            .with_cause(&error)
             .action("stop the node, and migrate again"),
         LockError::Io(error) => {
             file::io_failure("file", format!("{} cannot be locked", dir.display()), &error)
@@ -68,7 +72,7 @@ pub(crate) fn lock_failure(dir: &Path, error: LockError) -> Failure {
 }
 
 /// Compares piece by piece: a chain may be larger than memory.
-fn is_same(one: &Path, other: &Path) -> io::Result<bool> {
+fn have_same_contents(one: &Path, other: &Path) -> io::Result<bool> {
     let mut files = [File::open(one)?, File::open(other)?];
     loop {
         let mut pieces = [Vec::new(), Vec::new()];

@@ -23,7 +23,7 @@ pub(crate) struct OldNetwork {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OldFile {
+struct OldNetworkFile {
     name: String,
     #[serde(rename = "magic")]
     _magic: u32,
@@ -58,12 +58,12 @@ struct OldFounder {
 
 #[derive(Deserialize)]
 struct OldEntry {
-    values: OldValues,
+    values: OldParameters,
 }
 
 /// The old parameters, except `active_min` and `inbound_per_block`, which no rule reads any more.
 #[derive(Deserialize)]
-struct OldValues {
+struct OldParameters {
     prefix: u8,
     clock: String,
     messages_min: u32,
@@ -83,7 +83,7 @@ pub(crate) fn is_old(path: &Path) -> bool {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    file::read(path, network_file::FILE_MAX, "network file")
+    file::read(path, network_file::FILE_BYTES_MAX, "network file")
 }
 
 fn has_magic(text: &str) -> bool {
@@ -102,13 +102,13 @@ impl OldNetwork {
             Failure::new(Exit::Configuration, "network", message)
                 .action("take the file of another founder; nothing has been changed")
         };
-        let old: OldFile = toml::from_str(&text).map_err(|error| {
+        let old: OldNetworkFile = toml::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             wrong(&format!("line {}: {}", before.matches('\n').count() + 1, error.message()))
         })?;
         // The last entry is what the founders had agreed on for the future.
         let values = &old.parameters.last().ok_or_else(|| wrong("it has no parameters"))?.values;
-        let successor = Network::parse(&successor(&old, values).to_string());
+        let successor = Network::parse(&successor_network_toml(&old, values).to_string());
         let successor = successor.map_err(|error| wrong(&error.to_string()))?;
         Ok(Some(OldNetwork { path: path.to_owned(), successor, warnings: warnings(&old, values) }))
     }
@@ -124,7 +124,7 @@ fn table<const N: usize>(entries: [(&str, Value); N]) -> Table {
     entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-fn successor(old: &OldFile, values: &OldValues) -> Table {
+fn successor_network_toml(old: &OldNetworkFile, values: &OldParameters) -> Table {
     let has_ledger = old.source == OldSource::Ledger;
     // These are the defaults of release 0.1.0 for the main network and for a network of friends.
     let (voting_rounds, record_bytes) = if has_ledger { (168, 4_096) } else { (20, 65_536) };
@@ -170,7 +170,7 @@ fn successor(old: &OldFile, values: &OldValues) -> Table {
     file
 }
 
-fn warnings(old: &OldFile, values: &OldValues) -> Vec<String> {
+fn warnings(old: &OldNetworkFile, values: &OldParameters) -> Vec<String> {
     let mut warnings = Vec::new();
     if values.messages_min > 0 || values.senders_min > 0 {
         warnings.push("messages_min and senders_min are now 0: no other value is safe");

@@ -77,11 +77,11 @@ enum Doubt {
 
 /// Whether the sign state in a directory is an old one.
 pub(crate) fn is_old(dir: &Path) -> bool {
-    newest(dir).is_some()
+    read_newest_page(dir).is_some()
 }
 
 /// The format and content of the newest page that is intact and has an old format.
-fn newest(dir: &Path) -> Option<(u32, OldContent)> {
+fn read_newest_page(dir: &Path) -> Option<(u32, OldContent)> {
     let mut bytes = Vec::new();
     File::open(dir.join(FILE)).ok()?.take(2 * PAGE_BYTES as u64).read_to_end(&mut bytes).ok()?;
     bytes.chunks_exact(PAGE_BYTES).filter_map(decode).max_by_key(|(_, it)| it.head.sequence)
@@ -111,7 +111,7 @@ impl OldSignState {
         }
         let lock = Lock::acquire(&dir.join("sign-state.lock"));
         let lock = lock.map_err(|error| files::lock_failure(dir, error))?;
-        let Some((format, OldContent { head, standing, born, .. })) = newest(dir) else {
+        let Some((format, OldContent { head, standing, born, .. })) = read_newest_page(dir) else {
             return Ok(None);
         };
         let path = dir.join(FILE);
@@ -140,7 +140,7 @@ impl OldSignState {
     /// Replaces the file with a sign state for the new network. Returns where the old file is kept.
     pub(crate) fn replace(&self, network_id: Hash) -> Result<PathBuf, Failure> {
         let state = SignState { protection: self.protection, ..SignState::default() };
-        files::replace(&self.path, &format!("format-{}", self.format), |file| {
+        files::replace_with_backup(&self.path, &format!("format-{}", self.format), |file| {
             let identity = Some(Identity::of(file)?);
             let content =
                 Content { sequence: 0, network_id, public_key: self.key, state, file: identity };

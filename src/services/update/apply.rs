@@ -5,12 +5,12 @@ use std::path::Path;
 use super::memory::{self, Memory, Rejected, Waiting};
 use super::settings::{self, Policy, Settings};
 use super::source::Source;
-use super::trial::{CHECKS_MAX, Health};
+use super::trial::{HEALTH_CHECKS_MAX, Health};
 use super::{VerifiedRelease, install, system, turn};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::duration::words;
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 
 /// Installs a newer release if it is due, or resumes a trial. Returns the result in words.
 pub(crate) fn run(
@@ -21,7 +21,7 @@ pub(crate) fn run(
     let _lock = memory::lock()?;
     let mut memory = Memory::read().or_else(|failure| match failure.exit() {
         Exit::Damaged => {
-            note(failure.line());
+            print_stderr(failure.line());
             Ok(install::recover_state())
         }
         _ => Err(failure),
@@ -35,7 +35,7 @@ pub(crate) fn run(
         let version = found.release.version;
         let is_there = system::installed_version().is_some_and(|it| it >= version);
         if found.package()?.is_none() || is_there {
-            return Ok(found.nothing_newer());
+            return Ok(found.up_to_date_message());
         }
         let why = if unattended { reason_to_postpone(&found, &mut memory) } else { None };
         if let Some(why) = why {
@@ -44,11 +44,11 @@ pub(crate) fn run(
         }
         if !unattended {
             let minutes = words(u64::try_from(trial.as_millis()).unwrap_or(u64::MAX));
-            note(format_args!(
+            print_stderr(format_args!(
                 "the node is watched with the new version, for {minutes} at most, and for as long again if the old one has to come back; after Ctrl-C the board goes on with that in the background"
             ));
         }
-        install::begin(&found, &mut memory).inspect_err(|failure| {
+        install::prepare_trial(&found, &mut memory).inspect_err(|failure| {
             if let Some(waiting) = &mut memory.waiting {
                 waiting.set_reason(failure.message());
                 // Only `update status` shows the reason, so a failed write can be ignored.
@@ -56,7 +56,7 @@ pub(crate) fn run(
             }
         })?;
     }
-    install::run_trial(memory, trial / CHECKS_MAX)
+    install::run_trial(memory, trial / HEALTH_CHECKS_MAX)
 }
 
 /// Returns why an unattended update must still wait, if it must, and counts this run of the timer.
@@ -77,7 +77,7 @@ fn reason_to_postpone(found: &VerifiedRelease, memory: &mut Memory) -> Option<St
         Policy::Auto if is_paused => {
             Some("updates are paused, until `sudo hypernode update resume`".to_owned())
         }
-        Policy::Auto => check_turn(found, waiting).or_else(|| {
+        Policy::Auto => reason_not_our_turn(found, waiting).or_else(|| {
             let window = settings.window.as_ref()?;
             let is_open = system::time_of_day().is_ok_and(|now| window.has(&now));
             (!is_open).then(|| "the time of day is not in the window of the settings".to_owned())
@@ -90,13 +90,13 @@ fn reason_to_postpone(found: &VerifiedRelease, memory: &mut Memory) -> Option<St
 /// Why it is not this node's turn, if so. While a node is not healthy, nobody could tell whether an
 /// update has harmed it. But perhaps it needs just this update, so it waits for a day and no
 /// longer.
-fn check_turn(found: &VerifiedRelease, waiting: &mut Waiting) -> Option<String> {
-    let health = system::health(&system::status(), found.machine.version, false);
+fn reason_not_our_turn(found: &VerifiedRelease, waiting: &mut Waiting) -> Option<String> {
+    let health = system::health(&system::node_status_json(), found.machine.version, false);
     let members = if health == Health::Healthy { system::members() } else { None };
     let Some(members) = members else {
         waiting.unwell += 1;
         let message = "the node is not healthy: `hypernode status` says what it lacks";
-        return (waiting.unwell <= turn::RUNS_PER_DAY).then(|| message.to_owned());
+        return (waiting.unwell <= turn::TIMER_RUNS_PER_DAY).then(|| message.to_owned());
     };
     waiting.unwell = 0;
     turn::reason_to_wait(waiting, &found.release, &members)

@@ -15,15 +15,15 @@ use super::version::Version;
 use super::{VerifiedRelease, package, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::file::unwritable;
-use crate::base::text::output::note;
+use crate::base::input::file::write_failure;
+use crate::base::text::output::print_stderr;
 
 /// The package of the new version, that of the version before, and a copy of the program before.
 const NEW_PACKAGE: &str = "new.deb";
 const OLD_PACKAGE: &str = "before.deb";
 const OLD_PROGRAM: &str = "hypernode";
 /// After so many trials without a clear result a release is rejected.
-const TRIES_MAX: u32 = 3;
+const TRIALS_PER_RELEASE_MAX: u32 = 3;
 /// The time between two attempts of a manual rollback.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -41,14 +41,14 @@ pub(crate) fn recover_state() -> Memory {
     let trial = before.map(|before| {
         let now = system::installed_version().unwrap_or(before);
         let mut trial = Trial::new(0, now, before, false);
-        trial.go_back("the memory of the update was damaged".to_owned());
+        trial.start_rollback("the memory of the update was damaged".to_owned());
         trial
     });
     Memory { trial, ..Memory::default() }
 }
 
 /// Prepares everything that is needed to install a release and to take it back.
-pub(crate) fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure> {
+pub(crate) fn prepare_trial(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure> {
     let (sequence, version) = (found.release.sequence, found.release.version);
     let failed = |why: String| {
         let message = format!("hypernode {version} is not installed: {why}");
@@ -57,7 +57,7 @@ pub(crate) fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), 
     let Some(package) = found.package()? else { return Err(failed("it is not newer".to_owned())) };
     let path = package::download(package, &found.source, &memory::path(""))?;
     let new = memory::path(NEW_PACKAGE);
-    let file = |error| unwritable(&new, &error);
+    let file = |error| write_failure(&new, &error);
     fs::rename(path, &new).map_err(file)?;
     if let Some(why) = system::find_defect(&new, version).map_err(failed)? {
         memory.rejected = Some(Rejected { sequence, version, why: why.clone() });
@@ -71,7 +71,7 @@ pub(crate) fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), 
     system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
     let program = fs::read("/proc/self/exe").map_err(file)?;
     memory::write_file(OLD_PROGRAM, 0o755, &program)?;
-    let needs_others = system::has_connected_member(&system::status());
+    let needs_others = system::has_connected_member(&system::node_status_json());
     let before = system::installed_version().unwrap_or(found.machine.version);
     memory.trial = Some(Trial::new(sequence, version, before, needs_others));
     memory.replaced_by = Some(version);
@@ -85,7 +85,7 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
         let trial = memory.trial.as_mut().expect("a trial has begun");
         let installed = system::installed_version();
         if installed.is_some_and(|it| it != trial.version && it != trial.before) {
-            return conclude(memory, TrialResult::Superseded);
+            return finish_trial(memory, TrialResult::Superseded);
         }
         match trial.step {
             Step::GoBack => install(trial, every),
@@ -99,7 +99,7 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
             Step::Watch | Step::Compare => {
                 pause(every);
                 if let Some(result) = check_health(trial, every) {
-                    return conclude(memory, result);
+                    return finish_trial(memory, result);
                 }
             }
         }
@@ -110,7 +110,7 @@ pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, F
 /// Saves the state, and only logs an error: a trial must go on when the disk is full.
 fn save_or_warn(memory: &Memory) {
     if let Err(failure) = memory.write() {
-        note(failure.line());
+        print_stderr(failure.line());
     }
 }
 
@@ -122,11 +122,11 @@ fn install(trial: &mut Trial, every: Duration) {
         Step::GoBack | Step::Compare => (OLD_PACKAGE, trial.before),
     };
     let why = trial.why.as_ref().map(|why| format!(" again: {why}")).unwrap_or_default();
-    note(format_args!("installing hypernode {version}{why}"));
+    print_stderr(format_args!("installing hypernode {version}{why}"));
     match system::install(&memory::path(package)) {
         Ok(()) => trial.mark_installed(),
         Err(why) => {
-            note(format_args!("it could not be installed, and is tried again: {why}"));
+            print_stderr(format_args!("it could not be installed, and is tried again: {why}"));
             pause(every);
         }
     }
@@ -134,7 +134,7 @@ fn install(trial: &mut Trial, every: Duration) {
 
 fn check_health(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
     let due = if trial.step == Step::Watch { trial.version } else { trial.before };
-    let status = system::status();
+    let status = system::node_status_json();
     let uptime_ms = status["uptime_ms"].as_u64().unwrap_or_default();
     let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
     trial.record_check(system::health(&status, due, trial.needs_others), uptime_ms, every_ms)
@@ -145,7 +145,7 @@ fn pause(time: Duration) {
 }
 
 /// Records the result of a trial, deletes its files, and returns the result in words.
-fn conclude(mut memory: Memory, result: TrialResult) -> Result<String, Failure> {
+fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failure> {
     let Trial { sequence, version, .. } = memory.trial.take().expect("a trial has begun");
     let waiting = memory.waiting.take().unwrap_or_default();
     // If the node was not healthy before either, the trial says nothing about the release.
@@ -157,7 +157,7 @@ fn conclude(mut memory: Memory, result: TrialResult) -> Result<String, Failure> 
             Ok(format!("hypernode {version} is installed, and the node is healthy"))
         }
         TrialResult::Superseded => Ok("another version was installed in the meantime".to_owned()),
-        TrialResult::Inconclusive(why) if tries < TRIES_MAX => {
+        TrialResult::Inconclusive(why) if tries < TRIALS_PER_RELEASE_MAX => {
             memory.waiting = Some(Waiting { tries, looks: 0, unwell: 0, ..waiting });
             let message =
                 format!("hypernode {version} was taken back: {why}. The cause may be another one");
@@ -191,8 +191,10 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
         return Err(Failure::new(Exit::Missing, "no_version_before", message)
             .action("install the package that you want with `apt install`"));
     };
-    if before < Version::FIRST_WITH_SWITCH && system::status()["switch"]["height"].is_u64() {
-        note(format_args!(
+    if before < Version::FIRST_WITH_RULES_UPGRADE
+        && system::node_status_json()["switch"]["height"].is_u64()
+    {
+        print_stderr(format_args!(
             "warning: the network has switched to the rules of version 0.3, so with {before} this node takes no part until it is updated again"
         ));
     }
@@ -203,7 +205,7 @@ pub(crate) fn roll_back() -> Result<Version, Failure> {
     let mut trial = memory.trial.take().unwrap_or_else(|| {
         Trial::new(sequence, now.unwrap_or(Version::of_this_program()), before, false)
     });
-    trial.go_back(why.to_owned());
+    trial.start_rollback(why.to_owned());
     let Trial { sequence, version, .. } = trial;
     memory.rejected = Some(Rejected { sequence, version, why: why.to_owned() });
     (memory.trial, memory.waiting) = (Some(trial.clone()), None);

@@ -15,29 +15,29 @@ pub(crate) struct Machine {
     architecture: &'static str,
     channel: String,
     /// The newest formats of the sign state and of the database that this program reads.
-    formats: [u32; 2],
+    newest_storage_formats: [u32; 2],
     /// The current time, which may be wrong. A board without a battery starts in the past, so no
     /// release has expired for it and it still gets updates.
     now: OffsetDateTime,
     /// The highest sequence that was installed here.
-    sequence: u64,
+    installed_release_sequence: u64,
 }
 
 impl Machine {
     /// Describes the machine on which this program runs.
     pub(crate) fn local(
         channel: String,
-        formats: [u32; 2],
+        newest_storage_formats: [u32; 2],
         now: Timestamp,
-        sequence: u64,
+        installed_release_sequence: u64,
     ) -> Machine {
         Machine {
             version: Version::of_this_program(),
             architecture: architecture(),
             channel,
-            formats,
+            newest_storage_formats,
             now: date_time(now),
-            sequence,
+            installed_release_sequence,
         }
     }
 
@@ -52,8 +52,11 @@ impl Machine {
         if release.is_expired(self.now) {
             return Err(Refusal::Expired(release.expires));
         }
-        if release.sequence < self.sequence {
-            return Err(Refusal::Older { theirs: release.sequence, ours: self.sequence });
+        if release.sequence < self.installed_release_sequence {
+            return Err(Refusal::Older {
+                theirs: release.sequence,
+                ours: self.installed_release_sequence,
+            });
         }
         if release.version <= self.version {
             return Ok(None);
@@ -63,7 +66,7 @@ impl Machine {
         }
         let written =
             [("sign state", release.sign_state_format), ("database", release.database_format)];
-        for ((of, theirs), ours) in written.into_iter().zip(self.formats) {
+        for ((of, theirs), ours) in written.into_iter().zip(self.newest_storage_formats) {
             if theirs > ours {
                 return Err(Refusal::Format { of, theirs, ours });
             }

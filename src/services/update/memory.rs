@@ -18,8 +18,8 @@ use crate::shell::disk::directory::{Lock, LockError};
 /// The updater's directory, which only root may write.
 const DIRECTORY: &str = "/var/lib/hypernode-update";
 const FILE: &str = "memory.toml";
-const LOCK: &str = "lock";
-const FILE_MAX: u64 = 64 * 1024;
+const LOCK_FILE: &str = "lock";
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The state that the updater keeps between runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +91,7 @@ impl Memory {
             Failure::new(Exit::Damaged, "update_memory", message)
                 .action("`sudo hypernode update apply` repairs it. It may go back to the version before, or install a new one")
         };
-        match file::read(&path, FILE_MAX, "the memory of updates") {
+        match file::read(&path, FILE_BYTES_MAX, "the memory of updates") {
             Ok(text) if text.trim().is_empty() => Err(damaged("it is empty")),
             Ok(text) => toml::from_str(&text).map_err(|error| damaged(error.message())),
             Err(failure) => match failure.exit() {
@@ -125,7 +125,7 @@ pub(crate) fn delete_files_except(kept: &[&str]) {
     let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
     for file in files {
         let name = file.file_name();
-        let is_kept = [FILE, LOCK].iter().chain(kept).any(|kept| name == *kept);
+        let is_kept = [FILE, LOCK_FILE].iter().chain(kept).any(|kept| name == *kept);
         // A file that cannot be deleted harms nobody.
         let _ = match file.path().is_dir() {
             _ if is_kept => Ok(()),
@@ -145,7 +145,7 @@ pub(crate) fn lock() -> Result<Lock, Failure> {
         _ => io_failure("file", format!("{DIRECTORY} cannot be used"), error),
     };
     std::fs::create_dir_all(DIRECTORY).map_err(|error| denied(&error))?;
-    Lock::acquire(&path(LOCK)).map_err(|error| match error {
+    Lock::acquire(&path(LOCK_FILE)).map_err(|error| match error {
         LockError::Io(error) => denied(&error),
         LockError::Held { .. } => {
             Failure::new(Exit::Later, "update_runs", "an update is going on already")

@@ -23,7 +23,7 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
         match error.kind() {
             io::ErrorKind::PermissionDenied => {
                 Failure::new(Exit::Permission, "permission", message)
-                    .because(&error)
+                    .with_cause(&error)
                     .action("name a directory of yours with --dir")
             }
             _ => io_failure("file", message, &error),

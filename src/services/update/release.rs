@@ -31,9 +31,9 @@ pub const SIGNATURES_MAX: u64 = 16 * 1024;
 /// The value that `product` must have in a release.
 const PRODUCT: &str = "hypernode";
 /// The first words of a signature.
-const SIGNATURE_HEAD: &str = "untrusted comment:";
+const SIGNATURE_PREFIX: &str = "untrusted comment:";
 /// The largest size of a package, in bytes.
-const PACKAGE_MAX: u64 = 64 << 20;
+const PACKAGE_BYTES_MAX: u64 = 64 << 20;
 
 /// A release that its publishers have signed. Keys that this version does not know are ignored, so
 /// that a later one may add some.
@@ -146,12 +146,12 @@ impl Release {
         let mut architectures = BTreeSet::new();
         for package in &self.packages {
             let Package { architecture, file, size, .. } = package;
-            if !package.has_plain_name() {
+            if !package.has_safe_file_name() {
                 return Err(Refusal::Malformed(format!("{file:?} is no name of a package")));
             }
-            if *size > PACKAGE_MAX {
+            if *size > PACKAGE_BYTES_MAX {
                 return Err(Refusal::Malformed(format!(
-                    "{file} has more than {PACKAGE_MAX} bytes"
+                    "{file} has more than {PACKAGE_BYTES_MAX} bytes"
                 )));
             }
             if !architectures.insert(architecture) {
@@ -170,7 +170,7 @@ impl Release {
 
 impl Package {
     /// Whether the file name ends in `.deb` and cannot lead out of the release's directory.
-    fn has_plain_name(&self) -> bool {
+    fn has_safe_file_name(&self) -> bool {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.+~".contains(&byte);
         self.file.bytes().all(is_plain)
             && !self.file.starts_with('.')
@@ -181,9 +181,9 @@ impl Package {
 /// How many of these keys have signed a text. A key counts once, however often it has signed.
 pub fn signers(text: &str, signatures: &str, keys: &[PublicKey]) -> usize {
     let signatures: Vec<Signature> = signatures
-        .split(SIGNATURE_HEAD)
+        .split(SIGNATURE_PREFIX)
         .skip(1)
-        .filter_map(|rest| Signature::decode(&format!("{SIGNATURE_HEAD}{rest}")).ok())
+        .filter_map(|rest| Signature::decode(&format!("{SIGNATURE_PREFIX}{rest}")).ok())
         .collect();
     let has_signed = |key: &&PublicKey| {
         signatures.iter().any(|signature| key.verify(text.as_bytes(), signature, false).is_ok())

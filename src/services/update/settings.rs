@@ -15,21 +15,21 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::toml_text;
 use crate::base::text::duration;
-use crate::base::text::number::whole;
+use crate::base::text::number::parse_unsigned;
 
 /// How long a trial lasts if the settings do not say it.
 pub const TRIAL: Duration = Duration::from_secs(30 * 60);
 /// The shortest trial that the settings accept.
-const TRIAL_MIN: Duration = Duration::from_secs(1);
+const TRIAL_DURATION_MIN: Duration = Duration::from_secs(1);
 /// The default path of the updater's settings.
 pub const FILE: &str = "/etc/hypernode-update.toml";
-const FILE_MAX: u64 = 64 * 1024;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 const DAY_MINUTES: u64 = 24 * 60;
 /// The most publisher keys that the settings may list.
-const KEYS_MAX: usize = 16;
+const PUBLISHER_KEYS_MAX: usize = 16;
 /// How many leading characters of a minisign key hold its algorithm and id.
 const KEY_ID_CHARS: usize = 14;
-const EXAMPLE: &str = "the manual shows the file, below \"Updates\"";
+const SEE_MANUAL_ADVICE: &str = "the manual shows the file, below \"Updates\"";
 
 /// The validated settings of the updater.
 #[derive(Debug, Clone)]
@@ -93,8 +93,10 @@ impl TryFrom<String> for Window {
         let minute = |text: &str| {
             let (hours, minutes) =
                 text.trim().split_once([':', '.']).unwrap_or((text.trim(), "00"));
-            let (hours, minutes) =
-                (whole(hours).ok()?, whole(minutes).ok().filter(|_| minutes.len() == 2)?);
+            let (hours, minutes) = (
+                parse_unsigned(hours).ok()?,
+                parse_unsigned(minutes).ok().filter(|_| minutes.len() == 2)?,
+            );
             (hours < 24 && minutes < 60 || (hours, minutes) == (24, 0))
                 .then(|| hours % 24 * 60 + minutes)
         };
@@ -128,36 +130,37 @@ impl Settings {
     /// Reads the settings from `path`, or from [`FILE`] by default.
     pub fn read(path: Option<&Path>) -> Result<Settings, Failure> {
         let path = path.unwrap_or(Path::new(FILE));
-        let text = toml_text::read(path, FILE_MAX, "settings").map_err(|failure| match failure
-            .exit()
-        {
-            Exit::Missing => {
-                let name = path.display();
-                let message = format!("there is no {name}, so no publisher of updates is trusted");
-                Failure::new(Exit::Missing, "file_missing", message).action(EXAMPLE)
+        let text = toml_text::read(path, FILE_BYTES_MAX, "settings").map_err(|failure| {
+            match failure.exit() {
+                Exit::Missing => {
+                    let name = path.display();
+                    let message =
+                        format!("there is no {name}, so no publisher of updates is trusted");
+                    Failure::new(Exit::Missing, "file_missing", message).action(SEE_MANUAL_ADVICE)
+                }
+                // Do not advise `chown`: whoever owns this file can choose what is installed as root.
+                Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
+                _ => failure,
             }
-            // Do not advise `chown`: whoever owns this file can choose what is installed as root.
-            Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
-            _ => failure,
         })?;
         Settings::parse(&text).map_err(|why| {
             let message = format!("{}: {why}", path.display());
-            Failure::new(Exit::Configuration, "configuration", message).action(EXAMPLE)
+            Failure::new(Exit::Configuration, "configuration", message).action(SEE_MANUAL_ADVICE)
         })
     }
 
     /// Parses the text of a settings file, or describes the mistake in it.
     pub fn parse(text: &str) -> Result<Settings, String> {
         let written: RawSettings =
-            toml::from_str(text).map_err(|error| toml_text::describe(text, &error))?;
+            toml::from_str(text).map_err(|error| toml_text::describe_parse_error(text, &error))?;
         let RawSettings { source, keys, channel, policy, window, trial } = written;
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
         let trial = trial.map_err(|why| format!("trial: {why}"))?;
-        if trial < TRIAL_MIN {
+        if trial < TRIAL_DURATION_MIN {
             return Err("trial: the node needs some time to start".to_owned());
         }
-        if keys.is_empty() || keys.len() > KEYS_MAX {
-            return Err(format!("keys: expected 1 to {KEYS_MAX} keys"));
+        if keys.is_empty() || keys.len() > PUBLISHER_KEYS_MAX {
+            return Err(format!("keys: expected 1 to {PUBLISHER_KEYS_MAX} keys"));
         }
         let parse = |key: &String| {
             PublicKey::from_base64(key.trim()).map_err(|_| {

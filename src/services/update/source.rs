@@ -24,9 +24,10 @@ use crate::base::failure::Failure;
 use crate::base::input::file::io_failure;
 
 const APT_HELPER: &str = "/usr/lib/apt/apt-helper";
-/// The base time limit of a download. It grows by a second for every `BYTES_PER_SECOND` bytes.
+/// The base time limit of a download. It grows by a second for every `DOWNLOAD_BYTES_PER_SEC_MIN`
+/// bytes.
 const TIMEOUT_SECONDS: u64 = 60;
-const BYTES_PER_SECOND: u64 = 8 * 1024;
+const DOWNLOAD_BYTES_PER_SEC_MIN: u64 = 8 * 1024;
 
 /// A place that holds a release.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -132,7 +133,7 @@ fn download(address: &str, most: u64) -> io::Result<File> {
         // and stays root.
         let _ = Command::new("chown").arg("_apt").arg(directory.path()).output();
     }
-    let seconds = TIMEOUT_SECONDS + most / BYTES_PER_SECOND;
+    let seconds = TIMEOUT_SECONDS + most / DOWNLOAD_BYTES_PER_SEC_MIN;
     let output = Command::new("timeout")
         .args([&seconds.to_string(), "prlimit", &format!("--fsize={most}"), APT_HELPER])
         // Retries are off, because the time limit covers one attempt.
@@ -147,7 +148,7 @@ fn download(address: &str, most: u64) -> io::Result<File> {
     if output.status.success() || is_full {
         return file;
     }
-    if output.status.code() == Some(TIMED_OUT) {
+    if output.status.code() == Some(TIMEOUT_EXIT_CODE) {
         return Err(io::Error::other(format!("it did not come in {seconds} seconds")));
     }
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -156,4 +157,4 @@ fn download(address: &str, most: u64) -> io::Result<File> {
 }
 
 /// The exit code of `timeout` when the time limit was reached.
-const TIMED_OUT: i32 = 124;
+const TIMEOUT_EXIT_CODE: i32 = 124;

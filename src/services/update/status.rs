@@ -14,12 +14,12 @@ use super::version::Version;
 use super::{VerifiedRelease, release, system};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::api::Api;
+use crate::base::input::api::ApiClient;
 
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
 /// A release source that has not answered for this long is reported as a problem.
-pub(crate) const STALE_MS: u64 = 2 * DAY_MS;
+pub(crate) const SOURCE_STALE_AFTER_MS: u64 = 2 * DAY_MS;
 
 #[derive(Serialize)]
 pub(crate) struct Report {
@@ -62,7 +62,7 @@ impl Report {
                 .and_then(|found| found.package().map(|_| ()))
                 .err(),
         };
-        let node = Api::choose(None, None).and_then(|api| api.version());
+        let node = ApiClient::from_options(None, None).and_then(|api| api.version());
         Ok(Report {
             installed: system::installed_version(),
             no_answer: node.as_ref().err().map(|failure| failure.message().to_owned()),
@@ -79,8 +79,8 @@ impl Report {
     }
 
     /// Whether the source of releases has been unreachable for too long.
-    pub(crate) fn is_stale(&self) -> bool {
-        self.silent_ms.is_some_and(|ms| ms > STALE_MS)
+    pub(crate) fn is_source_stale(&self) -> bool {
+        self.silent_ms.is_some_and(|ms| ms > SOURCE_STALE_AFTER_MS)
     }
 }
 

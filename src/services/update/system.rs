@@ -24,16 +24,16 @@ const SERVICE: &str = "hypernode.service";
 const TIMER: &str = "usr/lib/systemd/system/hypernode-update.timer";
 /// Time limits for a query and for an installation. An installation takes long because it waits for
 /// a gap between the node's slots.
-const ANSWER_SECONDS: u32 = 60;
-const INSTALL_SECONDS: u32 = 3600;
+const QUERY_TIMEOUT_SECONDS: u32 = 60;
+const INSTALL_TIMEOUT_SECONDS: u32 = 3600;
 /// The most that is read of what a program prints.
-const PRINTED_MAX: u64 = 16 << 20;
-const KEEP_INSTALLED: &str = include_str!("keep-installed.sh");
+const OUTPUT_BYTES_MAX: u64 = 16 << 20;
+const REPACK_SCRIPT: &str = include_str!("keep-installed.sh");
 
 /// Makes a package of what is installed now.
 pub(crate) fn repack_installed(to: &Path) -> Result<(), String> {
-    let mut command = with_timeout(INSTALL_SECONDS, "sh");
-    run(command.args(["-c", KEEP_INSTALLED, "sh"]).arg(to)).map(|_| ())
+    let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "sh");
+    run(command.args(["-c", REPACK_SCRIPT, "sh"]).arg(to)).map(|_| ())
 }
 
 /// Unpacks a package, and checks that it has the update timer and that its program reports
@@ -41,12 +41,12 @@ pub(crate) fn repack_installed(to: &Path) -> Result<(), String> {
 pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, String> {
     let unpacked = tempfile::tempdir_in(memory::path("")).map_err(|error| error.to_string())?;
     let place = unpacked.path();
-    run(with_timeout(INSTALL_SECONDS, "dpkg-deb").arg("--extract").args([deb, place]))?;
+    run(with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg-deb").arg("--extract").args([deb, place]))?;
     if !place.join(TIMER).exists() {
         return Ok(Some(format!("it has no {TIMER}, so it would be the last update")));
     }
     let program = place.join("usr/bin/hypernode");
-    let said = run(with_timeout(ANSWER_SECONDS, program).args(["version", "--json"]));
+    let said = run(with_timeout(QUERY_TIMEOUT_SECONDS, program).args(["version", "--json"]));
     let said: Value = serde_json::from_str(&said.unwrap_or_default()).unwrap_or_default();
     let is_right = said["version"] == version.to_string();
     Ok((!is_right).then(|| format!("its program says that it is version {}", said["version"])))
@@ -54,34 +54,39 @@ pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>
 
 /// Installs a package, newer or older than what is there. It restarts the node between two duties.
 pub(crate) fn install(deb: &Path) -> Result<(), String> {
-    let mut command = with_timeout(INSTALL_SECONDS, "dpkg");
+    let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg");
     run(command.args(["--force-confold", "--install"]).arg(deb))?;
     // The package restarts a node that runs. One that has failed or hangs does not run, but it did
     // before this update. One that its owner has stopped is inactive, and stays so.
     if matches!(unit_property("ActiveState").as_str(), "failed" | "activating") {
-        let _ =
-            run(with_timeout(ANSWER_SECONDS, "systemctl").args(["--no-block", "restart", SERVICE]));
+        let _ = run(with_timeout(QUERY_TIMEOUT_SECONDS, "systemctl").args([
+            "--no-block",
+            "restart",
+            SERVICE,
+        ]));
     }
     Ok(())
 }
 
 /// A property of the node's service, from systemd; an empty text where there is no systemd.
 fn unit_property(property: &str) -> String {
-    let mut command = with_timeout(ANSWER_SECONDS, "systemctl");
+    let mut command = with_timeout(QUERY_TIMEOUT_SECONDS, "systemctl");
     run(command.args(["show", "--value", "--property", property, SERVICE])).unwrap_or_default()
 }
 
 /// The members of the network, as the node knows them.
 pub(crate) fn members() -> Option<MembersDocument> {
-    let answer = run(with_timeout(ANSWER_SECONDS, PROGRAM).args(["members", "--json"])).ok()?;
+    let answer =
+        run(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["members", "--json"])).ok()?;
     serde_json::from_str(&answer).ok()
 }
 
 /// What `hypernode status --json` says; null if it says nothing.
-pub(crate) fn status() -> Value {
+pub(crate) fn node_status_json() -> Value {
     // `status` exits with 1 for an unhealthy node but still prints JSON, so the exit code is
     // ignored.
-    let answer = capture_output(with_timeout(ANSWER_SECONDS, PROGRAM).args(["status", "--json"]));
+    let answer =
+        capture_output(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["status", "--json"]));
     let answer = answer.map(|(_, stdout, _)| stdout).unwrap_or_default();
     serde_json::from_str(&answer).unwrap_or_default()
 }
@@ -113,22 +118,25 @@ pub(crate) fn health(status: &Value, version: Version, needs_others: bool) -> He
 
 /// The version that the installed program reports.
 pub(crate) fn installed_version() -> Option<Version> {
-    let said = run(with_timeout(ANSWER_SECONDS, PROGRAM).args(["version", "--json"])).ok()?;
+    let said =
+        run(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["version", "--json"])).ok()?;
     let said: Value = serde_json::from_str(&said).ok()?;
     said["version"].as_str()?.parse().ok()
 }
 
 /// The version of a Debian package.
 pub(crate) fn version_of(deb: &Path) -> Result<Version, String> {
-    let said =
-        run(with_timeout(ANSWER_SECONDS, "dpkg-deb").arg("--field").arg(deb).arg("Version"))?;
+    let said = run(with_timeout(QUERY_TIMEOUT_SECONDS, "dpkg-deb")
+        .arg("--field")
+        .arg(deb)
+        .arg("Version"))?;
     // The part after the dash is the Debian revision.
     said.split('-').next().unwrap_or_default().parse()
 }
 
 /// The time of day where the machine is: `0215`.
 pub(crate) fn time_of_day() -> Result<String, String> {
-    run(with_timeout(ANSWER_SECONDS, "date").arg("+%H%M"))
+    run(with_timeout(QUERY_TIMEOUT_SECONDS, "date").arg("+%H%M"))
 }
 
 /// Builds a command that is killed after `seconds`.
@@ -162,7 +170,7 @@ fn capture_output(command: &mut Command) -> io::Result<(ExitStatus, String, Stri
     let text = |mut file: File| {
         let mut bytes = Vec::new();
         file.rewind()?;
-        file.take(PRINTED_MAX).read_to_end(&mut bytes)?;
+        file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
         io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
     Ok((status, text(stdout)?, text(stderr)?))

@@ -17,14 +17,14 @@ use super::version::Version;
 
 /// A version is rolled back if the node is still unhealthy after this many checks. By default they
 /// are a minute apart.
-pub(crate) const CHECKS_MAX: u32 = 30;
+pub(crate) const HEALTH_CHECKS_MAX: u32 = 30;
 /// A version passes after this many consecutive healthy checks.
 const HEALTHY_CHECKS_NEEDED: u32 = 10;
 /// A version is rolled back after this many consecutive checks without an answer.
 const DOWN_CHECKS_MAX: u32 = 5;
 /// How often the installation is tried: the power may go each time, or another program may be
 /// installing something.
-const INSTALLS_MAX: u32 = 10;
+const INSTALL_ATTEMPTS_MAX: u32 = 10;
 
 /// A new version that has to prove itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,8 +113,8 @@ impl Trial {
     /// Counts an attempt to install the new version, and starts a rollback after too many.
     pub(crate) fn count_install_attempt(&mut self) {
         self.count += 1;
-        if self.count > INSTALLS_MAX {
-            self.go_back("it could not be installed".to_owned());
+        if self.count > INSTALL_ATTEMPTS_MAX {
+            self.start_rollback("it could not be installed".to_owned());
         }
     }
 
@@ -131,7 +131,7 @@ impl Trial {
     }
 
     /// Gives up the new version, so that the next step reinstalls the old one.
-    pub(crate) fn go_back(&mut self, why: String) {
+    pub(crate) fn start_rollback(&mut self, why: String) {
         self.why = Some(why);
         self.begin(Step::GoBack);
     }
@@ -162,7 +162,7 @@ impl Trial {
         }
         let fault = if self.down >= DOWN_CHECKS_MAX {
             "the node did not run with it"
-        } else if self.count >= CHECKS_MAX && self.healthy == 0 {
+        } else if self.count >= HEALTH_CHECKS_MAX && self.healthy == 0 {
             "the node did not get healthy with it"
         } else {
             return None;
@@ -170,7 +170,7 @@ impl Trial {
         if self.step == Step::Compare {
             return Some(TrialResult::Inconclusive(why()));
         }
-        self.go_back(fault.to_owned());
+        self.start_rollback(fault.to_owned());
         None
     }
 
@@ -250,7 +250,7 @@ mod tests {
     fn version_that_could_not_be_installed_is_not_to_blame() {
         let version: Version = "0.2.0".parse().expect("a version");
         let mut trial = Trial::new(7, version, version, true);
-        trial.go_back("no space is left".to_owned());
+        trial.start_rollback("no space is left".to_owned());
         trial.mark_installed();
         let (_, result) = watch(&mut trial, |_| Health::Healthy);
         assert!(matches!(result, Some(TrialResult::Inconclusive(_))), "{result:?}");
@@ -260,7 +260,7 @@ mod tests {
     fn version_during_whose_installation_the_power_goes_each_time_is_given_up() {
         let version: Version = "0.2.0".parse().expect("a version");
         let mut trial = Trial::new(7, version, version, true);
-        (0..INSTALLS_MAX).for_each(|_| trial.count_install_attempt());
+        (0..INSTALL_ATTEMPTS_MAX).for_each(|_| trial.count_install_attempt());
         assert_eq!(trial.step, Step::Install);
         trial.count_install_attempt();
         assert_eq!(trial.step, Step::GoBack);

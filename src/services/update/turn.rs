@@ -20,9 +20,9 @@ use super::version::Version;
 use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument};
 
 /// Time is counted in runs of `systemd/hypernode-update.timer`, which fires every 15 minutes.
-const RUNS_PER_HOUR: u32 = 4;
-pub(crate) const RUNS_PER_DAY: u32 = 24 * RUNS_PER_HOUR;
-const DAYS_MAX: u32 = 7;
+const TIMER_RUNS_PER_HOUR: u32 = 4;
+pub(crate) const TIMER_RUNS_PER_DAY: u32 = 24 * TIMER_RUNS_PER_HOUR;
+const WAIT_DAYS_MAX: u32 = 7;
 
 /// Counts one run of the timer, and returns why the release must still wait. `None` means that it
 /// is this node's turn.
@@ -32,7 +32,7 @@ pub(crate) fn reason_to_wait(
     known: &MembersDocument,
 ) -> Option<String> {
     waiting.looks += 1;
-    let rank = |address: &str| rank(release.sequence, address);
+    let rank = |address: &str| install_order_rank(release.sequence, address);
     // If this node is no member, or the only one, nobody depends on it.
     let is_member = |member: &MemberDocument| member.address == known.own;
     if !known.members.iter().any(is_member) || known.members.len() == 1 {
@@ -49,14 +49,16 @@ pub(crate) fn reason_to_wait(
     let running = count(versions.iter().filter(|version| **version >= release.version));
     waiting.ahead = if running >= due { waiting.ahead + 1 } else { 0 };
     // An extra hour for each position staggers the members that all wait the full week.
-    let patience = before.min(DAYS_MAX) * RUNS_PER_DAY + before * RUNS_PER_HOUR;
+    let patience = before.min(WAIT_DAYS_MAX) * TIMER_RUNS_PER_DAY + before * TIMER_RUNS_PER_HOUR;
     let is_patient = waiting.looks <= patience;
-    if due > 0 && waiting.ahead <= RUNS_PER_HOUR && is_patient {
+    if due > 0 && waiting.ahead <= TIMER_RUNS_PER_HOUR && is_patient {
         return Some(format!(
             "{due} of the other members install it first, and run it for an hour; {running} have it now"
         ));
     }
-    if !can_seal(others(), &known.members) && waiting.looks <= patience + RUNS_PER_DAY {
+    if !others_have_quorum(others(), &known.members)
+        && waiting.looks <= patience + TIMER_RUNS_PER_DAY
+    {
         return Some(
             "without this node the others could not seal, so it waits for a day longer".to_owned(),
         );
@@ -65,14 +67,17 @@ pub(crate) fn reason_to_wait(
 }
 
 /// Whether the running members among `others` have more than two thirds of the voting weight.
-fn can_seal<'a>(others: impl Iterator<Item = &'a MemberDocument>, all: &[MemberDocument]) -> bool {
+fn others_have_quorum<'a>(
+    others: impl Iterator<Item = &'a MemberDocument>,
+    all: &[MemberDocument],
+) -> bool {
     let votes = |member: &MemberDocument| u32::from(member.weight) * u32::from(member.votes);
     let there = others.filter(|member| member.state == MemberState::Up).map(votes).sum::<u32>();
     there * 3 > all.iter().map(votes).sum::<u32>() * 2
 }
 
 /// A member's pseudo-random rank for a release. The lowest rank installs first.
-fn rank(sequence: u64, address: &str) -> Hash {
+fn install_order_rank(sequence: u64, address: &str) -> Hash {
     hash("update", &[&sequence.to_be_bytes(), address.as_bytes()])
 }
 
@@ -104,7 +109,7 @@ packages = []"#;
         let mut versions = vec!["0.1.0"; members];
         let mut waiting = vec![Waiting::default(); members];
         let mut starts: Vec<(u32, usize)> = Vec::new();
-        for quarter in 0..10 * RUNS_PER_DAY {
+        for quarter in 0..10 * TIMER_RUNS_PER_DAY {
             for member in 0..members - never {
                 if starts.iter().any(|(_, it)| *it == member) {
                     continue;
@@ -157,7 +162,9 @@ packages = []"#;
         let starts = starts(4, 0, true);
         assert_eq!((starts.len(), starts[0].0), (4, 0));
         assert!(
-            gaps(&starts).iter().all(|gap| (RUNS_PER_HOUR..=RUNS_PER_HOUR + 1).contains(gap)),
+            gaps(&starts)
+                .iter()
+                .all(|gap| (TIMER_RUNS_PER_HOUR..=TIMER_RUNS_PER_HOUR + 1).contains(gap)),
             "{starts:?}"
         );
     }
@@ -165,20 +172,23 @@ packages = []"#;
     #[test]
     fn bad_release_meets_one_of_four_friends_in_a_day() {
         let starts = starts(4, 0, false);
-        assert!(gaps(&starts).iter().all(|gap| *gap >= RUNS_PER_DAY), "{starts:?}");
+        assert!(gaps(&starts).iter().all(|gap| *gap >= TIMER_RUNS_PER_DAY), "{starts:?}");
     }
 
     #[test]
     fn friend_who_never_updates_does_not_keep_the_others_from_it() {
         let starts = starts(4, 1, true);
         assert_eq!(starts.len(), 3);
-        assert!(starts[2].0 <= 4 * RUNS_PER_DAY, "{starts:?}");
+        assert!(starts[2].0 <= 4 * TIMER_RUNS_PER_DAY, "{starts:?}");
     }
 
     #[test]
     fn two_members_that_cannot_seal_alone_update_on_different_days() {
         let starts = starts(2, 0, true);
         assert_eq!(starts.len(), 2);
-        assert!(starts[0].0 >= RUNS_PER_DAY && gaps(&starts)[0] >= RUNS_PER_DAY, "{starts:?}");
+        assert!(
+            starts[0].0 >= TIMER_RUNS_PER_DAY && gaps(&starts)[0] >= TIMER_RUNS_PER_DAY,
+            "{starts:?}"
+        );
     }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::text::number::whole;
+use crate::base::text::number::parse_unsigned;
 
 /// A version such as 0.2.0, ordered by major, minor and patch number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub struct Version([u64; 3]);
 
 impl Version {
     /// The first version that keeps working after a network has switched to the rules of 0.3.
-    pub const FIRST_WITH_SWITCH: Version = Version([0, 3, 0]);
+    pub const FIRST_WITH_RULES_UPGRADE: Version = Version([0, 3, 0]);
 
     /// The version of this program.
     pub fn of_this_program() -> Version {
@@ -26,7 +26,7 @@ impl FromStr for Version {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Version, String> {
-        let parts: Result<Vec<u64>, String> = text.splitn(4, '.').map(whole).collect();
+        let parts: Result<Vec<u64>, String> = text.splitn(4, '.').map(parse_unsigned).collect();
         let numbers = parts.ok().and_then(|parts| parts.try_into().ok());
         numbers.map(Version).ok_or_else(|| format!("{text:?} is no version such as 0.2.0"))
     }

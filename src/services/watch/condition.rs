@@ -9,7 +9,7 @@ use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
 
 use crate::base::check;
-use crate::base::input::api::Api;
+use crate::base::input::api::ApiClient;
 use crate::base::text::date;
 use crate::services::update;
 use crate::shell::http::document::{
@@ -17,7 +17,7 @@ use crate::shell::http::document::{
 };
 
 /// Reasons that leave the node healthy, and that the owner is told all the same.
-const REPORTED_HINTS: [&str; 11] = [
+const ALERTS_WHILE_HEALTHY: [&str; 11] = [
     "voters_leaving",
     "disk_fills",
     "upgrade_ready",
@@ -68,7 +68,7 @@ pub(crate) struct Condition {
 /// How badly the node is cut off. The higher the value, the likelier it is that members seem
 /// offline only because our own uplink is down.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Isolation {
+pub(crate) enum IsolationLevel {
     #[default]
     None,
     /// No member is connected, and only one is missing, as in a network of two.
@@ -78,7 +78,7 @@ pub(crate) enum Isolation {
 
 /// The results of one poll of the node and its machine.
 #[derive(Debug, Default)]
-pub(crate) struct Facts {
+pub(crate) struct PollFindings {
     pub conditions: Vec<Condition>,
     /// Slots of this node that are over, the oldest first.
     pub slots: Vec<Duty>,
@@ -89,8 +89,8 @@ pub(crate) struct Facts {
     /// code.
     pub reasons: Vec<(Event, String)>,
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
-    pub is_settling: bool,
-    pub isolation: Isolation,
+    pub is_starting_or_syncing: bool,
+    pub isolation: IsolationLevel,
     /// Whether the node answered. Without an answer, no condition can be declared over.
     pub node_answered: bool,
 }
@@ -121,22 +121,28 @@ impl Condition {
     }
 }
 
-impl Facts {
+impl PollFindings {
     /// Asks the node and looks at the machine. `watch` is what the node said a moment ago; `None`
     /// if it did not answer.
-    pub(crate) fn gather(api: &Api, config: Option<&Path>, watch: Option<&WatchDocument>) -> Facts {
-        let mut facts = Facts::default();
-        facts.conditions.extend(check::warnings(config).into_iter().map(|(subject, text)| {
-            let event = if subject == "disk" { Event::Disk } else { Event::Trouble };
-            Condition::new(event, Some(subject.to_owned()), text)
-        }));
+    pub(crate) fn gather(
+        api: &ApiClient,
+        config: Option<&Path>,
+        watch: Option<&WatchDocument>,
+    ) -> PollFindings {
+        let mut facts = PollFindings::default();
+        facts.conditions.extend(check::hardware_warnings(config).into_iter().map(
+            |(subject, text)| {
+                let event = if subject == "disk" { Event::Disk } else { Event::Trouble };
+                Condition::new(event, Some(subject.to_owned()), text)
+            },
+        ));
         let news = update::news().into_iter();
         facts
             .conditions
             .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
-        let documents = (api.value("/v1/status"), api.value("/v1/members"));
+        let documents = (api.fetch_json("/v1/status"), api.fetch_json("/v1/members"));
         if let (Some(watch), (Ok(status), Ok(members))) = (watch, documents) {
-            facts.add(watch, status, &members);
+            facts.add_node_conditions(watch, status, &members);
         } else {
             let text = "The node does not answer: `systemctl status hypernode` says why.";
             let subject = Some("node".to_owned());
@@ -147,12 +153,12 @@ impl Facts {
 
     /// Whether a condition that this poll did not find may still hold. A restarted node may not
     /// know yet who is back, and seals may now be missing for another reason.
-    pub(crate) fn may_hold(&self, condition: &Condition) -> bool {
+    pub(crate) fn may_still_apply(&self, condition: &Condition) -> bool {
         let subject = condition.subject.as_ref();
         let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
         let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
         if condition.event == Event::SealLate {
-            return self.is_settling || reasons.next().is_some();
+            return self.is_starting_or_syncing || reasons.next().is_some();
         }
         let may_be_away = is_listed(&self.members) && !is_listed(&self.there);
         condition.event == Event::MemberAway && may_be_away
@@ -160,27 +166,33 @@ impl Facts {
     }
 
     /// Whether the condition is the absence of a member that has since left the network.
-    pub(crate) fn has_left(&self, condition: &Condition) -> bool {
+    pub(crate) fn is_about_former_member(&self, condition: &Condition) -> bool {
         let subject = condition.subject.as_ref();
         condition.event == Event::MemberAway && !subject.is_some_and(|it| self.members.contains(it))
     }
 
     /// Adds the conditions found in the node's answers.
-    fn add(&mut self, watch: &WatchDocument, status: StatusDocument, members: &MembersDocument) {
+    fn add_node_conditions(
+        &mut self,
+        watch: &WatchDocument,
+        status: StatusDocument,
+        members: &MembersDocument,
+    ) {
         self.node_answered = true;
-        self.conditions.extend(watch.away.iter().map(away));
+        self.conditions.extend(watch.away.iter().map(away_condition));
         self.there.clone_from(&watch.there);
         let title = |member: &MemberDocument| title(member.name, &member.address);
         self.members = members.members.iter().map(title).collect();
         if status.status.as_ref().is_some_and(|it| it.peers.masternodes == 0) {
-            self.isolation = Isolation::Alone;
+            self.isolation = IsolationLevel::Alone;
         }
         if let Some(since) = watch.cut_off {
-            self.isolation = Isolation::CutOff;
+            self.isolation = IsolationLevel::CutOff;
             let cause = status.verdict.reasons.iter().find(|it| it.code == "port_lost");
             let cause =
                 cause.map_or("its own line is down, or most of the others are", |it| &it.text);
-            let text = format!("This node reaches hardly any other member. {}", sentence(cause));
+            let text =
+                format!("This node reaches hardly any other member. {}", format_as_sentence(cause));
             let condition = Condition::new(Event::CutOff, None, text);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
@@ -190,11 +202,11 @@ impl Facts {
         }
         let is_cut_off = watch.cut_off.is_some();
         let Verdict { health, reasons } = &status.verdict;
-        self.is_settling = matches!(health, Health::Starting | Health::Syncing);
+        self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
         let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
         let told = reasons.iter().filter(|it| {
-            it.health >= Health::Degraded || REPORTED_HINTS.contains(&it.code.as_str())
+            it.health >= Health::Degraded || ALERTS_WHILE_HEALTHY.contains(&it.code.as_str())
         });
         self.conditions.extend(told.filter_map(|reason| health_condition(reason, is_cut_off)));
         if let Some(Status { duties, disk, .. }) = status.status {
@@ -207,7 +219,7 @@ impl Facts {
     }
 }
 
-fn away(away: &AwayDocument) -> Condition {
+fn away_condition(away: &AwayDocument) -> Condition {
     let AwayDocument { member, since, switched_off } = away;
     Condition {
         since: Some(since.0 / 1000),
@@ -222,7 +234,7 @@ fn away(away: &AwayDocument) -> Condition {
 
 /// What people are told about a member that is away.
 fn away_text(member: &str, since: Timestamp, switched_off: bool) -> String {
-    let since = date::in_words(since);
+    let since = date::format_in_words(since);
     match switched_off {
         true => format!("{member} was switched off on {since}."),
         false => format!(
@@ -253,11 +265,12 @@ fn health_condition(reason: &Reason, is_cut_off: bool) -> Option<Condition> {
         && !is_certain
         && !is_beside_core
         && matches!(event, Event::SealLate | Event::Trouble);
-    let condition = Condition::new(event, Some(reason.code.clone()), sentence(&reason.text));
+    let condition =
+        Condition::new(event, Some(reason.code.clone()), format_as_sentence(&reason.text));
     (!follows).then_some(Condition { is_certain, ..condition })
 }
 
-fn sentence(text: &str) -> String {
+fn format_as_sentence(text: &str) -> String {
     let mut text = format!("{text}.");
     if let Some(first) = text.get_mut(..1) {
         first.make_ascii_uppercase();

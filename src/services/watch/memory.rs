@@ -7,21 +7,21 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, Event, Facts, Isolation};
+use super::condition::{Condition, Event, IsolationLevel, PollFindings};
 use super::notifier::Message;
 use super::outbox::Outbox;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file;
 use crate::base::text::date;
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 
 /// Problems that may end by themselves are reported only after this many seconds.
-const GRACE_SECONDS: u64 = 120;
+const ALERT_GRACE_SECONDS: u64 = 120;
 /// The largest state file in bytes, which is enough for thousands of offline members.
-const FILE_MAX: u64 = 8 << 20;
+const FILE_BYTES_MAX: u64 = 8 << 20;
 /// Every state file starts with this text. A file that does not is never overwritten.
-const FILE_PREFIX: &str = "{\"said\":";
+const FILE_CONTENT_PREFIX: &str = "{\"said\":";
 
 /// The state of the watch service, which is saved if `--remember` names a file.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -53,12 +53,12 @@ impl Memory {
     /// Loads the state from `path`. Without a path, the state starts empty and is never saved.
     pub(crate) fn read(path: Option<&Path>) -> Result<Memory, Failure> {
         let Some(path) = path else { return Ok(Memory::default()) };
-        let text = match file::read_leniently(path, FILE_MAX, "the memory of `watch`") {
+        let text = match file::read_any_encoding(path, FILE_BYTES_MAX, "the memory of `watch`") {
             Ok(text) => text,
             Err(failure) if failure.exit() == Exit::Missing => String::new(),
             Err(failure) => return Err(failure),
         };
-        if !text.trim_matches(['\0', '\n']).is_empty() && !text.starts_with(FILE_PREFIX) {
+        if !text.trim_matches(['\0', '\n']).is_empty() && !text.starts_with(FILE_CONTENT_PREFIX) {
             let message =
                 format!("{} is no memory of `watch`, and would be overwritten", path.display());
             return Err(Failure::new(Exit::Failed, "exists", message)
@@ -81,7 +81,7 @@ impl Memory {
             Ok(()) => (self.written, self.is_unwritable) = (text, false),
             Err(failure) if !self.is_unwritable => {
                 self.is_unwritable = true;
-                note(failure.line());
+                print_stderr(failure.line());
             }
             // The error has been logged already.
             Err(_) => {}
@@ -90,7 +90,11 @@ impl Memory {
 
     /// Compares a poll with what has been reported. Queues a message for each change, and returns
     /// those messages.
-    pub(crate) fn compare(&mut self, now: u64, facts: &Facts) -> Vec<Message> {
+    pub(crate) fn queue_alerts_for_changes(
+        &mut self,
+        now: u64,
+        facts: &PollFindings,
+    ) -> Vec<Message> {
         let mut present = BTreeMap::new();
         for condition in &facts.conditions {
             let subject = condition.subject.as_deref().unwrap_or_default();
@@ -103,21 +107,24 @@ impl Memory {
                 continue;
             }
             let begun = *self.lasting.entry(key.clone()).or_insert(now);
-            if condition.is_certain || now >= begun + GRACE_SECONDS {
+            if condition.is_certain || now >= begun + ALERT_GRACE_SECONDS {
                 self.said.insert(key.clone(), (*condition).clone());
                 let message = Message::new(condition, condition.since.unwrap_or(begun));
-                self.outbox.push_start(key, message.clone());
+                self.outbox.push_condition_start(key, message.clone());
                 messages.push(message);
             }
         }
         if facts.node_answered {
             let is_over = |(key, condition): &(&String, &Condition)| {
-                !present.contains_key(*key) && !facts.may_hold(condition)
+                !present.contains_key(*key) && !facts.may_still_apply(condition)
             };
             let over: Vec<String> =
                 self.said.iter().filter(is_over).map(|it| it.0.clone()).collect();
             for key in over {
-                let ended = self.said.remove(&key).filter(|condition| !facts.has_left(condition));
+                let ended = self
+                    .said
+                    .remove(&key)
+                    .filter(|condition| !facts.is_about_former_member(condition));
                 // If seals were late for several reasons, only the last one to end gives an
                 // all-clear.
                 let is_last = |it: &Condition| {
@@ -125,13 +132,14 @@ impl Memory {
                         || !self.said.values().any(|other| other.event == it.event)
                 };
                 let message =
-                    ended.filter(is_last).and_then(|condition| all_clear(&condition, now));
-                self.outbox.push_end(&key, message.clone());
+                    ended.filter(is_last).and_then(|condition| all_clear_message(&condition, now));
+                self.outbox.push_condition_end(&key, message.clone());
                 messages.extend(message);
             }
             // A node that reaches nobody misses all its slots, and the owner is told of the cause.
-            let missed =
-                self.missed_slots(now, facts).filter(|_| facts.isolation == Isolation::None);
+            let missed = self
+                .missed_slots_message(now, facts)
+                .filter(|_| facts.isolation == IsolationLevel::None);
             missed.iter().for_each(|message| self.outbox.push_past_event(message.clone()));
             messages.extend(missed);
         }
@@ -139,7 +147,7 @@ impl Memory {
     }
 
     /// One message about all slots that this node has missed since the last poll.
-    fn missed_slots(&mut self, now: u64, facts: &Facts) -> Option<Message> {
+    fn missed_slots_message(&mut self, now: u64, facts: &PollFindings) -> Option<Message> {
         let newest = facts.slots.last().map(|duty| (duty.round, duty.slot));
         let newest = newest.max(self.slot);
         let before = std::mem::replace(&mut self.slot, newest);
@@ -159,8 +167,8 @@ impl Memory {
 }
 
 /// The all-clear for a condition that has ended. Decisions and updates have none.
-fn all_clear(condition: &Condition, now: u64) -> Option<Message> {
-    let since = condition.since.map(|since| date::in_words(Timestamp::from_secs(since)));
+fn all_clear_message(condition: &Condition, now: u64) -> Option<Message> {
+    let since = condition.since.map(|since| date::format_in_words(Timestamp::from_secs(since)));
     let since = since.map(|since| format!(" It had been away since {since}.")).unwrap_or_default();
     let member = condition.subject.clone();
     let (event, text) = match condition.event {
@@ -188,7 +196,7 @@ mod tests {
     use super::*;
 
     /// A poll in which the member ben is reported away, known to be online, or neither.
-    fn poll(is_away: bool, is_there: bool) -> Facts {
+    fn poll(is_away: bool, is_there: bool) -> PollFindings {
         let condition = Condition {
             event: Event::MemberAway,
             subject: Some("ben".to_owned()),
@@ -196,12 +204,12 @@ mod tests {
             text: "ben has vanished.".to_owned(),
             is_certain: true,
         };
-        Facts {
+        PollFindings {
             conditions: if is_away { vec![condition] } else { Vec::new() },
             there: if is_there { vec!["ben".to_owned()] } else { Vec::new() },
             members: vec!["ben".to_owned()],
             node_answered: true,
-            ..Facts::default()
+            ..PollFindings::default()
         }
     }
 
@@ -214,23 +222,33 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let file = folder.path().join("memory");
         let mut memory = Memory::read(Some(&file)).expect("there is none yet");
-        assert_eq!(events(&memory.compare(100, &poll(true, false))), [Event::MemberAway]);
-        assert_eq!(memory.compare(105, &poll(true, false)), []);
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(100, &poll(true, false))),
+            [Event::MemberAway]
+        );
+        assert_eq!(memory.queue_alerts_for_changes(105, &poll(true, false)), []);
         memory.write();
         let mut memory = Memory::read(Some(&file)).expect("it was written");
-        assert_eq!(memory.compare(110, &poll(true, false)), []);
-        assert_eq!(memory.compare(115, &poll(false, false)), [], "the node has just started");
-        assert_eq!(events(&memory.compare(120, &poll(false, true))), [Event::MemberBack]);
-        assert_eq!(memory.compare(125, &poll(false, true)), []);
+        assert_eq!(memory.queue_alerts_for_changes(110, &poll(true, false)), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(115, &poll(false, false)),
+            [],
+            "the node has just started"
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(120, &poll(false, true))),
+            [Event::MemberBack]
+        );
+        assert_eq!(memory.queue_alerts_for_changes(125, &poll(false, true)), []);
     }
 
     #[test]
     fn member_that_was_dropped_is_not_called_back() {
         let mut memory = Memory::default();
-        memory.compare(100, &poll(true, false));
-        let dropped = Facts { members: Vec::new(), ..poll(false, false) };
-        assert_eq!(memory.compare(105, &dropped), []);
-        assert_eq!(memory.compare(110, &poll(false, true)), [], "it is forgotten");
+        memory.queue_alerts_for_changes(100, &poll(true, false));
+        let dropped = PollFindings { members: Vec::new(), ..poll(false, false) };
+        assert_eq!(memory.queue_alerts_for_changes(105, &dropped), []);
+        assert_eq!(memory.queue_alerts_for_changes(110, &poll(false, true)), [], "it is forgotten");
     }
 
     #[test]
@@ -239,16 +257,22 @@ mod tests {
         let trouble = Condition { event: Event::SealLate, is_certain: false, ..away_condition() };
         facts.conditions.push(trouble);
         let mut memory = Memory::default();
-        assert_eq!(memory.compare(100, &facts), []);
-        assert_eq!(memory.compare(105, &poll(false, true)), []);
-        assert_eq!(memory.compare(110, &facts), []);
+        assert_eq!(memory.queue_alerts_for_changes(100, &facts), []);
+        assert_eq!(memory.queue_alerts_for_changes(105, &poll(false, true)), []);
+        assert_eq!(memory.queue_alerts_for_changes(110, &facts), []);
         assert_eq!(
-            memory.compare(110 + GRACE_SECONDS - 1, &facts),
+            memory.queue_alerts_for_changes(110 + ALERT_GRACE_SECONDS - 1, &facts),
             [],
             "it counts from the last time on"
         );
-        assert_eq!(events(&memory.compare(110 + GRACE_SECONDS, &facts)), [Event::SealLate]);
-        assert_eq!(events(&memory.compare(500, &poll(false, true))), [Event::Over]);
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(110 + ALERT_GRACE_SECONDS, &facts)),
+            [Event::SealLate]
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(500, &poll(false, true))),
+            [Event::Over]
+        );
     }
 
     fn away_condition() -> Condition {
@@ -259,11 +283,26 @@ mod tests {
     fn seals_are_not_called_back_while_they_are_missing_for_another_reason() {
         let late = Condition { event: Event::SealLate, ..away_condition() };
         let mut memory = Memory::default();
-        memory.compare(100, &Facts { conditions: vec![late], ..poll(false, true) });
+        memory.queue_alerts_for_changes(
+            100,
+            &PollFindings { conditions: vec![late], ..poll(false, true) },
+        );
         let reasons = vec![(Event::SealLate, "no_blocks".to_owned())];
-        assert_eq!(memory.compare(105, &Facts { reasons, ..poll(false, true) }), []);
-        assert_eq!(memory.compare(110, &Facts { is_settling: true, ..poll(false, true) }), []);
-        assert_eq!(events(&memory.compare(115, &poll(false, true))), [Event::Over]);
+        assert_eq!(
+            memory.queue_alerts_for_changes(105, &PollFindings { reasons, ..poll(false, true) }),
+            []
+        );
+        assert_eq!(
+            memory.queue_alerts_for_changes(
+                110,
+                &PollFindings { is_starting_or_syncing: true, ..poll(false, true) }
+            ),
+            []
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(115, &poll(false, true))),
+            [Event::Over]
+        );
     }
 
     #[test]
@@ -285,6 +324,6 @@ mod tests {
         });
         assert_eq!(sent, ["full"]);
         std::fs::write(&file, "my notes").unwrap();
-        assert!(Memory::read(Some(&file)).unwrap_err().is("exists"));
+        assert!(Memory::read(Some(&file)).unwrap_err().has_code("exists"));
     }
 }

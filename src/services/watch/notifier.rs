@@ -16,7 +16,7 @@ use hypernode_core::types::watch::{Occasion, SendingReport};
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, Event, Isolation};
+use super::condition::{Condition, Event, IsolationLevel};
 use super::uplink::Uplink;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -27,17 +27,17 @@ use crate::shell::http::document::NoticeDocument;
 const TIMEOUT_SECONDS: &str = "60";
 /// After a message could not be sent, the next try comes after so many seconds, then after twice as
 /// many, and so on.
-const RETRY_FIRST: u64 = 60;
-const RETRY_LAST: u64 = 3_600;
+const RETRY_DELAY_MIN_SECONDS: u64 = 60;
+const RETRY_DELAY_MAX_SECONDS: u64 = 3_600;
 
 /// The exit code with which the program says that it needs a contact, and the owner has set none.
-const NO_CONTACT: i32 = 78;
+const NO_CONTACT_EXIT_CODE: i32 = 78;
 /// For so many seconds a failure to write to the owner of another member is reported.
-const FAILURE_SECONDS: u64 = 24 * 60 * 60;
+const REPORT_FAILURE_FOR_SECONDS: u64 = 24 * 60 * 60;
 /// Seconds between two runs of the program with `--check`.
-const CHECK_SECONDS: u64 = 60;
+const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;
 /// The most members with undelivered messages that are reported to the node.
-const FAILED_MAX: usize = 64;
+const FAILURES_REPORTED_MAX: usize = 64;
 /// The most characters that are kept of the program's standard error.
 const STDERR_CHARS_MAX: usize = 200;
 
@@ -54,13 +54,13 @@ pub(crate) struct Message {
 
 /// The program that sends messages.
 pub(crate) struct Notifier {
-    path: PathBuf,
+    program_path: PathBuf,
     /// Messages to the owners of other members that could not be sent. Until the next try, another
     /// member may have sent them.
-    failed: BTreeMap<(PublicKey, Occasion), (Backoff, String)>,
+    failed_notices: BTreeMap<(PublicKey, Occasion), (Backoff, String)>,
     /// Why the program cannot send mail and webhooks, and when to check again. `None` if it does
     /// not support `--check`.
-    check_errors: Option<([Option<String>; 2], u64)>,
+    cached_self_check_errors: Option<([Option<String>; 2], u64)>,
     uplink: Uplink,
 }
 
@@ -75,21 +75,22 @@ pub(crate) enum SendError {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Backoff {
     /// The earliest time for the next attempt, in Unix seconds.
-    at: u64,
+    next_attempt_at: u64,
     /// The current delay in seconds.
-    wait: u64,
+    delay_seconds: u64,
 }
 
 impl Backoff {
     pub(crate) fn is_due(&self, now: u64) -> bool {
-        now >= self.at
+        now >= self.next_attempt_at
     }
 
     /// A try has failed. Returns in how many seconds the next one comes.
     pub(crate) fn record_failure(&mut self, now: u64) -> u64 {
-        self.wait = (self.wait * 2).clamp(RETRY_FIRST, RETRY_LAST);
-        self.at = now + self.wait;
-        self.wait
+        self.delay_seconds =
+            (self.delay_seconds * 2).clamp(RETRY_DELAY_MIN_SECONDS, RETRY_DELAY_MAX_SECONDS);
+        self.next_attempt_at = now + self.delay_seconds;
+        self.delay_seconds
     }
 }
 
@@ -106,11 +107,11 @@ impl Message {
         let NoticeDocument { member, at, .. } = notice;
         let (event, text) = match notice.event {
             Occasion::Away if notice.switched_off => {
-                let at = date::in_words(*at);
+                let at = date::format_in_words(*at);
                 (Event::MemberAway, format!("Your board {member} was switched off on {at}."))
             }
             Occasion::Away => {
-                let since = date::in_words(*at);
+                let since = date::format_in_words(*at);
                 let whom = if is_isolated { "" } else { " anybody" };
                 let text = format!(
                     "Your board {member} has not answered{whom} since {since}. It may have lost its power or its line."
@@ -128,7 +129,7 @@ impl Message {
 
     /// Formats the message as a line with its time.
     pub(crate) fn line(&self) -> String {
-        format!("{}  {}", date::to_second(Timestamp::from_secs(self.at)), plain(&self.text))
+        format!("{}  {}", date::format_to_second(Timestamp::from_secs(self.at)), plain(&self.text))
     }
 
     pub(crate) fn json(&self) -> String {
@@ -150,8 +151,13 @@ impl Notifier {
                 "name its whole path, such as /usr/lib/hypernode/tell, and `chmod +x` it",
             ));
         };
-        let check_errors = supports_check.then(Default::default);
-        Ok(Notifier { path, failed: BTreeMap::new(), check_errors, uplink: Uplink::default() })
+        let cached_self_check_errors = supports_check.then(Default::default);
+        Ok(Notifier {
+            program_path: path,
+            failed_notices: BTreeMap::new(),
+            cached_self_check_errors,
+            uplink: Uplink::default(),
+        })
     }
 
     /// Whether a contact's server has been reachable for long enough. `None` if the program does
@@ -162,7 +168,7 @@ impl Notifier {
         to: &Contact,
         is_own: bool,
     ) -> Option<bool> {
-        self.check_errors.as_ref()?;
+        self.cached_self_check_errors.as_ref()?;
         let mut uplink = std::mem::take(&mut self.uplink);
         let is_steady = uplink.is_steady(now, to, || {
             self.command_for(Some(to), is_own)
@@ -180,24 +186,31 @@ impl Notifier {
         contact: Option<&Contact>,
         last_error: Option<&String>,
     ) -> SendingReport {
-        if self.check_errors.as_ref().is_some_and(|(_, due)| now >= *due) {
+        if self.cached_self_check_errors.as_ref().is_some_and(|(_, due)| now >= *due) {
             let check =
                 |to| self.run(self.command().arg("--check").env("HN_TO", to)).err().map(|it| it.1);
-            self.check_errors = Some((["mailto:", "https://"].map(check), now + CHECK_SECONDS));
+            self.cached_self_check_errors =
+                Some((["mailto:", "https://"].map(check), now + SELF_CHECK_INTERVAL_SECONDS));
         }
-        self.failed.retain(|_, (retry, _)| now < retry.at + FAILURE_SECONDS);
+        self.failed_notices
+            .retain(|_, (retry, _)| now < retry.next_attempt_at + REPORT_FAILURE_FOR_SECONDS);
         let [mail, pages] = self
-            .check_errors
+            .cached_self_check_errors
             .as_ref()
             .map(|(check_errors, _)| check_errors.each_ref().map(Option::as_ref))
             .unwrap_or_default();
         let lack =
             contact.and_then(|contact| if contact.web_host().is_some() { pages } else { mail });
-        let of_others = self.failed.values().map(|(_, why)| why).next();
+        let of_others = self.failed_notices.values().map(|(_, why)| why).next();
         SendingReport {
             mail: mail.is_none(),
             pages: pages.is_none(),
-            failed: self.failed.keys().map(|(member, _)| *member).take(FAILED_MAX).collect(),
+            failed: self
+                .failed_notices
+                .keys()
+                .map(|(member, _)| *member)
+                .take(FAILURES_REPORTED_MAX)
+                .collect(),
             error: lack.or(last_error).or(of_others).cloned(),
         }
     }
@@ -214,7 +227,7 @@ impl Notifier {
         command.env("HN_MEMBER", message.member.as_deref().unwrap_or_default());
         command.env("HN_TIME", message.at.to_string()).env("HN_TEXT", &*plain(&message.text));
         self.run(&mut command).map_err(|(code, why)| match code {
-            Some(NO_CONTACT) if to.is_none() => SendError::NoContact,
+            Some(NO_CONTACT_EXIT_CODE) if to.is_none() => SendError::NoContact,
             _ => SendError::Failed(why),
         })
     }
@@ -225,28 +238,28 @@ impl Notifier {
         &mut self,
         now: u64,
         notice: &NoticeDocument,
-        isolation: Isolation,
+        isolation: IsolationLevel,
     ) -> Option<Result<(), String>> {
         let key = (notice.public_key, notice.event);
-        if self.failed.get(&key).is_some_and(|(retry, _)| !retry.is_due(now)) {
+        if self.failed_notices.get(&key).is_some_and(|(retry, _)| !retry.is_due(now)) {
             return None;
         }
-        let is_isolated = isolation != Isolation::None && notice.event == Occasion::Away;
+        let is_isolated = isolation != IsolationLevel::None && notice.event == Occasion::Away;
         if is_isolated {
             // A program that cannot check the line might only put the message into a queue, from
             // which it would leave late.
             let is_steady = self.has_steady_uplink(now, &notice.contact, notice.own);
-            is_steady.unwrap_or(isolation != Isolation::CutOff).then_some(())?;
+            is_steady.unwrap_or(isolation != IsolationLevel::CutOff).then_some(())?;
         }
         let Err(SendError::Failed(why)) = self.send(
             &Message::from_notice(notice, is_isolated),
             Some(&notice.contact),
             notice.own,
         ) else {
-            self.failed.retain(|(member, _), _| *member != notice.public_key);
+            self.failed_notices.retain(|(member, _), _| *member != notice.public_key);
             return Some(Ok(()));
         };
-        let (retry, said) = self.failed.entry(key).or_default();
+        let (retry, said) = self.failed_notices.entry(key).or_default();
         retry.record_failure(now);
         *said = format!("to the owner of {}: {why}", notice.member);
         Some(Err(why))
@@ -257,14 +270,17 @@ impl Notifier {
         let mut command = self.command();
         command.env("HN_TO", to.map(Contact::as_str).unwrap_or_default());
         if let Some(host) = to.and_then(Contact::web_host) {
-            command.env("HN_ADDRESS", address(host, is_own)?.to_string());
+            command.env("HN_ADDRESS", resolve_webhook_host(host, is_own)?.to_string());
         }
         Ok(command)
     }
 
     fn command(&self) -> Command {
         let mut command = Command::new("timeout");
-        command.args(["--kill-after=5", TIMEOUT_SECONDS]).arg(&self.path).stdin(Stdio::null());
+        command
+            .args(["--kill-after=5", TIMEOUT_SECONDS])
+            .arg(&self.program_path)
+            .stdin(Stdio::null());
         command
     }
 
@@ -285,9 +301,9 @@ impl Notifier {
         let why = match status.code() {
             Some(0) => return Ok(()),
             Some(124 | 137) => {
-                format!("{} took longer than {TIMEOUT_SECONDS} s", self.path.display())
+                format!("{} took longer than {TIMEOUT_SECONDS} s", self.program_path.display())
             }
-            _ if said.is_empty() => format!("{}: {status}", self.path.display()),
+            _ if said.is_empty() => format!("{}: {status}", self.program_path.display()),
             _ => said,
         };
         Err((status.code(), plain(&why).chars().take(STDERR_CHARS_MAX).collect()))
@@ -297,7 +313,7 @@ impl Notifier {
 /// Resolves the host of a webhook. If another member has named it, the address must be public, or
 /// that member could make us send requests to our router or printer. The program must use exactly
 /// this address, since a second lookup may give another.
-fn address(host: &str, is_own: bool) -> Result<IpAddr, String> {
+fn resolve_webhook_host(host: &str, is_own: bool) -> Result<IpAddr, String> {
     let found = (host, 443).to_socket_addrs().map_err(|error| format!("{host}: {error}"))?;
     let allowed = found.map(|address| address.ip()).find(|ip| is_own || is_public(*ip));
     allowed.ok_or_else(|| format!("{host} leads into a private network"))
@@ -309,7 +325,9 @@ mod tests {
 
     #[test]
     fn page_at_home_is_reached_for_the_own_owner_only() {
-        assert_eq!(address("192.168.1.20", true), Ok(IpAddr::from([192, 168, 1, 20])));
-        assert!(address("192.168.1.20", false).unwrap_err().contains("private network"));
+        assert_eq!(resolve_webhook_host("192.168.1.20", true), Ok(IpAddr::from([192, 168, 1, 20])));
+        assert!(
+            resolve_webhook_host("192.168.1.20", false).unwrap_err().contains("private network")
+        );
     }
 }

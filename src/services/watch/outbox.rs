@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 
 use super::condition::Event;
 use super::notifier::{Backoff, Message, SendError};
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 
 /// How many messages about the past wait at most. Those about the present are bounded by what can
 /// be wrong at once.
-const PAST_MAX: usize = 100;
+const PAST_EVENTS_QUEUED_MAX: usize = 100;
 /// The daily limit on messages of one kind about one member. Other members can trigger some kinds
 /// at will.
-const DAILY_MAX: u32 = 10;
+const DAILY_ALERTS_PER_KIND_MAX: u32 = 10;
 /// The daily limit on messages about missed slots. It is lower because misses come in series.
-const MISSED_MAX: u32 = 3;
-const DAY: u64 = 24 * 60 * 60;
+const DAILY_MISSED_SLOT_ALERTS_MAX: u32 = 3;
+const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 /// The messages that wait, the oldest first.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ struct Waiting {
 
 impl Outbox {
     /// Queues the message that a condition has begun.
-    pub(crate) fn push_start(&mut self, condition: &str, message: Message) {
+    pub(crate) fn push_condition_start(&mut self, condition: &str, message: Message) {
         self.waiting.push_back(Waiting {
             message,
             condition: Some(condition.to_owned()),
@@ -64,7 +64,7 @@ impl Outbox {
 
     /// Queues the message that a condition has ended. If its beginning was held back, or there is
     /// no `message`, neither is sent.
-    pub(crate) fn push_end(&mut self, condition: &str, message: Option<Message>) {
+    pub(crate) fn push_condition_end(&mut self, condition: &str, message: Option<Message>) {
         if let Some(at) =
             self.waiting.iter().position(|it| it.condition.as_deref() == Some(condition))
         {
@@ -83,7 +83,7 @@ impl Outbox {
         self.waiting.push_back(Waiting { message, condition: None, is_held: false });
         let past: Vec<usize> =
             (0..self.waiting.len()).filter(|at| self.waiting[*at].condition.is_none()).collect();
-        if past.len() > PAST_MAX {
+        if past.len() > PAST_EVENTS_QUEUED_MAX {
             self.waiting.remove(past[0]);
         }
     }
@@ -94,7 +94,7 @@ impl Outbox {
     }
 
     /// Why the last attempt to send failed, if messages are still waiting.
-    pub(crate) fn error(&self) -> Option<&String> {
+    pub(crate) fn last_send_error(&self) -> Option<&String> {
         self.error.as_ref().filter(|_| !self.waiting.is_empty())
     }
 
@@ -113,10 +113,10 @@ impl Outbox {
         doubted: &[Event],
         mut send: impl FnMut(&Message) -> Result<(), SendError>,
     ) {
-        self.counts.retain(|_, (day, _)| now < *day + DAY);
+        self.counts.retain(|_, (day, _)| now < *day + DAY_SECONDS);
         let (counts, is_muted) = (&self.counts, is_muted || self.has_no_contact);
         let left = |message: &Message| {
-            let sent = counts.get(&kind(message)).map_or(0, |(_, count)| *count);
+            let sent = counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
             daily_max(message.event).saturating_sub(sent)
         };
         let is_held = |it: &Waiting| {
@@ -133,7 +133,7 @@ impl Outbox {
         }
         match send(&message) {
             Ok(()) => {
-                self.counts.entry(kind(&message)).or_insert((now, 0)).1 += 1;
+                self.counts.entry(rate_limit_key(&message)).or_insert((now, 0)).1 += 1;
                 self.waiting.remove(at);
                 self.reset_backoff();
             }
@@ -143,7 +143,7 @@ impl Outbox {
             }
             Err(SendError::Failed(why)) => {
                 let (event, wait) = (message.event.name(), self.retry.record_failure(now));
-                note(format_args!(
+                print_stderr(format_args!(
                     "the message {event} could not be sent: {why}; the next try is in {wait} s, or when this command starts again"
                 ));
                 self.error = Some(why);
@@ -152,13 +152,13 @@ impl Outbox {
     }
 }
 
-fn kind(message: &Message) -> String {
+fn rate_limit_key(message: &Message) -> String {
     format!("{} {}", message.event.name(), message.member.as_deref().unwrap_or_default())
 }
 
 fn daily_max(event: Event) -> u32 {
     match event {
-        Event::SlotMissed => MISSED_MAX,
+        Event::SlotMissed => DAILY_MISSED_SLOT_ALERTS_MAX,
         // All-clear messages have no limit. Each follows an alert that was counted, and without it
         // the owner would think that the problem goes on.
         Event::MemberBack | Event::Over => u32::MAX,
@@ -170,7 +170,7 @@ fn daily_max(event: Event) -> u32 {
         | Event::Clock
         | Event::Update
         | Event::Trouble
-        | Event::Test => DAILY_MAX,
+        | Event::Test => DAILY_ALERTS_PER_KIND_MAX,
     }
 }
 
@@ -197,32 +197,32 @@ mod tests {
     #[test]
     fn message_that_cannot_be_sent_is_kept_and_tried_ever_more_seldom() {
         let (mut outbox, mut tries) = (Outbox::default(), Vec::new());
-        outbox.push_start("line", message(Event::CutOff, 7));
+        outbox.push_condition_start("line", message(Event::CutOff, 7));
         for now in 0..1_000 {
             outbox.send(now, false, &[], |_| {
                 tries.push(now);
                 Err(SendError::Failed("no line".to_owned()))
             });
         }
-        assert_eq!((tries, outbox.error().is_some()), (vec![0, 60, 180, 420, 900], true));
-        outbox.push_end("line", Some(message(Event::Over, 8)));
-        assert_eq!((sent(&mut outbox, 10_000), outbox.error()), (vec![7, 8], None));
+        assert_eq!((tries, outbox.last_send_error().is_some()), (vec![0, 60, 180, 420, 900], true));
+        outbox.push_condition_end("line", Some(message(Event::Over, 8)));
+        assert_eq!((sent(&mut outbox, 10_000), outbox.last_send_error()), (vec![7, 8], None));
     }
 
     #[test]
     fn message_that_was_held_back_is_sent_if_it_still_holds() {
         for is_muted in [true, false] {
             let mut outbox = Outbox::default();
-            outbox.push_start("told", message(Event::Clock, 1));
+            outbox.push_condition_start("told", message(Event::Clock, 1));
             assert_eq!(sent(&mut outbox, 0), [1]);
-            outbox.push_start("passes", message(Event::MemberAway, 2));
-            outbox.push_start("stays", message(Event::Disk, 3));
+            outbox.push_condition_start("passes", message(Event::MemberAway, 2));
+            outbox.push_condition_start("stays", message(Event::Disk, 3));
             outbox.push_past_event(message(Event::SlotMissed, 4));
             outbox.send(10, is_muted, &[], |_| {
                 if is_muted { Ok(()) } else { Err(SendError::NoContact) }
             });
-            outbox.push_end("passes", Some(message(Event::MemberBack, 5)));
-            outbox.push_end("told", Some(message(Event::Over, 6)));
+            outbox.push_condition_end("passes", Some(message(Event::MemberBack, 5)));
+            outbox.push_condition_end("told", Some(message(Event::Over, 6)));
             outbox.reset_backoff();
             assert_eq!(sent(&mut outbox, 100), [3, 6]);
         }
@@ -231,9 +231,9 @@ mod tests {
     #[test]
     fn doubted_message_is_dropped_when_its_condition_ends() {
         let mut outbox = Outbox::default();
-        outbox.push_start("ben", message(Event::MemberAway, 1));
+        outbox.push_condition_start("ben", message(Event::MemberAway, 1));
         outbox.send(2, false, &[Event::MemberAway], |_| panic!("our line may be the cause"));
-        outbox.push_end("ben", Some(message(Event::MemberBack, 3)));
+        outbox.push_condition_end("ben", Some(message(Event::MemberBack, 3)));
         assert!(sent(&mut outbox, 4).is_empty());
     }
 
@@ -241,13 +241,13 @@ mod tests {
     fn nobody_can_fill_the_mailbox_of_an_owner_and_the_last_state_arrives() {
         let (mut outbox, mut count) = (Outbox::default(), 0);
         for at in 0..100 {
-            outbox.push_start("ben", message(Event::MemberAway, at));
+            outbox.push_condition_start("ben", message(Event::MemberAway, at));
             count += sent(&mut outbox, at).len();
-            outbox.push_end("ben", Some(message(Event::MemberBack, at)));
+            outbox.push_condition_end("ben", Some(message(Event::MemberBack, at)));
             count += sent(&mut outbox, at).len();
         }
-        assert_eq!(count, 2 * DAILY_MAX as usize);
-        outbox.push_start("ben", message(Event::MemberAway, 100));
-        assert_eq!((sent(&mut outbox, 100), sent(&mut outbox, DAY)), (vec![], vec![100]));
+        assert_eq!(count, 2 * DAILY_ALERTS_PER_KIND_MAX as usize);
+        outbox.push_condition_start("ben", message(Event::MemberAway, 100));
+        assert_eq!((sent(&mut outbox, 100), sent(&mut outbox, DAY_SECONDS)), (vec![], vec![100]));
     }
 }

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use hypernode_core::types::contact::Contact;
 
 /// How long the uplink must have worked. A node without any connection dials four times a minute.
-const STEADY_SECONDS: u64 = 45;
+const STEADY_AFTER_SECONDS: u64 = 45;
 /// Seconds between two tries to connect to one server.
-const PAUSE_SECONDS: u64 = 10;
+const PROBE_INTERVAL_SECONDS: u64 = 10;
 /// Probes older than this are forgotten, since the uplink may have been down meanwhile.
-const GAP_SECONDS: u64 = 30;
+const PROBE_EXPIRY_SECONDS: u64 = 30;
 
 /// The latest connection probes, by the host of the webhook. The key `None` stands for the mail
 /// server.
@@ -38,17 +38,19 @@ impl Uplink {
         to: &Contact,
         connect: impl FnOnce() -> bool,
     ) -> bool {
-        self.0.retain(|_, tries| (tries.last_at..=tries.last_at + GAP_SECONDS).contains(&now));
+        self.0.retain(|_, tries| {
+            (tries.last_at..=tries.last_at + PROBE_EXPIRY_SECONDS).contains(&now)
+        });
         let server = to.web_host().map(str::to_owned);
         let tries = match self.0.get(&server) {
-            Some(tries) if now < tries.last_at + PAUSE_SECONDS => *tries,
+            Some(tries) if now < tries.last_at + PROBE_INTERVAL_SECONDS => *tries,
             before => {
                 let since = before.and_then(|tries| tries.up_since).unwrap_or(now);
                 Probes { last_at: now, up_since: connect().then_some(since) }
             }
         };
         self.0.insert(server, tries);
-        tries.up_since.is_some_and(|since| tries.last_at >= since + STEADY_SECONDS)
+        tries.up_since.is_some_and(|since| tries.last_at >= since + STEADY_AFTER_SECONDS)
     }
 }
 

@@ -17,13 +17,13 @@ use crate::shell::disk::{directory, mount};
 /// The file in the data directory that lists the mount points of earlier pushes, one on each line.
 const MOUNT_POINTS_FILE: &str = "archive-disks";
 /// How many mount points of earlier pushes are remembered.
-const REMEMBERED_MAX: usize = 16;
+const REMEMBERED_MOUNTS_MAX: usize = 16;
 const FSTAB: &str = "/etc/fstab";
 /// The directories in which disks are mounted by convention.
 const MOUNT_ROOTS: [&str; 2] = ["/mnt", "/media"];
 
 /// Fails if a path lies below a known mount point at which nothing is mounted.
-pub(crate) fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
+pub(crate) fn check_mounted(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     let path = resolved(path);
     let fstab = listed_in_fstab(&fs::read_to_string(FSTAB).unwrap_or_default());
     for (points, known_from) in
@@ -37,9 +37,10 @@ pub(crate) fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     Ok(())
 }
 
-/// Like `check`, but a new archive under `/mnt` or `/media` must also be on a disk of its own.
-pub(crate) fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
-    check(data_dir, dir)?;
+/// Like `check_mounted`, but a new archive under `/mnt` or `/media` must also be on a disk of its
+/// own.
+pub(crate) fn check_archive_mounted(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
+    check_mounted(data_dir, dir)?;
     let dir = resolved(dir);
     let above = directory::folder_of(&dir);
     let is_for_disks =
@@ -51,12 +52,12 @@ pub(crate) fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveEr
 }
 
 /// Notes the mount point of an archive's disk, unless that is the disk of the system.
-pub(crate) fn remember(data_dir: &Path, dir: &Path) -> io::Result<()> {
+pub(crate) fn remember_mount_point(data_dir: &Path, dir: &Path) -> io::Result<()> {
     let point = resolved(dir).ancestors().find(|it| it.exists()).and_then(mount::mount_point);
     let earlier = remembered_mounts(data_dir);
     let Some(point) = point.filter(|it| !earlier.contains(it)) else { return Ok(()) };
     directory::replace(&data_dir.join(MOUNT_POINTS_FILE), |file| {
-        let mut points = [&point].into_iter().chain(&earlier).take(REMEMBERED_MAX);
+        let mut points = [&point].into_iter().chain(&earlier).take(REMEMBERED_MOUNTS_MAX);
         points.try_for_each(|it| file.write_all(&[it.as_os_str().as_bytes(), b"\n"].concat()))
     })
 }
@@ -103,16 +104,16 @@ mod tests {
         let (data, stick) = (data.path(), data.path().join("stick"));
         fs::create_dir(&stick).unwrap();
         std::os::unix::fs::symlink(&stick, data.join("link")).unwrap();
-        check_archive(data, &stick.join("village")).unwrap();
+        check_archive_mounted(data, &stick.join("village")).unwrap();
         fs::write(data.join(MOUNT_POINTS_FILE), format!("{}\n", stick.display())).unwrap();
-        remember(data, Path::new("/proc/self/village")).unwrap();
+        remember_mount_point(data, Path::new("/proc/self/village")).unwrap();
         assert_eq!(remembered_mounts(data), [Path::new("/proc"), &stick]);
         for path in [stick.clone(), stick.join("village/"), data.join("link/village")] {
-            let checked = check_archive(data, &path);
+            let checked = check_archive_mounted(data, &path);
             assert!(matches!(checked, Err(ArchiveError::Unmounted { .. })), "{path:?}");
         }
-        check_archive(data, &data.join("stick-2")).unwrap();
-        check_archive(data, Path::new("/proc/village")).unwrap();
+        check_archive_mounted(data, &data.join("stick-2")).unwrap();
+        check_archive_mounted(data, Path::new("/proc/village")).unwrap();
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(crate) enum ArchiveError {
 }
 
 /// The error for an object that the archive should have.
-pub(super) fn missing(name: &str) -> ArchiveError {
+pub(super) fn missing_object(name: &str) -> ArchiveError {
     ArchiveError::Damaged(format!("{name} is missing"))
 }
 

@@ -12,12 +12,12 @@ use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
 use super::error::ArchiveError;
-use super::loader::{ImportOutcome, Loader, Progress, Target};
+use super::loader::{BackupImporter, ImportOutcome, Progress, RestoreTarget};
 use super::snapshots::{self, Entry, NewestSnapshot};
-use super::source::{self, Contents, Source};
+use super::source::{self, BackupSource, BackupSummary};
 use super::stream::{Reader, StreamKind, Writer};
-use super::view::{self, Emit};
-use crate::shell::disk::store::Snapshot as Database;
+use super::view::{self, ChunkSink};
+use crate::shell::disk::store::ReadOnlyStore as Database;
 
 /// The first value of the stream.
 #[derive(Serialize, Deserialize)]
@@ -30,12 +30,12 @@ struct Header {
 /// Exports a database, with its private rows if their `owner` is given. After an error the output
 /// lacks its final digest, so it cannot be imported.
 pub(crate) fn export(
-    (database, source): (Database, &Source<'_>),
+    (database, source): (Database, &BackupSource<'_>),
     owner: Option<PublicKey>,
     mut out: impl Write,
     progress: &mut Progress<'_>,
-) -> Result<Contents, ArchiveError> {
-    let (mut stream, sealed, newest) = view::copy(
+) -> Result<BackupSummary, ArchiveError> {
+    let (mut stream, sealed, newest) = view::stream_backup_chunks(
         database,
         |db, emit| write_database(db, source, owner, emit, progress),
         |packed| Ok(out.write_all(&packed)?),
@@ -44,7 +44,7 @@ pub(crate) fn export(
         .into_iter()
         .map(|mut it| {
             let lacks_calls = it.calls_gone_below > Height(0);
-            let file = it.take_file(lacks_calls, source.data_dir, source.fetch_part);
+            let file = it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part);
             let held = file.as_ref().map(|_| it.agreed.clone());
             (Entry { agreed: it.agreed, held, lacks_calls }, file)
         })
@@ -59,19 +59,22 @@ pub(crate) fn export(
     }
     out.write_all(&stream.finish()?.0)?;
     out.flush()?;
-    Ok(Contents { sealed, missing_snapshots: snapshots::missing_topics(&entries) })
+    Ok(BackupSummary {
+        sealed,
+        spaces_lacking_snapshot: snapshots::spaces_lacking_snapshot(&entries),
+    })
 }
 
 /// The unfinished stream, the newest seal in it, and the snapshots agreed up to that seal.
-type Written = (Writer<Vec<u8>>, Checkpoint, Vec<NewestSnapshot>);
+type PartialExport = (Writer<Vec<u8>>, Checkpoint, Vec<NewestSnapshot>);
 
 fn write_database(
     db: &dyn tables::Reader,
-    source: &Source<'_>,
+    source: &BackupSource<'_>,
     owner: Option<PublicKey>,
-    emit: &mut Emit<'_, Vec<u8>>,
+    emit: &mut ChunkSink<'_, Vec<u8>>,
     progress: &mut Progress<'_>,
-) -> Result<Written, ArchiveError> {
+) -> Result<PartialExport, ArchiveError> {
     let network = source.network;
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
     let (sealed, newest) = (*export.sealed(), NewestSnapshot::list(&export, db, source.data_dir));
@@ -90,15 +93,15 @@ fn write_database(
 /// Restores a node's database and its programs' snapshots from an export.
 pub(crate) fn import(
     source: impl Read,
-    target: &Target<'_>,
+    target: &RestoreTarget<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ImportOutcome, ArchiveError> {
     let mut stream = Reader::open(source, StreamKind::Export, target.network.id())?;
     let Header { sealed, owner } = stream.next_required()?;
-    let mut loader = Loader::begin(target)?;
+    let mut loader = BackupImporter::begin(target)?;
     loader.import_stream(&mut stream, &sealed, owner, progress)?;
     for snapshot in stream.snapshot_list()?.into_iter().filter_map(|it| it.held) {
-        loader.spaces.receive(&snapshot, |_| stream.next_required())?;
+        loader.spaces.stage_snapshot(&snapshot, |_| stream.next_required())?;
     }
     stream.finish()?;
     loader.finish()

@@ -21,7 +21,7 @@ use super::error::ArchiveError;
 use super::snapshots;
 use super::spaces::LockedKeySpaces;
 use super::stream::Reader;
-use crate::shell::disk::store::{Replacement, Snapshot, Store, StoreError};
+use crate::shell::disk::store::{ReadOnlyStore, ReplacementDatabase, Store, StoreError};
 
 /// Items are written to the database in batches of about this size.
 const BATCH_BYTES: usize = 1024 * 1024;
@@ -30,7 +30,7 @@ const BATCH_BYTES: usize = 1024 * 1024;
 pub(crate) type Progress<'a> = dyn FnMut(Height, Height) + 'a;
 
 /// The node into which a backup is restored.
-pub(crate) struct Target<'a> {
+pub(crate) struct RestoreTarget<'a> {
     pub network: Rc<Network>,
     pub data_dir: &'a Path,
     pub map_bytes: u64,
@@ -48,30 +48,31 @@ pub(crate) struct ImportOutcome {
     /// From this height on, all blocks are there.
     pub first_height: Height,
     /// Where the old database is now.
-    pub replaced: Option<PathBuf>,
+    pub old_database_path: Option<PathBuf>,
     /// Where the old states of the programs are now.
-    pub replaced_states: Option<PathBuf>,
+    pub old_program_states_path: Option<PathBuf>,
     /// The topics of the key spaces that the node cannot rebuild unless another member sends a
     /// snapshot.
-    pub missing_snapshots: Vec<String>,
+    pub spaces_awaiting_snapshot: Vec<String>,
 }
 
 /// An import that is under way. If it is dropped, the node's database is as it was.
-pub(crate) struct Loader<'a> {
-    target: &'a Target<'a>,
-    new: Replacement,
+pub(crate) struct BackupImporter<'a> {
+    target: &'a RestoreTarget<'a>,
+    new: ReplacementDatabase,
     import: Import,
     pub(super) spaces: LockedKeySpaces<'a>,
     /// The private rows of the old database, which are carried over to the new one.
-    private: Vec<Item>,
-    keeps_old: bool,
+    private_rows: Vec<Item>,
+    keeps_old_database: bool,
 }
 
-impl<'a> Loader<'a> {
+impl<'a> BackupImporter<'a> {
     /// Begins an import. Fails while the node or one of its programs runs.
-    pub(crate) fn begin(target: &'a Target<'a>) -> Result<Loader<'a>, ArchiveError> {
-        let mut new = Replacement::begin(target.data_dir, target.network.id(), target.map_bytes)?;
-        let OldDatabase { private, signed, is_worth_keeping: keeps_old } =
+    pub(crate) fn begin(target: &'a RestoreTarget<'a>) -> Result<BackupImporter<'a>, ArchiveError> {
+        let mut new =
+            ReplacementDatabase::begin(target.data_dir, target.network.id(), target.map_bytes)?;
+        let OldDatabase { private_rows, sign_state_mirror, is_worth_keeping: keeps_old_database } =
             match read_old_database(target) {
                 Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
                     OldDatabase::default()
@@ -81,13 +82,15 @@ impl<'a> Loader<'a> {
                 }
                 old => old?,
             };
-        signed.into_iter().for_each(|signed| new.store.mirror_sign_state(signed));
-        if keeps_old && !target.may_replace {
+        sign_state_mirror
+            .into_iter()
+            .for_each(|sign_state_mirror| new.store.mirror_sign_state(sign_state_mirror));
+        if keeps_old_database && !target.may_replace {
             return Err(ArchiveError::Occupied);
         }
         let import = Import::new(target.network.clone(), target.own, &new.store.reader());
         let spaces = LockedKeySpaces::lock(target.data_dir)?;
-        Ok(Loader { target, new, import, spaces, private, keeps_old })
+        Ok(BackupImporter { target, new, import, spaces, private_rows, keeps_old_database })
     }
 
     /// Imports all items of a stream. The history will end with the seal `sealed`, and any private
@@ -100,7 +103,7 @@ impl<'a> Loader<'a> {
         progress: &mut Progress<'_>,
     ) -> Result<(), ArchiveError> {
         // Skip another node's private rows, or we would submit its pending records as ours.
-        let takes_private = owner.is_some() && owner == self.target.own && !self.keeps_old;
+        let takes_private = owner.is_some() && owner == self.target.own && !self.keeps_old_database;
         let mut is_over = false;
         while !is_over {
             let (mut items, mut bytes) = (Vec::new(), 0);
@@ -109,7 +112,7 @@ impl<'a> Loader<'a> {
                 (bytes, is_over) = (bytes + codec::encode(&item).len(), item.is_none());
                 items.extend(item.filter(|it| takes_private || !it.is_private()));
             }
-            self.write(items).map_err(|error| stream.unless_damaged(error))?;
+            self.write(items).map_err(|error| stream.corruption_error_or(error))?;
             self.prune(sealed)?;
             progress(self.import.height(), sealed.height);
         }
@@ -118,16 +121,22 @@ impl<'a> Loader<'a> {
 
     /// Checks that the import is complete, and replaces the node's database.
     pub(crate) fn finish(mut self) -> Result<ImportOutcome, ArchiveError> {
-        let private = std::mem::take(&mut self.private);
+        let private = std::mem::take(&mut self.private_rows);
         self.write(private)?;
         let first_height = Floor::of(&self.new.store.reader()).height;
         let sealed = self.import.finish().map_err(ArchiveError::Unproven)?;
         // In this order, a power cut leaves a database that has its snapshots.
         self.spaces.commit_snapshots()?;
-        let missing_snapshots = missing_snapshots(&self.new.store, self.target.data_dir)?;
-        let replaced = self.new.finish(self.keeps_old)?;
-        let replaced_states = self.spaces.move_states_aside(sealed.height)?;
-        Ok(ImportOutcome { sealed, first_height, replaced, replaced_states, missing_snapshots })
+        let missing_snapshots = spaces_awaiting_snapshot(&self.new.store, self.target.data_dir)?;
+        let old_database_path = self.new.finish(self.keeps_old_database)?;
+        let old_program_states_path = self.spaces.move_states_aside(sealed.height)?;
+        Ok(ImportOutcome {
+            sealed,
+            first_height,
+            old_database_path,
+            old_program_states_path,
+            spaces_awaiting_snapshot: missing_snapshots,
+        })
     }
 
     /// Checks and stores some items.
@@ -140,7 +149,7 @@ impl<'a> Loader<'a> {
 
     fn prune(&mut self, sealed: &Checkpoint) -> Result<(), StoreError> {
         let store = &mut self.new.store;
-        let retention = Retention { keep: self.target.keep, room: store.usage()?.room() };
+        let retention = Retention { keep: self.target.keep, room: store.usage()?.disk_pressure() };
         let Some(keep_ms) = retention.keep_ms() else { return Ok(()) };
         loop {
             let reader = store.reader();
@@ -153,7 +162,7 @@ impl<'a> Loader<'a> {
 }
 
 /// The topics whose calls were pruned, and whose newest snapshot the node lacks.
-fn missing_snapshots(store: &Store, data_dir: &Path) -> Result<Vec<String>, StoreError> {
+fn spaces_awaiting_snapshot(store: &Store, data_dir: &Path) -> Result<Vec<String>, StoreError> {
     let db = store.reader();
     let mut newest = extent::newest_snapshots(&db);
     newest.retain(|it| snapshot::calls_gone_below(&db, &it.topic) > Height(0));
@@ -168,17 +177,17 @@ fn missing_snapshots(store: &Store, data_dir: &Path) -> Result<Vec<String>, Stor
 /// What an import needs from the database that it replaces.
 #[derive(Default)]
 struct OldDatabase {
-    private: Vec<Item>,
+    private_rows: Vec<Item>,
     /// The mirror of the sign state.
-    signed: Option<Vec<u8>>,
+    sign_state_mirror: Option<Vec<u8>>,
     is_worth_keeping: bool,
 }
 
-fn read_old_database(target: &Target<'_>) -> Result<OldDatabase, StoreError> {
-    let snapshot = Snapshot::open(target.data_dir, target.network.id())?;
-    let signed = snapshot.mirrored_sign_state()?;
+fn read_old_database(target: &RestoreTarget<'_>) -> Result<OldDatabase, StoreError> {
+    let snapshot = ReadOnlyStore::open(target.data_dir, target.network.id())?;
+    let sign_state_mirror = snapshot.mirrored_sign_state()?;
     let db = snapshot.reader();
-    let (private, is_worth_keeping) =
+    let (private_rows, is_worth_keeping) =
         (export::private(&db).collect(), db.last(Table::Main).is_some());
-    db.finish().map(|()| OldDatabase { private, signed, is_worth_keeping })
+    db.finish().map(|()| OldDatabase { private_rows, sign_state_mirror, is_worth_keeping })
 }

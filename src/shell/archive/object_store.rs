@@ -11,9 +11,9 @@ use crate::shell::disk::directory;
 /// The size limit of an object, which is held in memory as a whole.
 pub(crate) const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
 /// The folder of an archive that holds the chain.
-pub(crate) const SEGMENTS: &str = "segments";
+pub(crate) const SEGMENTS_FOLDER: &str = "segments";
 /// The folder of an archive that holds the snapshots of programs.
-pub(crate) const SNAPSHOTS: &str = "snapshots";
+pub(crate) const SNAPSHOTS_FOLDER: &str = "snapshots";
 
 /// The directory or S3 bucket that holds an archive's objects.
 pub(crate) enum ObjectStore {
@@ -24,14 +24,15 @@ pub(crate) enum ObjectStore {
 /// Stores objects, and counts them and their bytes.
 pub(super) struct Uploader<'a> {
     pub store: &'a ObjectStore,
-    pub objects: usize,
+    pub objects_uploaded: usize,
     pub bytes: u64,
 }
 
 impl Uploader<'_> {
     /// Stores an object.
     pub(crate) fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
-        (self.objects, self.bytes) = (self.objects + 1, self.bytes + bytes.len() as u64);
+        (self.objects_uploaded, self.bytes) =
+            (self.objects_uploaded + 1, self.bytes + bytes.len() as u64);
         self.store.put(name, bytes)
     }
 }
@@ -58,7 +59,8 @@ impl ObjectStore {
         let ObjectStore::Directory(dir) = self else { return Ok(false) };
         let is_other = |entry: fs::DirEntry| {
             let name = entry.file_name().to_string_lossy().into_owned();
-            !name.starts_with('.') && ![SEGMENTS, SNAPSHOTS, "lost+found"].contains(&&*name)
+            !name.starts_with('.')
+                && ![SEGMENTS_FOLDER, SNAPSHOTS_FOLDER, "lost+found"].contains(&&*name)
         };
         Ok(dir.exists() && fs::read_dir(dir)?.flatten().any(is_other))
     }
@@ -106,7 +108,7 @@ impl ObjectStore {
 
     /// Makes the directory of a new archive. Only this does, so a push fails if its disk is
     /// unmounted while it runs.
-    pub(crate) fn prepare(&self) -> io::Result<()> {
+    pub(crate) fn create_archive_dir(&self) -> io::Result<()> {
         let ObjectStore::Directory(dir) = self else { return Ok(()) };
         // Do not create a missing parent, which may be on a disk that is not mounted.
         fs::metadata(directory::folder_of(dir))?;

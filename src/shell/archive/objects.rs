@@ -17,18 +17,18 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
-use super::error::{ArchiveError, missing};
-use super::loader::{ImportOutcome, Loader, Progress, Target};
-use super::object_store::{ObjectStore, SEGMENTS, Uploader};
+use super::error::{ArchiveError, missing_object};
+use super::loader::{BackupImporter, ImportOutcome, Progress, RestoreTarget};
+use super::object_store::{ObjectStore, SEGMENTS_FOLDER, Uploader};
 use super::snapshots::{self, Entry, NewestSnapshot};
-use super::source::{self, Contents, Source};
+use super::source::{self, BackupSource, BackupSummary};
 use super::stored_snapshots;
 use super::stream::{Reader, StreamKind, Writer};
-use super::view::{self, Emit};
-use crate::shell::disk::store::Snapshot as Database;
+use super::view::{self, ChunkSink};
+use crate::shell::disk::store::ReadOnlyStore as Database;
 
 /// The name of the object that lists an archive's segments and holds its newest state.
-pub(crate) const HEAD: &str = "head.zst";
+pub(crate) const HEAD_OBJECT_NAME: &str = "head.zst";
 /// A file that is written after the first head, to distinguish a lost head from a new archive.
 const README: (&str, &str) = (
     "README.txt",
@@ -37,7 +37,7 @@ const README: (&str, &str) = (
 /// A copy of the network file, without which nobody can restore the archive.
 const NETWORK_FILE: &str = "network.toml";
 /// A push to S3 checks that up to this many older segments exist. The sample varies.
-const SAMPLED_MAX: usize = 16;
+const SEGMENTS_SPOT_CHECKED_MAX: usize = 16;
 
 /// An archive's list of segments, which is the first value in its head.
 #[derive(Serialize, Deserialize)]
@@ -70,9 +70,9 @@ pub(crate) struct Pushed {
 }
 
 /// The object that lists an archive's segments and snapshots, and holds its newest state.
-struct Head {
+struct ArchiveHead {
     index: Index,
-    items: Vec<Item>,
+    state_items: Vec<Item>,
     snapshots: Vec<Entry>,
 }
 
@@ -84,15 +84,15 @@ struct Segment {
 
 /// What a push reads from the database apart from the segments.
 struct HeadInput {
-    end: Position,
-    head: Vec<Item>,
-    newest: Vec<NewestSnapshot>,
-    floor: Floor,
+    history_end: Position,
+    state_items: Vec<Item>,
+    newest_snapshots: Vec<NewestSnapshot>,
+    prune_floor: Floor,
 }
 
 /// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
 pub(crate) fn push(
-    (database, source): (Database, &Source<'_>),
+    (database, source): (Database, &BackupSource<'_>),
     (store, segment_bytes): (&ObjectStore, usize),
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
@@ -102,26 +102,31 @@ pub(crate) fn push(
         None if store.has_other_files()? => return Err(ArchiveError::NotEmpty),
         None => (Index { end: Position::genesis(network), segments: Vec::new() }, Vec::new()),
     };
-    let step = if store.is_remote() { segments.len().div_ceil(SAMPLED_MAX).max(1) } else { 1 };
+    let step = if store.is_remote() {
+        segments.len().div_ceil(SEGMENTS_SPOT_CHECKED_MAX).max(1)
+    } else {
+        1
+    };
     for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
         let name = segment_name(number, digest);
-        store.has(&name)?.then_some(()).ok_or_else(|| missing(&name))?;
+        store.has(&name)?.then_some(()).ok_or_else(|| missing_object(&name))?;
     }
-    store.prepare()?;
+    store.create_archive_dir()?;
     let (first, mut upload) =
-        (since.checkpoint.height.next(), Uploader { store, objects: 0, bytes: 0 });
-    let HeadInput { end, head: items, newest, floor } = view::copy(
-        database,
-        |db, emit| write_segments(db, source, since.clone(), segment_bytes, emit, progress),
-        |Segment { bytes, digest }| {
-            let name = segment_name(segments.len(), &digest);
-            segments.push(digest);
-            if store.is_known_to_exist(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
-        },
-    )?;
-    let snapshots = stored_snapshots::push(&mut upload, source, newest, &old, first)?;
-    let head = Head { index: Index { end, segments }, items, snapshots };
-    upload.send(HEAD, &head.encode(network.id())?)?;
+        (since.checkpoint.height.next(), Uploader { store, objects_uploaded: 0, bytes: 0 });
+    let HeadInput { history_end: end, state_items, newest_snapshots, prune_floor } =
+        view::stream_backup_chunks(
+            database,
+            |db, emit| write_segments(db, source, since.clone(), segment_bytes, emit, progress),
+            |Segment { bytes, digest }| {
+                let name = segment_name(segments.len(), &digest);
+                segments.push(digest);
+                if store.is_known_to_exist(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
+            },
+        )?;
+    let snapshots = stored_snapshots::push(&mut upload, source, newest_snapshots, &old, first)?;
+    let head = ArchiveHead { index: Index { end, segments }, state_items, snapshots };
+    upload.send(HEAD_OBJECT_NAME, &head.encode(network.id())?)?;
     if !store.is_known_to_exist(README.0)? {
         store.put(README.0, README.1.as_bytes())?;
     }
@@ -135,10 +140,12 @@ pub(crate) fn push(
         seal: head.index.end.checkpoint.index,
         height: head.index.end.checkpoint.height,
         segments: head.index.segments.len(),
-        objects_sent: upload.objects,
+        objects_sent: upload.objects_uploaded,
         bytes_sent: upload.bytes,
-        pruned_before: floor.is_above(first).then(|| (first, Height(floor.height.0 - 1))),
-        missing_snapshots: snapshots::missing_topics(&head.snapshots),
+        pruned_before: prune_floor
+            .is_above(first)
+            .then(|| (first, Height(prune_floor.height.0 - 1))),
+        missing_snapshots: snapshots::spaces_lacking_snapshot(&head.snapshots),
         cleanup_error: if head.snapshots.is_empty() { None } else { cleanup().err() },
     })
 }
@@ -146,14 +153,14 @@ pub(crate) fn push(
 /// Cuts the history after a position into segments.
 fn write_segments(
     db: &dyn tables::Reader,
-    source: &Source<'_>,
+    source: &BackupSource<'_>,
     since: Position,
     segment_bytes: usize,
-    emit: &mut Emit<'_, Segment>,
+    emit: &mut ChunkSink<'_, Segment>,
     progress: &mut Progress<'_>,
 ) -> Result<HeadInput, ArchiveError> {
     let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
-    let (head, newest, floor) = (
+    let (state_items, newest_snapshots, prune_floor) = (
         source::head_items(&export)?,
         NewestSnapshot::list(&export, db, source.data_dir),
         Floor::of(db),
@@ -163,13 +170,13 @@ fn write_segments(
         None => Ok(()),
     };
     let (network, mut open) = (source.network.id(), None);
-    let end = source::visit_history(&export, since, progress, |item| {
+    let history_end = source::visit_history(&export, since, progress, |item| {
         open.get_or_insert_with(|| Writer::new(Vec::new(), StreamKind::Segment, network, false))
             .put(item)?;
         close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
     })?;
     close(open)?;
-    Ok(HeadInput { end, head, newest, floor })
+    Ok(HeadInput { history_end, state_items, newest_snapshots, prune_floor })
 }
 
 impl AsRef<[u8]> for Segment {
@@ -178,43 +185,44 @@ impl AsRef<[u8]> for Segment {
     }
 }
 
-impl Head {
+impl ArchiveHead {
     fn encode(&self, network: Hash) -> io::Result<Vec<u8>> {
         let mut stream =
             Writer::new(Vec::new(), StreamKind::Head, network, !self.snapshots.is_empty());
         stream.put(&self.index)?;
-        self.items.iter().try_for_each(|item| stream.put(item))?;
+        self.state_items.iter().try_for_each(|item| stream.put(item))?;
         stream.put_snapshot_list(&self.snapshots)?;
         Ok(stream.finish()?.0)
     }
 
-    fn decode(bytes: &[u8], network: Hash) -> Result<Head, ArchiveError> {
+    fn decode(bytes: &[u8], network: Hash) -> Result<ArchiveHead, ArchiveError> {
         let mut stream = Reader::open(bytes, StreamKind::Head, network)?;
         let index = stream.next_required()?;
-        let items = std::iter::from_fn(|| stream.next().transpose()).collect::<Result<_, _>>()?;
+        let state_items =
+            std::iter::from_fn(|| stream.next().transpose()).collect::<Result<_, _>>()?;
         let snapshots = stream.snapshot_list()?;
-        stream.finish().map(|_| Head { index, items, snapshots })
+        stream.finish().map(|_| ArchiveHead { index, state_items, snapshots })
     }
 }
 
 /// Restores a node's database and its programs' snapshots from an archive.
 pub(crate) fn restore(
     store: &ObjectStore,
-    target: &Target<'_>,
+    target: &RestoreTarget<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ImportOutcome, ArchiveError> {
     let head = read_head(store, &target.network)?.ok_or(ArchiveError::Missing)?;
     let (Index { end, segments }, network) = (&head.index, target.network.id());
-    let mut loader = Loader::begin(target)?;
+    let mut loader = BackupImporter::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
         let bytes = read_segment(store, network, number, digest)?;
         let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network)?;
         loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
     }
-    loader.write(head.items.into_iter().filter(|it| !it.is_private()).collect())?;
+    loader.write(head.state_items.into_iter().filter(|it| !it.is_private()).collect())?;
     for snapshot in head.snapshots.iter().filter_map(|it| it.held.as_ref()) {
         let part = |number| stored_snapshots::read_part(store, network, snapshot, number);
-        match loader.spaces.receive(snapshot, part) {
+        match loader.spaces.stage_snapshot(snapshot, part) {
             // Restore the chain anyway. The result reports the snapshot if it is needed.
             Err(ArchiveError::Damaged(_)) => {}
             received => received?,
@@ -228,8 +236,8 @@ pub(crate) fn check(
     store: &ObjectStore,
     network: &Network,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Contents, ArchiveError> {
-    let Head { index: Index { end, segments }, snapshots: entries, .. } =
+) -> Result<BackupSummary, ArchiveError> {
+    let ArchiveHead { index: Index { end, segments }, snapshots: entries, .. } =
         read_head(store, network)?.ok_or(ArchiveError::Missing)?;
     let held = || entries.iter().filter_map(|it| it.held.as_ref());
     let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
@@ -253,21 +261,23 @@ pub(crate) fn check(
         };
         snapshots::join_parts(snapshot, part, &mut io::sink())?;
     }
-    let missing_snapshots = match gaps.finish() {
+    let spaces_lacking_snapshot = match gaps.finish() {
         // A head of format 1 lists no snapshots, also if calls were pruned.
         topics if topics.is_empty() || entries.is_empty() => topics.into_iter().collect(),
-        _ => snapshots::missing_topics(&entries),
+        _ => snapshots::spaces_lacking_snapshot(&entries),
     };
-    Ok(Contents { sealed: end.checkpoint, missing_snapshots })
+    Ok(BackupSummary { sealed: end.checkpoint, spaces_lacking_snapshot })
 }
 
-fn read_head(store: &ObjectStore, network: &Network) -> Result<Option<Head>, ArchiveError> {
-    let Some(bytes) = store.get(HEAD)? else {
+fn read_head(store: &ObjectStore, network: &Network) -> Result<Option<ArchiveHead>, ArchiveError> {
+    let Some(bytes) = store.get(HEAD_OBJECT_NAME)? else {
         let is_lost = store.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
-        return if is_lost { Err(missing(HEAD)) } else { Ok(None) };
+        return if is_lost { Err(missing_object(HEAD_OBJECT_NAME)) } else { Ok(None) };
     };
-    match Head::decode(&bytes, network.id()) {
-        Err(ArchiveError::Damaged(why)) => Err(ArchiveError::Damaged(format!("{HEAD}: {why}"))),
+    match ArchiveHead::decode(&bytes, network.id()) {
+        Err(ArchiveError::Damaged(why)) => {
+            Err(ArchiveError::Damaged(format!("{HEAD_OBJECT_NAME}: {why}")))
+        }
         head => head.map(Some),
     }
 }
@@ -279,7 +289,7 @@ fn read_segment(
     digest: &Hash,
 ) -> Result<Vec<u8>, ArchiveError> {
     let name = segment_name(number, digest);
-    let bytes = store.get(&name)?.ok_or_else(|| missing(&name))?;
+    let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
     let found =
         Reader::open(&bytes[..], StreamKind::Segment, network).and_then(|mut it| it.finish());
     match found.is_ok_and(|found| found == *digest) {
@@ -289,5 +299,5 @@ fn read_segment(
 }
 
 fn segment_name(number: usize, digest: &Hash) -> String {
-    format!("{SEGMENTS}/{:08}-{}.zst", number + 1, &digest.to_string()[..32])
+    format!("{SEGMENTS_FOLDER}/{:08}-{}.zst", number + 1, &digest.to_string()[..32])
 }

@@ -22,9 +22,9 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 /// The size limit of a listing: a thousand names of 1 KiB, with their metadata.
 const LISTING_BYTES_MAX: u64 = 2 * 1024 * 1024;
 /// The most characters of a server's error message that are shown.
-const MESSAGE_CHARS_MAX: usize = 300;
+const ERROR_MESSAGE_CHARS_MAX: usize = 300;
 /// The size limit for HEAD requests. It is large since curl applies it to `Content-Length`.
-const HEAD_LENGTH_MAX: u64 = 1 << 30;
+const HEAD_CONTENT_LENGTH_MAX: u64 = 1 << 30;
 /// curl gives up on a server that does not connect or stalls for a minute, and retries twice.
 const TIMEOUT_OPTIONS: [(&str, &str); 4] =
     [("connect-timeout", "20"), ("speed-limit", "100"), ("speed-time", "60"), ("retry", "2")];
@@ -56,7 +56,8 @@ impl Bucket {
 
     /// Whether an object exists. Fails if the server refuses to answer.
     pub(crate) fn has(&self, name: &str) -> Result<bool, ArchiveError> {
-        let request = |option| self.request(&self.url(name), &[option], &[], HEAD_LENGTH_MAX);
+        let request =
+            |option| self.request(&self.url(name), &[option], &[], HEAD_CONTENT_LENGTH_MAX);
         let mut answer = request(("head", ""))?;
         if ![200, 404].contains(&answer.0) {
             // The answer to HEAD has no body, so it cannot say what is wrong.
@@ -114,9 +115,12 @@ impl Bucket {
         max_bytes: u64,
     ) -> Result<(u16, Vec<u8>), ArchiveError> {
         let (answer, path) = file_in_memory()?;
-        let mut config = self.config(url, body);
-        let output = [("output", &*path), ("max-filesize", &max_bytes.to_string())].map(line);
-        config.extend(options.iter().copied().chain(TIMEOUT_OPTIONS).map(line).chain(output));
+        let mut config = self.curl_config(url, body);
+        let output =
+            [("output", &*path), ("max-filesize", &max_bytes.to_string())].map(curl_config_line);
+        config.extend(
+            options.iter().copied().chain(TIMEOUT_OPTIONS).map(curl_config_line).chain(output),
+        );
         let mut curl = Command::new("curl");
         // -q must come first: it keeps curl from reading ~/.curlrc.
         curl.args([
@@ -146,7 +150,7 @@ impl Bucket {
     }
 
     /// The lines of curl's configuration that address and sign a request.
-    fn config(&self, url: &str, body: &[u8]) -> String {
+    fn curl_config(&self, url: &str, body: &[u8]) -> String {
         let mut lines = vec![
             ("url", url.to_owned()),
             ("user", format!("{}:{}", self.access_key, self.secret_key)),
@@ -157,7 +161,7 @@ impl Bucket {
             self.session_token.iter().map(|it| ("header", format!("x-amz-security-token: {it}"))),
         );
         lines.extend(self.certificates.iter().map(|it| ("cacert", it.clone())));
-        lines.iter().map(|(option, value)| line((option, value))).collect()
+        lines.iter().map(|(option, value)| curl_config_line((option, value))).collect()
     }
 
     fn url(&self, object: &str) -> String {
@@ -188,7 +192,7 @@ impl Bucket {
 }
 
 /// Formats a line of curl's configuration, escaped so that a value cannot inject an option.
-fn line((option, value): (&str, &str)) -> String {
+fn curl_config_line((option, value): (&str, &str)) -> String {
     if value.is_empty() {
         return format!("{option}\n");
     }
@@ -223,7 +227,7 @@ fn error_message(body: &[u8]) -> String {
     let plain = Some(&*text).filter(|it| !it.contains('<'));
     let message = xml_elements(&text, "Message").next().or(plain).unwrap_or_default();
     let message: String =
-        message.trim().trim_end_matches('.').chars().take(MESSAGE_CHARS_MAX).collect();
+        message.trim().trim_end_matches('.').chars().take(ERROR_MESSAGE_CHARS_MAX).collect();
     let entities = [
         ("&quot;", "\""),
         ("&#34;", "\""),
@@ -279,7 +283,7 @@ mod tests {
         };
         let url = "https://b.s3.eu-west-1.amazonaws.com/my%20node/%C3%A4%3Fx%3D1%23/head.zst";
         assert_eq!(bucket.url("head.zst"), url);
-        let config = bucket.config(url, &[]);
+        let config = bucket.curl_config(url, &[]);
         assert_eq!(config.lines().nth(1), Some(r#"user = "id:a\"\nurl = \"x""#));
         assert_eq!(config.lines().count(), 4);
     }

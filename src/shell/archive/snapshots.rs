@@ -49,7 +49,7 @@ pub(super) struct NewestSnapshot {
 
 /// The topics that cannot be rebuilt from a copy. A restored node that lacks calls accepts only the
 /// newest agreed snapshot.
-pub(super) fn missing_topics(entries: &[Entry]) -> Vec<String> {
+pub(super) fn spaces_lacking_snapshot(entries: &[Entry]) -> Vec<String> {
     let is_missing = |it: &&Entry| it.lacks_calls && it.held.as_ref() != Some(&it.agreed);
     entries.iter().filter(is_missing).map(|it| it.agreed.topic.clone()).collect()
 }
@@ -71,7 +71,7 @@ impl NewestSnapshot {
 
     /// Returns the snapshot's verified file. If the node lacks it and it `is_needed`, fetches it
     /// from other members into a temporary file.
-    pub(crate) fn take_file(
+    pub(crate) fn take_or_fetch_file(
         &mut self,
         is_needed: bool,
         data_dir: &Path,

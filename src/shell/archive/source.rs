@@ -12,18 +12,18 @@ use super::loader::Progress;
 use super::snapshots::FetchPart;
 
 /// The node that is backed up.
-pub(crate) struct Source<'a> {
+pub(crate) struct BackupSource<'a> {
     pub network: &'a Network,
     pub data_dir: &'a Path,
     pub fetch_part: &'a FetchPart<'a>,
 }
 
 /// What an export or an archive holds.
-pub(crate) struct Contents {
+pub(crate) struct BackupSummary {
     /// The newest seal in the backup.
     pub sealed: Checkpoint,
     /// The topics of the key spaces that cannot be rebuilt from the backup.
-    pub missing_snapshots: Vec<String>,
+    pub spaces_lacking_snapshot: Vec<String>,
 }
 
 /// Collects the items of an export's head, which hold the newest state.

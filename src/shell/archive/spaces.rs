@@ -20,14 +20,14 @@ use crate::shell::disk::draft::{self, Draft};
 /// The file that a running program holds locked in the directory of its key space.
 const LOCK: &str = "runner.lock";
 /// The directory for old states. Its name has no `-`, so it is not mistaken for a key space.
-const REPLACED: &str = "replaced";
+const REPLACED_STATES_DIR: &str = "replaced";
 
 /// The key spaces of a stopped node. No program can open one of them while this lives.
 pub(super) struct LockedKeySpaces<'a> {
     data_dir: &'a Path,
     locked: Vec<(PathBuf, Lock)>,
     /// Verified snapshots, and the names that they get when the import has succeeded.
-    incoming: Vec<(Draft, PathBuf)>,
+    staged_snapshots: Vec<(Draft, PathBuf)>,
 }
 
 impl<'a> LockedKeySpaces<'a> {
@@ -43,11 +43,11 @@ impl<'a> LockedKeySpaces<'a> {
                 }
             }
         }
-        Ok(LockedKeySpaces { data_dir, locked, incoming: Vec::new() })
+        Ok(LockedKeySpaces { data_dir, locked, staged_snapshots: Vec::new() })
     }
 
     /// Verifies a snapshot's parts, and stages them in a draft unless the node has the snapshot.
-    pub(crate) fn receive(
+    pub(crate) fn stage_snapshot(
         &mut self,
         snapshot: &Snapshot,
         mut part: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,
@@ -63,23 +63,23 @@ impl<'a> LockedKeySpaces<'a> {
         let dir = directory::folder_of(&path).to_owned();
         let failed = |error| ArchiveError::Programs(dir.clone(), error);
         let mut draft =
-            directory::make(&dir).and_then(|()| Draft::beside(&path)).map_err(failed)?;
+            directory::make(&dir).and_then(|()| Draft::create_beside(&path)).map_err(failed)?;
         let mut source_has_failed = false;
         let part = |number| part(number).inspect_err(|_| source_has_failed = true);
         match snapshots::join_parts(snapshot, part, draft.file()) {
             Err(ArchiveError::Io(error)) if !source_has_failed => Err(failed(error)),
-            joined => joined.map(|()| self.incoming.push((draft, path))),
+            joined => joined.map(|()| self.staged_snapshots.push((draft, path))),
         }
     }
 
     /// Renames the staged snapshots to their final names. The old database remains usable.
     pub(crate) fn commit_snapshots(&mut self) -> Result<(), ArchiveError> {
-        for (draft, path) in self.incoming.drain(..) {
+        for (draft, path) in self.staged_snapshots.drain(..) {
             let place = || {
                 if path.exists() {
                     draft::move_aside(&path, &path.with_extension("other"))?;
                 }
-                draft.replace(&path)
+                draft.persist(&path)
             };
             place().map_err(|error| ArchiveError::Programs(path.clone(), error))?;
         }
@@ -91,8 +91,8 @@ impl<'a> LockedKeySpaces<'a> {
     pub(crate) fn move_states_aside(self, sealed: Height) -> Result<Option<PathBuf>, ArchiveError> {
         let root = programs_dir(self.data_dir);
         let names = (1_u64..).map(|it| match it {
-            1 => root.join(REPLACED),
-            number => root.join(format!("{REPLACED}.{number}")),
+            1 => root.join(REPLACED_STATES_DIR),
+            number => root.join(format!("{REPLACED_STATES_DIR}.{number}")),
         });
         let mut free = names.filter(|it| it.symlink_metadata().is_err());
         let aside = free.next().expect("there are more names than files");
@@ -164,9 +164,9 @@ mod tests {
         for (topic, why) in [("kv1:a", "is changed"), ("../b:c", "no key space")] {
             let (topic, height, root) = (topic.to_owned(), Height(1), Hash([1; 32]));
             let snapshot = Snapshot { topic, height, records: 1, bytes: 1, root };
-            let received = spaces.receive(&snapshot, |_| Ok(vec![7]));
+            let received = spaces.stage_snapshot(&snapshot, |_| Ok(vec![7]));
             assert!(matches!(received, Err(ArchiveError::Damaged(said)) if said.contains(why)));
         }
-        assert!(spaces.incoming.is_empty());
+        assert!(spaces.staged_snapshots.is_empty());
     }
 }

@@ -7,17 +7,17 @@ use hypernode_core::contract::snapshot::Snapshot;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 
-use super::error::{ArchiveError, missing};
-use super::object_store::{ObjectStore, SNAPSHOTS, Uploader};
+use super::error::{ArchiveError, missing_object};
+use super::object_store::{ObjectStore, SNAPSHOTS_FOLDER, Uploader};
 use super::snapshots::{self, Entry, NewestSnapshot};
-use super::source::Source;
+use super::source::BackupSource;
 use super::stream::{Reader, StreamKind, Writer};
 
 /// Uploads the snapshots that the archive lacks, and returns its new list. `old` is its list so
 /// far, and `first` the height of the first block of this push.
 pub(super) fn push(
     upload: &mut Uploader<'_>,
-    source: &Source<'_>,
+    source: &BackupSource<'_>,
     newest: Vec<NewestSnapshot>,
     old: &[Entry],
     first: Height,
@@ -39,7 +39,7 @@ pub(super) fn push(
         }
         let mut held = Some(it.agreed.clone());
         if !absent.is_empty() {
-            match it.take_file(lacks_calls, source.data_dir, source.fetch_part) {
+            match it.take_or_fetch_file(lacks_calls, source.data_dir, source.fetch_part) {
                 Some(file) => absent.into_iter().try_for_each(|number| {
                     let mut part =
                         Writer::new(Vec::new(), StreamKind::Part, source.network.id(), false);
@@ -47,7 +47,7 @@ pub(super) fn push(
                     upload.send(&part_name(&it.agreed, number), &part.finish()?.0)
                 })?,
                 // An error of the server must not make us forget a snapshot that is there.
-                None => held = still_held(upload.store, was_held)?,
+                None => held = snapshot_if_still_stored(upload.store, was_held)?,
             }
         }
         entries.push(Entry { agreed: it.agreed, held, lacks_calls });
@@ -67,11 +67,11 @@ pub(super) fn delete_old(
 ) -> Result<(), ArchiveError> {
     let held = lists.into_iter().flatten().filter_map(|it| it.held.as_ref());
     let kept: BTreeSet<String> = held.map(name_stem).collect();
-    for name in store.list(SNAPSHOTS)? {
-        let is_old =
-            parse(&name).is_some_and(|(stem, at)| at <= older_height && !kept.contains(stem));
+    for name in store.list(SNAPSHOTS_FOLDER)? {
+        let is_old = parse_part_name(&name)
+            .is_some_and(|(stem, at)| at <= older_height && !kept.contains(stem));
         if is_old {
-            store.delete(&format!("{SNAPSHOTS}/{name}"))?;
+            store.delete(&format!("{SNAPSHOTS_FOLDER}/{name}"))?;
         }
     }
     Ok(())
@@ -84,14 +84,14 @@ pub(super) fn read_part(
     number: u64,
 ) -> Result<Vec<u8>, ArchiveError> {
     let name = part_name(snapshot, number);
-    let bytes = store.get(&name)?.ok_or_else(|| missing(&name))?;
+    let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
     let read =
         |mut stream: Reader<'_>| stream.next_required().and_then(|it| stream.finish().map(|_| it));
     let part = Reader::open(&bytes[..], StreamKind::Part, network).and_then(read);
     part.map_err(|_| ArchiveError::Damaged(format!("{name} is changed or cut off")))
 }
 
-fn still_held(
+fn snapshot_if_still_stored(
     store: &ObjectStore,
     held: Option<Snapshot>,
 ) -> Result<Option<Snapshot>, ArchiveError> {
@@ -105,7 +105,7 @@ fn still_held(
 }
 
 fn part_name(snapshot: &Snapshot, number: u64) -> String {
-    format!("{SNAPSHOTS}/{}-{:04}.zst", name_stem(snapshot), number + 1)
+    format!("{SNAPSHOTS_FOLDER}/{}-{:04}.zst", name_stem(snapshot), number + 1)
 }
 
 fn name_stem(snapshot: &Snapshot) -> String {
@@ -113,7 +113,7 @@ fn name_stem(snapshot: &Snapshot) -> String {
 }
 
 /// The stem and the height in the file name of a part; `None` for any other name.
-fn parse(name: &str) -> Option<(&str, Height)> {
+fn parse_part_name(name: &str) -> Option<(&str, Height)> {
     let (stem, number) = name.strip_suffix(".zst")?.rsplit_once('-')?;
     let (height, root) = stem.split_once('-')?;
     let is_root = root.len() == 32 && root.bytes().all(|it| it.is_ascii_hexdigit());

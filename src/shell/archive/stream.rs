@@ -116,9 +116,9 @@ pub(crate) struct Reader<'a> {
     plain: Box<dyn Read + 'a>,
     digest: Blake2b<U32>,
     /// The stream's digest, once its end has been read and verified.
-    end: Option<Hash>,
+    verified_digest: Option<Hash>,
     /// Whether a second section is still to come.
-    awaits_snapshots: bool,
+    expects_snapshot_section: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -134,22 +134,26 @@ impl<'a> Reader<'a> {
         let source = io::Cursor::new(start.clone()).chain(source);
         let plain: Box<dyn Read> =
             if is_packed { Box::new(Decompressor::new(source)) } else { Box::new(source) };
-        let mut reader =
-            Reader { plain, digest: Blake2b::new(), end: None, awaits_snapshots: false };
-        match reader.bytes(kind.name().len()) {
+        let mut reader = Reader {
+            plain,
+            digest: Blake2b::new(),
+            verified_digest: None,
+            expects_snapshot_section: false,
+        };
+        match reader.read_bytes(kind.name().len()) {
             Ok(name) if name == kind.name().as_bytes() => {}
             Err(error @ ArchiveError::Io(_)) => return Err(error),
             Err(error) if is_packed => return Err(error),
             Ok(_) | Err(_) => return Err(ArchiveError::NoExport(start)),
         }
-        match reader.array()? {
+        match reader.read_array()? {
             FORMAT => {}
-            FORMAT_WITH_SNAPSHOTS => reader.awaits_snapshots = true,
+            FORMAT_WITH_SNAPSHOTS => reader.expects_snapshot_section = true,
             _ => return Err(ArchiveError::NewerFormat),
         }
-        match Hash(reader.array()?) {
+        match Hash(reader.read_array()?) {
             found if found == network => Ok(reader),
-            found => Err(reader.unless_damaged(ArchiveError::OtherNetwork(found))),
+            found => Err(reader.corruption_error_or(ArchiveError::OtherNetwork(found))),
         }
     }
 
@@ -157,7 +161,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn next_required<T: Serialize + DeserializeOwned>(
         &mut self,
     ) -> Result<T, ArchiveError> {
-        self.next()?.ok_or_else(corrupt)
+        self.next()?.ok_or_else(corruption_error)
     }
 
     /// The next value. Returns `None` after the first section, and at the verified end.
@@ -165,7 +169,7 @@ impl<'a> Reader<'a> {
         &mut self,
     ) -> Result<Option<T>, ArchiveError> {
         let value = self.next_bytes()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
-        value.transpose().map_err(|_| corrupt())
+        value.transpose().map_err(|_| corruption_error())
     }
 
     /// The list of snapshots. All values of the first section must have been read.
@@ -176,7 +180,7 @@ impl<'a> Reader<'a> {
     /// Reads on to the end, and returns the digest.
     pub(crate) fn finish(&mut self) -> Result<Hash, ArchiveError> {
         loop {
-            if let Some(digest) = self.end {
+            if let Some(digest) = self.verified_digest {
                 return Ok(digest);
             }
             self.next_bytes()?;
@@ -184,41 +188,41 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads to the end. Returns the stream's own error if it is damaged, and otherwise `error`.
-    pub(crate) fn unless_damaged(&mut self, error: ArchiveError) -> ArchiveError {
+    pub(crate) fn corruption_error_or(&mut self, error: ArchiveError) -> ArchiveError {
         self.finish().err().unwrap_or(error)
     }
 
     fn next_bytes(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
-        if self.end.is_some() {
+        if self.verified_digest.is_some() {
             return Ok(None);
         }
-        let length = self.array()?;
-        if length == SECTION_END && std::mem::take(&mut self.awaits_snapshots) {
+        let length = self.read_array()?;
+        if length == SECTION_END && std::mem::take(&mut self.expects_snapshot_section) {
             return Ok(None);
         }
         match usize::try_from(u32::from_be_bytes(length)) {
             Ok(0) => {}
-            Ok(length @ ..=ITEM_BYTES_MAX) => return self.bytes(length).map(Some),
-            Ok(_) | Err(_) => return Err(corrupt()),
+            Ok(length @ ..=ITEM_BYTES_MAX) => return self.read_bytes(length).map(Some),
+            Ok(_) | Err(_) => return Err(corruption_error()),
         }
         let digest = Hash(self.digest.clone().finalize().into());
-        if self.array()? != digest.0 {
-            return Err(corrupt());
+        if self.read_array()? != digest.0 {
+            return Err(corruption_error());
         }
         if !matches!(self.plain.read(&mut [0]), Ok(0)) {
             return Err(ArchiveError::Damaged(
                 "its end is cut off, or something follows it".to_owned(),
             ));
         }
-        self.end = Some(digest);
+        self.verified_digest = Some(digest);
         Ok(None)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], ArchiveError> {
-        Ok(self.bytes(N)?.try_into().expect("so many were read"))
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], ArchiveError> {
+        Ok(self.read_bytes(N)?.try_into().expect("so many were read"))
     }
 
-    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, ArchiveError> {
+    fn read_bytes(&mut self, length: usize) -> Result<Vec<u8>, ArchiveError> {
         let mut bytes = vec![0; length];
         self.plain.read_exact(&mut bytes).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => ArchiveError::Damaged("it is cut off".to_owned()),
@@ -231,7 +235,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn corrupt() -> ArchiveError {
+fn corruption_error() -> ArchiveError {
     ArchiveError::Damaged("it is not what was written".to_owned())
 }
 

@@ -13,51 +13,53 @@ use std::time::Duration;
 
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::retention::export::ExportError;
-use hypernode_core::retention::extent::Extent;
+use hypernode_core::retention::extent::StoredHistoryExtent;
 
 use super::error::ArchiveError;
-use crate::shell::disk::store::{Snapshot as Database, StoreReader};
+use crate::shell::disk::store::{ReadOnlyStore as Database, StoreReader};
 
 /// A copy of up to this size is read in one transaction.
-const SMALL_BYTES_MAX: usize = 2 * 1024 * 1024;
+const SMALL_COPY_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Within this time a node notices that its database is read, and pauses pruning.
-const NOTICE_TIME: Duration = Duration::from_millis(5_500);
+const PRUNING_PAUSE_WAIT: Duration = Duration::from_millis(5_500);
 /// A node whose old blocks change during this time is still fetching them.
-const STEADY_TIME: Duration = Duration::from_millis(1_500);
+const BACKFILL_DETECTION_TIME: Duration = Duration::from_millis(1_500);
 
 /// A callback that gets the next chunk of a backup.
-pub(super) type Emit<'a, C> = dyn FnMut(C) -> Result<(), ArchiveError> + 'a;
+pub(super) type ChunkSink<'a, C> = dyn FnMut(C) -> Result<(), ArchiveError> + 'a;
 
 /// Passes the chunks that `read` emits to `send`, and returns what `read` returns.
 ///
 /// `read` may be stopped and run again from the start. Whatever it needs besides the sealed
 /// history, it must read before its first chunk, since later reads may see a newer state.
-pub(super) fn copy<C: AsRef<[u8]>, T>(
+pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     database: Database,
-    mut read: impl FnMut(&dyn Reader, &mut Emit<'_, C>) -> Result<T, ArchiveError>,
+    mut read: impl FnMut(&dyn Reader, &mut ChunkSink<'_, C>) -> Result<T, ArchiveError>,
     mut send: impl FnMut(C) -> Result<(), ArchiveError>,
 ) -> Result<T, ArchiveError> {
     let (reader, mut chunks, mut bytes) = (database.reader(), Vec::new(), 0);
     let result = read(&reader, &mut |chunk| {
         bytes += chunk.as_ref().len();
         chunks.push(chunk);
-        (bytes <= SMALL_BYTES_MAX).then_some(()).ok_or(ArchiveError::Export(ExportError::Stopped))
+        (bytes <= SMALL_COPY_BYTES_MAX)
+            .then_some(())
+            .ok_or(ArchiveError::Export(ExportError::Stopped))
     });
     reader.finish()?;
-    if bytes <= SMALL_BYTES_MAX {
+    if bytes <= SMALL_COPY_BYTES_MAX {
         drop(database);
         let value = result?;
         return chunks.into_iter().try_for_each(send).map(|()| value);
     }
     drop(chunks);
-    let before = extent_after(NOTICE_TIME, &database);
-    let extent = extent_after(STEADY_TIME, &database);
+    let before = sleep_then_read_extent(PRUNING_PAUSE_WAIT, &database);
+    let extent = sleep_then_read_extent(BACKFILL_DETECTION_TIME, &database);
     // While a node fetches old blocks, only one transaction shows a history that fits together.
     let may_close = extent == before;
     let reader = database.reader();
     let view = ReopeningReader {
         database: &database,
-        extent: Extent::of(&reader),
+        initial_block_extent: StoredHistoryExtent::of(&reader),
         reader: RefCell::new(Some(reader)),
     };
     let result = read(&view, &mut |chunk| {
@@ -71,16 +73,16 @@ pub(super) fn copy<C: AsRef<[u8]>, T>(
 }
 
 #[allow(clippy::disallowed_methods, reason = "a command has nothing else to do meanwhile")]
-fn extent_after(time: Duration, database: &Database) -> Extent {
+fn sleep_then_read_extent(time: Duration, database: &Database) -> StoredHistoryExtent {
     std::thread::sleep(time);
-    Extent::of(&database.reader())
+    StoredHistoryExtent::of(&database.reader())
 }
 
 /// A reader that begins a new transaction at the first read after it was closed.
 struct ReopeningReader<'a> {
     database: &'a Database,
     /// Which old blocks the first transaction saw. Every later one must see the same.
-    extent: Extent,
+    initial_block_extent: StoredHistoryExtent,
     reader: RefCell<Option<StoreReader<'a>>>,
 }
 
@@ -88,7 +90,7 @@ impl ReopeningReader<'_> {
     /// Ends the transaction. After an error, nothing that was read in it may be used.
     fn close(&self) -> Result<(), ArchiveError> {
         let Some(reader) = self.reader.take() else { return Ok(()) };
-        let is_same = Extent::of(&reader) == self.extent;
+        let is_same = StoredHistoryExtent::of(&reader) == self.initial_block_extent;
         reader.finish()?;
         is_same.then_some(()).ok_or(ArchiveError::HistoryChanged)
     }

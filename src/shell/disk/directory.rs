@@ -40,9 +40,9 @@ pub fn sync(dir: &Path) -> io::Result<()> {
 /// Creates or replaces a file atomically: `write` fills a temporary file, which is flushed and then
 /// renamed to `path`. Only its owner may read it.
 pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
-    let mut draft = Draft::beside(path)?;
+    let mut draft = Draft::create_beside(path)?;
     write(draft.file())?;
-    draft.replace(path)
+    draft.persist(path)
 }
 
 /// The name that release 0.1.0 gave to a draft. Nothing is written there.
@@ -60,7 +60,7 @@ pub struct Lock {
 
 /// How often, and how far apart, a lock that is held is tried again.
 const LOCK_TRIES: u32 = 10;
-const LOCK_PAUSE: Duration = Duration::from_millis(50);
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Why a lock could not be acquired.
 #[derive(Debug)]
@@ -96,13 +96,13 @@ impl Lock {
             if locked != Err(rustix::io::Errno::WOULDBLOCK) {
                 break;
             }
-            std::thread::sleep(LOCK_PAUSE);
+            std::thread::sleep(LOCK_RETRY_DELAY);
             locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
         }
         match locked {
             Ok(()) => {}
             Err(rustix::io::Errno::WOULDBLOCK) => {
-                return Err(LockError::Held { by: read_holder(&file) });
+                return Err(LockError::Held { by: read_holder_pid(&file) });
             }
             Err(error) => return Err(LockError::Io(error.into())),
         }
@@ -120,7 +120,7 @@ impl Drop for Lock {
     }
 }
 
-fn read_holder(file: &File) -> Option<u32> {
+fn read_holder_pid(file: &File) -> Option<u32> {
     let mut text = String::new();
     file.take(16).read_to_string(&mut text).ok()?;
     text.trim().parse().ok()

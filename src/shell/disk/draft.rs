@@ -15,24 +15,24 @@ use tempfile::NamedTempFile;
 use super::file_permissions;
 use super::path::folder_of;
 
-const PREFIX: &str = ".hypernode-draft-";
-const RANDOM_LETTERS: usize = 12;
+const DRAFT_NAME_PREFIX: &str = ".hypernode-draft-";
+const NAME_RANDOM_CHARS: usize = 12;
 
-/// A temporary file. It is deleted on drop, unless `replace` or `create` has renamed it.
+/// A temporary file. It is deleted on drop, unless `persist` or `persist_noclobber` has renamed it.
 #[derive(Debug)]
 pub(crate) struct Draft(NamedTempFile);
 
 impl Draft {
     /// An empty file beside `path` that only its owner may read.
-    pub(crate) fn beside(path: &Path) -> io::Result<Draft> {
+    pub(crate) fn create_beside(path: &Path) -> io::Result<Draft> {
         let folder = folder_of(path);
         delete_abandoned(folder);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(0o600);
         let mut names = tempfile::Builder::new();
         let draft = names
-            .prefix(PREFIX)
-            .rand_bytes(RANDOM_LETTERS)
+            .prefix(DRAFT_NAME_PREFIX)
+            .rand_bytes(NAME_RANDOM_CHARS)
             .make_in(folder, |it| options.open(it))?;
         // If the file system has no locks, `delete_abandoned` deletes nothing either.
         let _ = flock(draft.as_file(), FlockOperation::NonBlockingLockExclusive);
@@ -42,7 +42,7 @@ impl Draft {
 
     /// Creates an empty file beside `path`, with the owner and the mode of the file `model`.
     pub(crate) fn with_permissions_of(path: &Path, model: &Path) -> io::Result<Draft> {
-        let (model, mut draft) = (fs::metadata(model)?, Draft::beside(path)?);
+        let (model, mut draft) = (fs::metadata(model)?, Draft::create_beside(path)?);
         // Only root may give a file away, and only then does the node's user depend on it.
         let _ = fchown(&*draft.file(), Some(model.uid()), Some(model.gid()));
         draft.file().set_permissions(model.permissions())?;
@@ -60,7 +60,7 @@ impl Draft {
     }
 
     /// Flushes the draft and renames it to `path`, replacing any file there.
-    pub(crate) fn replace(mut self, path: &Path) -> io::Result<()> {
+    pub(crate) fn persist(mut self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
         fs::rename(self.path(), path)?;
         self.0.disable_cleanup(true);
@@ -68,7 +68,7 @@ impl Draft {
     }
 
     /// Flushes the draft and renames it to `path`. Fails if that file exists.
-    pub(crate) fn create(mut self, path: &Path) -> io::Result<()> {
+    pub(crate) fn persist_noclobber(mut self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
         self.0.persist_noclobber(path).map_err(|error| error.error)?;
         File::open(folder_of(path))?.sync_all()
@@ -93,8 +93,8 @@ pub(crate) fn move_aside(path: &Path, wanted: &Path) -> io::Result<PathBuf> {
 fn delete_abandoned(folder: &Path) {
     let is_draft = |entry: &fs::DirEntry| {
         let name = entry.file_name();
-        name.len() == PREFIX.len() + RANDOM_LETTERS
-            && name.as_encoded_bytes().starts_with(PREFIX.as_bytes())
+        name.len() == DRAFT_NAME_PREFIX.len() + NAME_RANDOM_CHARS
+            && name.as_encoded_bytes().starts_with(DRAFT_NAME_PREFIX.as_bytes())
     };
     for entry in fs::read_dir(folder).into_iter().flatten().flatten().filter(is_draft) {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -122,10 +122,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.proof");
         fs::write(dir.path().join("a.new"), "mine").unwrap();
-        fs::write(dir.path().join(format!("{PREFIX}123456789012")), "half").unwrap();
-        let running = Draft::beside(&path).unwrap();
-        Draft::beside(&path).unwrap().replace(&path).unwrap();
-        assert_eq!(running.create(&path).unwrap_err().kind(), ErrorKind::AlreadyExists);
+        fs::write(dir.path().join(format!("{DRAFT_NAME_PREFIX}123456789012")), "half").unwrap();
+        let running = Draft::create_beside(&path).unwrap();
+        Draft::create_beside(&path).unwrap().persist(&path).unwrap();
+        assert_eq!(running.persist_noclobber(&path).unwrap_err().kind(), ErrorKind::AlreadyExists);
         assert_eq!(names(dir.path()), ["a.new", "a.proof"]);
         assert_eq!(fs::read_to_string(dir.path().join("a.new")).unwrap(), "mine");
     }

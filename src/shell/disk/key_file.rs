@@ -11,7 +11,7 @@ use hypernode_core::types::key::{PemError, SecretKey};
 use super::{file_permissions, text_encoding};
 
 /// The most bytes that are read of a key file. A valid one has about 120.
-const KEY_FILE_MAX: u64 = 4096;
+const KEY_FILE_BYTES_MAX: u64 = 4096;
 
 /// Why the key file cannot be used.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub fn read_key(path: &Path) -> Result<SecretKey, KeyError> {
         return Err(KeyError::Wide { path: path.to_owned(), mode });
     }
     let mut bytes = Vec::new();
-    (&mut file).take(KEY_FILE_MAX).read_to_end(&mut bytes).map_err(failed)?;
+    (&mut file).take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
     // Bytes that are not text become an empty string, which fails as a format error.
     let text = text_encoding::decode(bytes).unwrap_or_default();
     SecretKey::from_pem(&text).map_err(|error| KeyError::Format { path: path.to_owned(), error })

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rusqlite::{Connection, ErrorCode, Rows, Statement, params, params_from_iter};
 
 use access::LedgerOpener;
-use gather::{BLOCK_ROWS_MAX, BlockBuilder, ParsedRow, SUM_SENDERS};
+use gather::{BLOCK_ROWS_MAX, BlockBuilder, COMPRESSED_ROW_SENDERS, ParsedRow};
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::membership::ledger::PowBlockRef;
 use hypernode_core::types::hash::hash;
@@ -25,25 +25,25 @@ mod gather;
 mod plain;
 mod watch;
 
-pub(crate) use colors::Colors;
+pub(crate) use colors::HostListsByColor;
 pub use dummy::{DummyError, DummyLedger, Sent};
 pub use watch::Watch;
 
 /// One call of `read` stops after about this many rows, which take a quarter of a megabyte.
-const SLICE_ROWS: usize = 2_048;
+const ROWS_PER_READ: usize = 2_048;
 /// The most rows for reading by height without an index, where each query scans them all.
 const UNINDEXED_ROWS_MAX: i64 = 200_000;
 /// The most consecutive rows without a height. Each read has to skip them again.
-const STRAY_ROWS_MAX: usize = 10_000;
+const HEIGHTLESS_ROWS_MAX: usize = 10_000;
 /// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses
 /// these texts, so a longer one is no damage. It is too long for any order, and to read many such
 /// would hold up the node for seconds.
-const FREE_TEXT_BYTES: usize = 2 * DATA_MAX;
+const FREE_TEXT_BYTES_MAX: usize = 2 * DATA_MAX;
 /// The peak memory for reading and summarising a million rows (`docs/performance.md`).
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 /// How many heights one query covers, at first and at most, and how long it should take.
-const QUERY_HEIGHTS: u64 = 64;
-const QUERY_HEIGHTS_MAX: u64 = 4_096;
+const HEIGHTS_PER_QUERY_INITIAL: u64 = 64;
+const HEIGHTS_PER_QUERY_MAX: u64 = 4_096;
 const QUERY_TIME_TARGET: Duration = Duration::from_millis(4);
 
 /// The columns that are read, apart from the two free texts `operation` and `openfield`.
@@ -52,7 +52,7 @@ const COLUMNS: &str =
 
 /// A reader of the PoW ledger's SQLite file.
 pub struct LedgerFile {
-    access: LedgerOpener,
+    opener: LedgerOpener,
     order: ReadOrder,
 }
 
@@ -68,19 +68,19 @@ enum ReadOrder {
 impl LedgerFile {
     /// Creates a reader. The file is not opened until the first read.
     pub fn new(path: &Path) -> LedgerFile {
-        LedgerFile { access: LedgerOpener::new(path), order: ReadOrder::File }
+        LedgerFile { opener: LedgerOpener::new(path), order: ReadOrder::File }
     }
 
     /// The path of the ledger's file.
     pub fn path(&self) -> &Path {
-        self.access.path()
+        self.opener.path()
     }
 
     /// Reads the blocks after `tip`, and stops when about `budget` has passed.
     pub fn read(&mut self, tip: Option<PowBlockRef>, budget: Duration) -> LedgerNews {
         let until = now() + budget;
         let order = &mut self.order;
-        let found = self.access.read(|connection, is_new_file| {
+        let found = self.opener.read(|connection, is_new_file| {
             if is_new_file {
                 // The file was replaced, and the new one may be in the order of the chain.
                 *order = ReadOrder::File;
@@ -95,7 +95,7 @@ impl LedgerFile {
         });
         match found {
             Ok(found) => {
-                self.order = found.order.unwrap_or(self.order);
+                self.order = found.next_read_order.unwrap_or(self.order);
                 found.news
             }
             Err(fault) => LedgerNews::Fault(fault),
@@ -106,12 +106,12 @@ impl LedgerFile {
 /// The result of one read, and the order for the next read if that changes.
 struct ReadResult {
     news: LedgerNews,
-    order: Option<ReadOrder>,
+    next_read_order: Option<ReadOrder>,
 }
 
 impl From<LedgerNews> for ReadResult {
     fn from(news: LedgerNews) -> ReadResult {
-        ReadResult { news, order: None }
+        ReadResult { news, next_read_order: None }
     }
 }
 
@@ -126,10 +126,10 @@ fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
     if !can_read_by_height(connection)? {
         return Ok(());
     }
-    let [first, second] = SUM_SENDERS;
+    let [first, second] = COMPRESSED_ROW_SENDERS;
     let sql = format!(
         "SELECT 1 FROM (SELECT address FROM transactions WHERE block_height > 0 \
-         ORDER BY block_height LIMIT {SLICE_ROWS}) WHERE address IN ('{first}', '{second}')"
+         ORDER BY block_height LIMIT {ROWS_PER_READ}) WHERE address IN ('{first}', '{second}')"
     );
     query_integer(connection, &sql, [])?.map_or(Ok(()), |_| Err(LedgerFault::compressed()))
 }
@@ -151,12 +151,15 @@ fn to_fault(error: &rusqlite::Error) -> LedgerFault {
     }
 }
 
-fn prepare<'a>(connection: &'a Connection, rest: &str) -> Result<Statement<'a>, LedgerFault> {
+fn prepare_row_query<'a>(
+    connection: &'a Connection,
+    rest: &str,
+) -> Result<Statement<'a>, LedgerFault> {
     // `octet_length` does not read the text. Question marks stand in for data that is too long.
     let sql = format!(
         "SELECT {COLUMNS}, \
-         iif(octet_length(operation) > {FREE_TEXT_BYTES}, NULL, operation), \
-         iif(octet_length(openfield) > {FREE_TEXT_BYTES}, printf('%.{FREE_TEXT_BYTES}c', '?'), openfield) \
+         iif(octet_length(operation) > {FREE_TEXT_BYTES_MAX}, NULL, operation), \
+         iif(octet_length(openfield) > {FREE_TEXT_BYTES_MAX}, printf('%.{FREE_TEXT_BYTES_MAX}c', '?'), openfield) \
          FROM transactions {rest}"
     );
     connection.prepare(&sql).map_err(|error| to_fault(&error))
@@ -170,18 +173,18 @@ fn read_in_file_order(
 ) -> Result<ReadResult, LedgerFault> {
     let anew = || ReadResult {
         news: LedgerNews::Anew,
-        order: Some(ReadOrder::Height { width: QUERY_HEIGHTS }),
+        next_read_order: Some(ReadOrder::Height { width: HEIGHTS_PER_QUERY_INITIAL }),
     };
     if let Some(tip) = tip {
         if block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id) {
             // The tip may come from a summary that was read by height, which gives other ids.
             if can_read_by_height(connection)? && is_block_unchanged(connection, tip)? {
-                return read_by_height(connection, Some(tip), QUERY_HEIGHTS, until);
+                return read_by_height(connection, Some(tip), HEIGHTS_PER_QUERY_INITIAL, until);
             }
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
     }
-    let mut statement = prepare(connection, "WHERE rowid > ?1 ORDER BY rowid")?;
+    let mut statement = prepare_row_query(connection, "WHERE rowid > ?1 ORDER BY rowid")?;
     let after = tip.map_or(i64::MIN, |tip| tip.last_row);
     let mut rows = statement.query(params![after]).map_err(|error| to_fault(&error))?;
     let mut gather = BlockBuilder::default();
@@ -194,7 +197,7 @@ fn read_in_file_order(
             break;
         };
         let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? else {
-            count_stray_row(&mut stray)?;
+            count_heightless_row(&mut stray)?;
             continue;
         };
         stray = 0;
@@ -210,28 +213,28 @@ fn read_in_file_order(
             }
             highest = Some(height);
             blocks.extend(gather.finish());
-            let is_over = count >= SLICE_ROWS || now() >= until;
+            let is_over = count >= ROWS_PER_READ || now() >= until;
             if is_over && !blocks.is_empty() {
-                return Ok(blocks_result(tip, blocks, false));
+                return Ok(to_read_result(tip, blocks, false));
             }
         }
         gather.push(raw)?;
         count += 1;
     }
-    Ok(blocks_result(tip, blocks, true))
+    Ok(to_read_result(tip, blocks, true))
 }
 
-fn blocks_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) -> ReadResult {
+fn to_read_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) -> ReadResult {
     // A damaged block counts as the end. Otherwise the caller would reread it in a busy loop.
     let end = end || blocks.iter().any(|block| block.damage.is_some());
     LedgerNews::Blocks { after: tip.map(|tip| tip.id), blocks, end }.into()
 }
 
 /// Counts a row without a height, and fails if there are too many in a row.
-fn count_stray_row(stray: &mut usize) -> Result<(), LedgerFault> {
+fn count_heightless_row(stray: &mut usize) -> Result<(), LedgerFault> {
     *stray += 1;
-    if *stray > STRAY_ROWS_MAX {
-        let what = format!("more than {STRAY_ROWS_MAX} rows in a row have no height");
+    if *stray > HEIGHTLESS_ROWS_MAX {
+        let what = format!("more than {HEIGHTLESS_ROWS_MAX} rows in a row have no height");
         return Err(LedgerFault::Damaged(what));
     }
     Ok(())
@@ -242,17 +245,17 @@ fn block_ending_at(
     connection: &Connection,
     last_row: i64,
 ) -> Result<Option<PowBlock>, LedgerFault> {
-    let mut statement = prepare(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
+    let mut statement = prepare_row_query(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
     let mut rows = statement.query(params![last_row]).map_err(|error| to_fault(&error))?;
     let (mut of_block, mut stray): (Vec<ParsedRow>, usize) = (Vec::new(), 0);
     while let Some(row) = rows.next().map_err(|error| to_fault(&error))? {
         let Some(raw) = ParsedRow::read(row).map_err(|error| to_fault(&error))? else {
-            count_stray_row(&mut stray)?;
+            count_heightless_row(&mut stray)?;
             continue;
         };
         let height = raw.height.unsigned_abs();
         match of_block.first() {
-            None if raw.row != last_row => return Ok(None),
+            None if raw.row_id != last_row => return Ok(None),
             Some(first) if first.height.unsigned_abs() != height => break,
             // The block that we read earlier cannot have had so many rows.
             Some(_) if of_block.len() == BLOCK_ROWS_MAX => return Ok(None),
@@ -274,7 +277,7 @@ fn read_by_height(
     if !can_read_by_height(connection)? {
         return Err(LedgerFault::Disordered);
     }
-    let last_row = last_row(connection)?;
+    let last_row = last_row_id(connection)?;
     if let Some(tip) = tip {
         if !is_block_unchanged(connection, tip)? {
             return Ok(LedgerNews::Gone { id: tip.id }.into());
@@ -290,7 +293,7 @@ fn read_by_height(
     let (mut width, mut blocks, mut count) = (width, Vec::new(), 0);
     let end = loop {
         let Some(next) = next_height(connection, from)? else { break true };
-        debug_assert!((1..=QUERY_HEIGHTS_MAX).contains(&width));
+        debug_assert!((1..=HEIGHTS_PER_QUERY_MAX).contains(&width));
         let to = next.saturating_add(width - 1);
         let started = now();
         let found = read_height_range(connection, next, to, last_row)?;
@@ -299,23 +302,24 @@ fn read_by_height(
         blocks.extend(found);
         from = to.saturating_add(1);
         // Halve the range of heights after a large or slow query, and otherwise double it.
-        let is_expensive = rows > SLICE_ROWS / 4 || now() - started > QUERY_TIME_TARGET;
-        width = if is_expensive { (width / 2).max(1) } else { (width * 2).min(QUERY_HEIGHTS_MAX) };
-        if now() >= until && !blocks.is_empty() || count >= SLICE_ROWS {
+        let is_expensive = rows > ROWS_PER_READ / 4 || now() - started > QUERY_TIME_TARGET;
+        width =
+            if is_expensive { (width / 2).max(1) } else { (width * 2).min(HEIGHTS_PER_QUERY_MAX) };
+        if now() >= until && !blocks.is_empty() || count >= ROWS_PER_READ {
             break false;
         }
     };
-    let order = Some(ReadOrder::Height { width });
-    Ok(ReadResult { order, ..blocks_result(tip, blocks, end) })
+    let next_read_order = Some(ReadOrder::Height { width });
+    Ok(ReadResult { next_read_order, ..to_read_result(tip, blocks, end) })
 }
 
-fn last_row(connection: &Connection) -> Result<i64, LedgerFault> {
+fn last_row_id(connection: &Connection) -> Result<i64, LedgerFault> {
     Ok(query_integer(connection, "SELECT max(rowid) FROM transactions", [])?.unwrap_or(0))
 }
 
 /// Whether queries by height are fast: the table is small, or has an index on heights.
 fn can_read_by_height(connection: &Connection) -> Result<bool, LedgerFault> {
-    Ok(last_row(connection)? <= UNINDEXED_ROWS_MAX || has_index(connection)?)
+    Ok(last_row_id(connection)? <= UNINDEXED_ROWS_MAX || has_height_index(connection)?)
 }
 
 /// Whether a block that was read by height is still the same.
@@ -357,7 +361,8 @@ fn height_to_sql(height: u64) -> i64 {
     i64::try_from(height).unwrap_or(i64::MAX)
 }
 
-/// Reads the blocks `from..=to`, ignoring rows after `last_row`. Stops at about `SLICE_ROWS` rows.
+/// Reads the blocks `from..=to`, ignoring rows after `last_row`. Stops at about `ROWS_PER_READ`
+/// rows.
 fn read_height_range(
     connection: &Connection,
     from: u64,
@@ -365,11 +370,11 @@ fn read_height_range(
     last_row: i64,
 ) -> Result<Vec<PowBlock>, LedgerFault> {
     // The index answers each query in order. One query for both signs would sort all rows.
-    let mut own = prepare(
+    let mut own = prepare_row_query(
         connection,
         "WHERE block_height BETWEEN ?1 AND ?2 AND +rowid <= ?3 ORDER BY block_height",
     )?;
-    let mut mirrors = prepare(
+    let mut mirrors = prepare_row_query(
         connection,
         "WHERE block_height BETWEEN -?2 AND -max(?1, 1) AND +rowid <= ?3 ORDER BY block_height DESC",
     )?;
@@ -384,7 +389,7 @@ fn read_height_range(
         .flatten()
         .map(|raw| raw.height.unsigned_abs())
         .min()
-        .filter(|_| count < SLICE_ROWS)
+        .filter(|_| count < ROWS_PER_READ)
     {
         for (head, side) in heads.iter_mut().zip(&mut sides) {
             while let Some(raw) = head.take_if(|raw| raw.height.unsigned_abs() == height) {
@@ -413,7 +418,7 @@ fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<ParsedRow>, LedgerFault>
 }
 
 /// Whether `transactions` has an index whose first column is the height.
-fn has_index(connection: &Connection) -> Result<bool, LedgerFault> {
+fn has_height_index(connection: &Connection) -> Result<bool, LedgerFault> {
     let sql = "SELECT 1 FROM pragma_index_list('transactions') AS list, \
                pragma_index_info(list.name) AS info \
                WHERE info.seqno = 0 AND info.name = 'block_height' LIMIT 1";

@@ -25,20 +25,20 @@ const MOUNT_POINT_FILE: &str = "data-disk";
 #[derive(Debug)]
 pub struct Unmounted {
     /// Where the disk was mounted.
-    point: PathBuf,
+    mount_point: PathBuf,
     /// The file that records the mount point.
-    note: PathBuf,
+    mount_point_file: PathBuf,
 }
 
 /// Fails if the recorded disk of the database is not mounted. Passes if `data_dir` has changed.
 pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
-    let note = sign_dir.join(MOUNT_POINT_FILE);
+    let mount_point_file = sign_dir.join(MOUNT_POINT_FILE);
     // Without a note, or with one that cannot be read, nothing is known.
-    let Ok(text) = fs::read(&note) else { return Ok(()) };
+    let Ok(text) = fs::read(&mount_point_file) else { return Ok(()) };
     let mut lines = text.split(|byte| *byte == b'\n').map(OsStr::from_bytes).map(Path::new);
     match (lines.next(), lines.next()) {
         (Some(point), Some(dir)) if dir == data_dir && !is_mounted(point) => {
-            Err(Unmounted { point: point.to_owned(), note })
+            Err(Unmounted { mount_point: point.to_owned(), mount_point_file })
         }
         _ => Ok(()),
     }
@@ -84,7 +84,7 @@ pub(crate) fn is_mounted(path: &Path) -> bool {
 
 impl fmt::Display for Unmounted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (point, note) = (self.point.display(), self.note.display());
+        let (point, note) = (self.mount_point.display(), self.mount_point_file.display());
         write!(f, "the disk with the database is not mounted at {point} (as {note} notes)")
     }
 }

@@ -44,10 +44,10 @@ pub mod page;
 /// The name of the file in its directory.
 const FILE: &str = "sign-state";
 /// The process that uses the file holds this lock, so that no two processes sign from one file.
-const LOCK: &str = "sign-state.lock";
+const LOCK_FILE: &str = "sign-state.lock";
 /// The number of copies of the page in the file.
-const COPIES: usize = 2;
-const FILE_BYTES: usize = COPIES * PAGE_BYTES;
+const PAGE_COPIES: usize = 2;
+const FILE_BYTES: usize = PAGE_COPIES * PAGE_BYTES;
 
 /// The open sign-state file of one key in one network. Its lock is held until this is dropped.
 #[derive(Debug)]
@@ -113,7 +113,7 @@ impl SignStateFile {
     pub fn put_aside(dir: &Path) -> Result<PathBuf, SignStateError> {
         let path = dir.join(FILE);
         let io = |doing| SignStateError::io(&path, doing);
-        let _lock = take_lock(&path, &dir.join(LOCK))?;
+        let _lock = take_lock(&path, &dir.join(LOCK_FILE))?;
         let aside = draft::move_aside(&path, &path.with_extension("damaged"));
         aside.and_then(|aside| directory::sync(dir).map(|()| aside)).map_err(io("put aside"))
     }
@@ -128,7 +128,7 @@ impl SignStateFile {
     ) -> Result<SignStateFile, SignStateError> {
         let path = dir.join(FILE);
         let io = |doing| SignStateError::io(&path, doing);
-        let lock_path = dir.join(LOCK);
+        let lock_path = dir.join(LOCK_FILE);
         let is_there = path.try_exists().map_err(io("open"))?;
         if !is_there && missing.is_none() {
             return Err(SignStateError::Missing { path });
@@ -203,15 +203,15 @@ impl SignStateFile {
         // Change the state in memory before the disk: if the write fails halfway, memory must not
         // know less than the disk.
         self.content = Content { sequence: self.content.sequence + 1, state, ..self.content };
-        for copy in 0..COPIES {
+        for copy in 0..PAGE_COPIES {
             crash::point();
-            self.write(copy)?;
+            self.write_page_copy(copy)?;
         }
         crash::point();
         Ok(())
     }
 
-    fn write(&self, copy: usize) -> Result<(), SignStateError> {
+    fn write_page_copy(&self, copy: usize) -> Result<(), SignStateError> {
         let offset = u64::try_from(copy * PAGE_BYTES).expect("two pages");
         // We overwrite the file in place and its length stays the same. So a full disk does no
         // harm, and it is enough to flush the data without the metadata.
@@ -226,7 +226,7 @@ impl SignStateFile {
         let whole = page::encode(&self.content);
         for (copy, page) in bytes.chunks(PAGE_BYTES).enumerate() {
             if page != whole {
-                self.write(copy)?;
+                self.write_page_copy(copy)?;
             }
         }
         Ok(())
@@ -244,7 +244,7 @@ fn take_lock(path: &Path, lock_path: &Path) -> Result<Lock, SignStateError> {
 fn create(path: &Path, content: Content) -> io::Result<()> {
     directory::replace(path, |file| {
         let content = Content { file: Some(Identity::of(file)?), ..content };
-        file.write_all_at(&page::encode(&content).repeat(COPIES), 0)
+        file.write_all_at(&page::encode(&content).repeat(PAGE_COPIES), 0)
     })
 }
 
@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn single_changed_byte_is_repaired_from_other_copy() {
         let now = content(9, 3, 2);
-        let bytes = page::encode(&now).repeat(COPIES);
+        let bytes = page::encode(&now).repeat(PAGE_COPIES);
         for at in 0..FILE_BYTES {
             let mut flipped = bytes.clone();
             flipped[at] ^= 0x10;
@@ -334,7 +334,10 @@ mod tests {
         let guard = SignStateFile::begin(dir.path(), owner.0, owner.1).expect("a new one");
         assert_eq!(guard.state().protection, ProtectionState::Proven);
         let untold = Content { file: Some(Identity::Untold), ..guard.content };
-        guard.file.write_all_at(&page::encode(&untold).repeat(COPIES), 0).expect("there is room");
+        guard
+            .file
+            .write_all_at(&page::encode(&untold).repeat(PAGE_COPIES), 0)
+            .expect("there is room");
         drop(guard);
         let guard = SignStateFile::open(dir.path(), owner.0, owner.1).expect("it is whole");
         assert_eq!(guard.state().protection, ProtectionState::New);

@@ -15,13 +15,14 @@ use hypernode_core::types::sign::{BlockRecord, Gaps, SignState, VoteRecord};
 /// and a false alarm keeps the node from signing.
 const CHECKSUM_BYTES: usize = 8;
 /// The size limit for decoding a mirror. A valid one has at most 450 bytes.
-const BYTES_MAX: usize = 1024;
+const MIRROR_BYTES_MAX: usize = 1024;
 
-type Content = (PublicKey, Option<BlockRecord>, Gaps, Option<VoteRecord>);
+type MirroredSignState = (PublicKey, Option<BlockRecord>, Gaps, Option<VoteRecord>);
 
 /// The stored form of what a key has signed.
 pub fn encode(key: PublicKey, state: &SignState) -> Vec<u8> {
-    let mut stored = codec::encode::<Content>(&(key, state.block, state.gaps, state.vote));
+    let mut stored =
+        codec::encode::<MirroredSignState>(&(key, state.block, state.gaps, state.vote));
     let sum = checksum(&stored);
     stored.extend_from_slice(&sum);
     stored
@@ -29,7 +30,7 @@ pub fn encode(key: PublicKey, state: &SignState) -> Vec<u8> {
 
 /// What this key had signed; an empty state if the bytes are damaged or belong to another key.
 pub fn decode(stored: &[u8], key: PublicKey) -> SignState {
-    match content(stored) {
+    match decode_mirror(stored) {
         Some((of, block, gaps, vote)) if of == key => {
             SignState { block, gaps, vote, ..SignState::default() }
         }
@@ -39,12 +40,12 @@ pub fn decode(stored: &[u8], key: PublicKey) -> SignState {
 
 /// Whether these bytes are undamaged, whichever key they belong to.
 pub fn is_whole(stored: &[u8]) -> bool {
-    content(stored).is_some()
+    decode_mirror(stored).is_some()
 }
 
-fn content(stored: &[u8]) -> Option<Content> {
+fn decode_mirror(stored: &[u8]) -> Option<MirroredSignState> {
     let (bytes, sum) = stored.split_at_checked(stored.len().checked_sub(CHECKSUM_BYTES)?)?;
-    (sum == checksum(bytes)).then(|| codec::decode(bytes, BYTES_MAX).ok())?
+    (sum == checksum(bytes)).then(|| codec::decode(bytes, MIRROR_BYTES_MAX).ok())?
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {

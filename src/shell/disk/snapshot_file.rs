@@ -10,7 +10,7 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::message::space::{PART_BYTES, SnapshotPart};
 
 /// The length of a snapshot, if it is here.
-pub(crate) fn length(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
+pub(crate) fn snapshot_size(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
     Some(open(data_dir, topic, height)?.metadata().ok()?.len())
 }
 

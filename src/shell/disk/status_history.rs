@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::file_permissions;
 
 /// The hours of a leap year.
-pub(crate) const HOURS: u64 = 366 * 24;
+pub(crate) const HOURS_KEPT: u64 = 366 * 24;
 /// Milliseconds in an hour.
 pub(crate) const HOUR_MS: u64 = 3_600_000;
 /// The file's name in the data directory.
@@ -59,7 +59,7 @@ pub(crate) struct HistoryFile {
 
 impl Row {
     /// Extends this period by the one that follows it.
-    pub(crate) fn add(&mut self, next: &Row) {
+    pub(crate) fn merge_next_period(&mut self, next: &Row) {
         let delays = |row: &Row| row.seal_delay_ms.unwrap_or(0).saturating_mul(row.seals);
         let seals = self.seals + next.seals;
         *self = Row {
@@ -101,7 +101,10 @@ impl HistoryFile {
             .mode(0o600)
             .open(&self.path)?;
         file_permissions::give(&file, &self.path);
-        file.write_all_at(&[&checksum(&bytes)[..], &bytes].concat(), offset(row.at.0 / HOUR_MS))
+        file.write_all_at(
+            &[&checksum(&bytes)[..], &bytes].concat(),
+            file_offset_of_hour(row.at.0 / HOUR_MS),
+        )
     }
 
     /// Reads the rows of the `hours` hours that end with that of `last`, the oldest first.
@@ -113,17 +116,17 @@ impl HistoryFile {
         let next = last.0 / HOUR_MS + 1;
         let row = |hour: u64| {
             let mut entry = [0; ENTRY_BYTES];
-            file.read_exact_at(&mut entry, offset(hour)).ok()?;
+            file.read_exact_at(&mut entry, file_offset_of_hour(hour)).ok()?;
             let (sum, bytes) = entry.split_at(CHECKSUM_BYTES);
             let row = codec::decode_start::<Row>(bytes).ok()?;
             (row.at.0 == hour * HOUR_MS && sum == checksum(bytes)).then_some(row)
         };
-        Ok((next.saturating_sub(hours.min(HOURS))..next).filter_map(row).collect())
+        Ok((next.saturating_sub(hours.min(HOURS_KEPT))..next).filter_map(row).collect())
     }
 }
 
-fn offset(hour: u64) -> u64 {
-    hour % HOURS * ENTRY_BYTES as u64
+fn file_offset_of_hour(hour: u64) -> u64 {
+    hour % HOURS_KEPT * ENTRY_BYTES as u64
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
@@ -143,16 +146,16 @@ mod tests {
             sent_bytes: hour << 20,
             ..Row::default()
         };
-        let end = 500_000 + 2 * HOURS;
+        let end = 500_000 + 2 * HOURS_KEPT;
         (500_000..=end)
             .filter(|hour| *hour != end - 1)
             .for_each(|hour| history.write(&row(hour)).unwrap());
-        assert_eq!(history.path.metadata().unwrap().len(), HOURS * 128);
-        assert_eq!(history.read(row(end).at, u64::MAX).unwrap().len() as u64, HOURS - 1);
+        assert_eq!(history.path.metadata().unwrap().len(), HOURS_KEPT * 128);
+        assert_eq!(history.read(row(end).at, u64::MAX).unwrap().len() as u64, HOURS_KEPT - 1);
         assert_eq!(history.read(row(end).at, 3).unwrap(), [row(end - 2), row(end)]);
 
         let file = OpenOptions::new().write(true).open(&history.path).unwrap();
-        file.write_all_at(&[9], offset(end) + 16).unwrap();
+        file.write_all_at(&[9], file_offset_of_hour(end) + 16).unwrap();
         assert_eq!(history.read(row(end).at, 3).unwrap(), [row(end - 2)]);
     }
 
@@ -165,7 +168,7 @@ mod tests {
             seal_delay_ms: Some(10),
             ..Row::default()
         };
-        row.add(&Row {
+        row.merge_next_period(&Row {
             seconds: 5,
             memory_bytes: 7,
             database_bytes: 4,

@@ -29,9 +29,9 @@ pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
 use self::layout::TableLayout;
 pub use self::reader::StoreReader;
-pub(crate) use self::replacement::Replacement;
-pub(crate) use self::snapshot::Snapshot;
-pub(crate) use self::usage::Usage;
+pub(crate) use self::replacement::ReplacementDatabase;
+pub(crate) use self::snapshot::ReadOnlyStore;
+pub(crate) use self::usage::DiskUsage;
 pub use self::walk::{Flaw, Flaws};
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
@@ -53,13 +53,13 @@ mod walk;
 /// The memory for one write's dirty pages: twice a response with bodies, and what they change.
 pub const MEMORY_BYTES: usize = 8 * 1024 * 1024;
 /// The map's size is a multiple of this, because memory pages have up to 64 KiB on ARM.
-const MAP_UNIT_BYTES: u64 = 64 * 1024;
+const MAP_ALIGNMENT_BYTES: u64 = 64 * 1024;
 /// On opening, the map is at least this much larger than the file.
 const MAP_SPARE_BYTES: u64 = 1024 * 1024;
 /// The size limit of the memory map. A 32-bit process can map about 1 GiB in one piece.
 pub const MAP_MAX_BYTES: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
 /// How far a pruning node may exceed the map's limit, because deleting needs free pages too.
-const HEADROOM_BYTES: u64 = 64 * 1024 * 1024;
+const PRUNING_HEADROOM_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The file is extended when less than this much preallocated space is left.
 const PREALLOCATED_MIN_BYTES: u64 = 128 * 1024;
@@ -73,11 +73,11 @@ const DATA_FILE: &str = "data.mdb";
 
 /// The version of the database's format.
 pub const FORMAT: u32 = 4;
-const FORMAT_NAME: &str = "format";
-const NETWORK_NAME: &str = "network";
-const CLEAN_NAME: &str = "clean";
+const FORMAT_KEY: &str = "format";
+const NETWORK_ID_KEY: &str = "network";
+const CLEAN_SHUTDOWN_KEY: &str = "clean";
 /// The name of the metadata record that mirrors the sign state.
-const SIGNED_NAME: &str = "signed";
+const SIGN_STATE_MIRROR_KEY: &str = "signed";
 
 type Tree = Database<Bytes, Bytes>;
 
@@ -87,10 +87,10 @@ pub struct Store {
     network_id: Hash,
     map_bytes: u64,
     map_max_bytes: u64,
-    headroom_bytes: u64,
-    was_clean: bool,
+    pruning_headroom_bytes: u64,
+    was_closed_cleanly: bool,
     /// A mirror of the sign state that waits to be written with the next batch.
-    signed: Option<Vec<u8>>,
+    pending_sign_state_mirror: Option<Vec<u8>>,
     /// The LMDB environment. It is `None` after reopening has failed.
     open: Option<OpenStore>,
     _lock: Lock,
@@ -118,42 +118,42 @@ impl Store {
             network_id,
             map_bytes,
             map_max_bytes: MAP_MAX_BYTES,
-            headroom_bytes: 0,
-            was_clean: false,
-            signed: None,
+            pruning_headroom_bytes: 0,
+            was_closed_cleanly: false,
+            pending_sign_state_mirror: None,
             open: None,
             _lock: lock,
         };
-        store.was_clean = store.open_environment()?;
+        store.was_closed_cleanly = store.open_environment()?;
         directory::sync(&store.dir).map_err(|error| StoreError::io(&store.dir, "open", error))?;
         Ok(store)
     }
 
     /// Whether the database was new or cleanly closed. If not, check what was written last.
     pub fn was_clean(&self) -> bool {
-        self.was_clean
+        self.was_closed_cleanly
     }
 
     /// Sets the mirror of the sign state. It is written with the next batch, or on closing.
     pub fn mirror_sign_state(&mut self, signed: Vec<u8>) {
-        self.signed = Some(signed);
+        self.pending_sign_state_mirror = Some(signed);
     }
 
     /// The mirror of the sign state that was written last, if any.
     pub fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        self.opened()?
-            .read_metadata(SIGNED_NAME)
-            .map_err(|error| StoreError::heed(&self.dir, "read", error))
+        self.require_open()?
+            .read_metadata(SIGN_STATE_MIRROR_KEY)
+            .map_err(|error| StoreError::from_lmdb(&self.dir, "read", error))
     }
 
-    /// Sets whether the map may grow by `HEADROOM_BYTES` beyond its limit.
-    pub(crate) fn allow_headroom(&mut self, is_allowed: bool) {
-        self.headroom_bytes = if is_allowed { HEADROOM_BYTES } else { 0 };
+    /// Sets whether the map may grow by `PRUNING_HEADROOM_BYTES` beyond its limit.
+    pub(crate) fn allow_pruning_headroom(&mut self, is_allowed: bool) {
+        self.pruning_headroom_bytes = if is_allowed { PRUNING_HEADROOM_BYTES } else { 0 };
     }
 
     /// Whether another process reads the database. Also frees the pages of readers that died.
     pub(crate) fn has_other_reader(&self) -> bool {
-        self.opened().is_ok_and(|open| {
+        self.require_open().is_ok_and(|open| {
             // If it fails, the file grows until the next call.
             let _ = open.env.clear_stale_readers();
             make::run_if_no_readers(&open.file, || ()).is_none()
@@ -162,7 +162,7 @@ impl Store {
 
     /// Lowers the map's size limit, so that a test can fill it.
     #[cfg(test)]
-    pub(crate) fn limit_map(&mut self, bytes: u64) {
+    pub(crate) fn limit_map_size(&mut self, bytes: u64) {
         self.map_max_bytes = bytes;
     }
 
@@ -171,21 +171,23 @@ impl Store {
     /// After an error, [`Store::recover`] before anything else.
     pub fn persist(&mut self, batch: &Batch) -> Result<(), StoreError> {
         crash::point();
-        while let Err(error) = self.opened()?.write(batch, self.signed.as_deref()) {
+        while let Err(error) =
+            self.require_open()?.write(batch, self.pending_sign_state_mirror.as_deref())
+        {
             if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
-                return Err(StoreError::heed(&self.dir, "write", error));
+                return Err(StoreError::from_lmdb(&self.dir, "write", error));
             }
             // The transaction was aborted, so the whole batch is written again in a larger map.
-            self.grow()?;
+            self.grow_map()?;
         }
-        self.signed = None;
+        self.pending_sign_state_mirror = None;
         crash::point();
         Ok(())
     }
 
     /// A view of what is on disk now.
     pub fn reader(&self) -> StoreReader<'_> {
-        StoreReader::new(&self.dir, self.opened())
+        StoreReader::new(&self.dir, self.require_open())
     }
 
     /// Opens the database again, as after a start, without letting go of the directory. LMDB
@@ -196,14 +198,14 @@ impl Store {
 
     /// Closes the database and marks it as cleanly closed, which dropping does not do.
     pub fn close(self) -> Result<(), StoreError> {
-        let open = self.opened()?;
+        let open = self.require_open()?;
         let mark = |open: &OpenStore| {
             let mut txn = open.env.write_txn()?;
-            open.tree.put(&mut txn, &layout::metadata_key(CLEAN_NAME), &[1])?;
-            open.put_mirror(&mut txn, self.signed.as_deref())?;
+            open.tree.put(&mut txn, &layout::metadata_key(CLEAN_SHUTDOWN_KEY), &[1])?;
+            open.put_sign_state_mirror(&mut txn, self.pending_sign_state_mirror.as_deref())?;
             txn.commit()
         };
-        mark(open).map_err(|error| StoreError::heed(&self.dir, "write", error))
+        mark(open).map_err(|error| StoreError::from_lmdb(&self.dir, "write", error))
     }
 
     /// Opens or reopens the environment. Returns whether it was new or cleanly closed.
@@ -212,15 +214,15 @@ impl Store {
         self.open = None;
         let length = fs::metadata(self.dir.join(DATA_FILE)).map_or(0, |file| file.len());
         let bytes = self.map_bytes.max(length.saturating_add(MAP_SPARE_BYTES));
-        self.map_bytes = bytes.next_multiple_of(MAP_UNIT_BYTES);
+        self.map_bytes = bytes.next_multiple_of(MAP_ALIGNMENT_BYTES);
         let open = OpenStore::open(&self.dir, self.map_bytes)?;
         let was_clean = open.init_or_check_metadata(&self.dir, self.network_id)?;
         self.open = Some(open);
         Ok(was_clean)
     }
 
-    fn grow(&mut self) -> Result<(), StoreError> {
-        let most = self.map_max_bytes + self.headroom_bytes;
+    fn grow_map(&mut self) -> Result<(), StoreError> {
+        let most = self.map_max_bytes + self.pruning_headroom_bytes;
         if self.map_bytes >= most {
             return Err(StoreError::MapFull { dir: self.dir.clone(), bytes: self.map_bytes });
         }
@@ -228,7 +230,7 @@ impl Store {
         self.recover()
     }
 
-    fn opened(&self) -> Result<&OpenStore, StoreError> {
+    fn require_open(&self) -> Result<&OpenStore, StoreError> {
         let closed = || io::Error::other("it is closed since an error");
         self.open.as_ref().ok_or_else(|| StoreError::io(&self.dir, "use", closed()))
     }
@@ -236,8 +238,8 @@ impl Store {
 
 impl OpenStore {
     fn open(dir: &Path, map_bytes: u64) -> Result<OpenStore, StoreError> {
-        let failed = |error| StoreError::heed(dir, "open", error);
-        make::clear_readers(dir).map_err(|error| StoreError::io(dir, "open", error))?;
+        let failed = |error| StoreError::from_lmdb(dir, "open", error);
+        make::clear_reader_table(dir).map_err(|error| StoreError::io(dir, "open", error))?;
         let map_size = usize::try_from(map_bytes)
             .map_err(|_| StoreError::MapFull { dir: dir.to_path_buf(), bytes: map_bytes })?;
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
@@ -300,14 +302,14 @@ impl OpenStore {
 
     /// Writes or checks format and network. Returns whether the database was new or cleanly closed.
     fn init_or_check_metadata(&self, dir: &Path, network_id: Hash) -> Result<bool, StoreError> {
-        let failed = |error| StoreError::heed(dir, "open", error);
+        let failed = |error| StoreError::from_lmdb(dir, "open", error);
         let mut txn = self.env.write_txn().map_err(failed)?;
-        let clean = layout::metadata_key(CLEAN_NAME);
+        let clean = layout::metadata_key(CLEAN_SHUTDOWN_KEY);
         let was_clean = if self.tree.is_empty(&txn).map_err(failed)? {
             let mut put =
                 |name, value: &[u8]| self.tree.put(&mut txn, &layout::metadata_key(name), value);
-            put(FORMAT_NAME, &FORMAT.to_be_bytes()).map_err(failed)?;
-            put(NETWORK_NAME, &network_id.0).map_err(failed)?;
+            put(FORMAT_KEY, &FORMAT.to_be_bytes()).map_err(failed)?;
+            put(NETWORK_ID_KEY, &network_id.0).map_err(failed)?;
             true
         } else {
             self.check_metadata(dir, &txn, network_id)?;
@@ -316,7 +318,7 @@ impl OpenStore {
         if was_clean {
             self.tree.put(&mut txn, &clean, &[0]).map_err(failed)?;
         }
-        txn.commit().map_err(|error| StoreError::heed(dir, "write", error))?;
+        txn.commit().map_err(|error| StoreError::from_lmdb(dir, "write", error))?;
         Ok(was_clean)
     }
 
@@ -328,9 +330,9 @@ impl OpenStore {
     ) -> Result<(), StoreError> {
         let mark = |name| {
             let value = self.tree.get(txn, &layout::metadata_key(name));
-            value.map_err(|error| StoreError::heed(dir, "read", error))
+            value.map_err(|error| StoreError::from_lmdb(dir, "read", error))
         };
-        let format = mark(FORMAT_NAME)?.and_then(|bytes| bytes.try_into().ok());
+        let format = mark(FORMAT_KEY)?.and_then(|bytes| bytes.try_into().ok());
         match format.map(u32::from_be_bytes) {
             Some(FORMAT) => {}
             Some(found) if found > FORMAT => {
@@ -343,7 +345,7 @@ impl OpenStore {
             }
             None => return Err(StoreError::damaged(dir, "it has no record of its format")),
         }
-        match mark(NETWORK_NAME)?.and_then(|bytes| bytes.try_into().ok()).map(Hash) {
+        match mark(NETWORK_ID_KEY)?.and_then(|bytes| bytes.try_into().ok()).map(Hash) {
             Some(found) if found == network_id => Ok(()),
             Some(found) => Err(StoreError::OtherNetwork { dir: dir.to_path_buf(), found }),
             None => Err(StoreError::damaged(dir, "it has no record of its network")),
@@ -361,7 +363,7 @@ impl OpenStore {
             writes.insert(tree_key, (*table, key, value));
         }
         let mut txn = self.env.write_txn()?;
-        self.put_mirror(&mut txn, signed)?;
+        self.put_sign_state_mirror(&mut txn, signed)?;
         // Write in key order, so that a batch with several blocks can be appended.
         for (tree_key, (table, key, value)) in writes {
             let Some(value) = value else {
@@ -378,8 +380,14 @@ impl OpenStore {
         txn.commit()
     }
 
-    fn put_mirror(&self, txn: &mut RwTxn<'_>, signed: Option<&[u8]>) -> heed::Result<()> {
-        signed.map_or(Ok(()), |bytes| self.tree.put(txn, &layout::metadata_key(SIGNED_NAME), bytes))
+    fn put_sign_state_mirror(
+        &self,
+        txn: &mut RwTxn<'_>,
+        signed: Option<&[u8]>,
+    ) -> heed::Result<()> {
+        signed.map_or(Ok(()), |bytes| {
+            self.tree.put(txn, &layout::metadata_key(SIGN_STATE_MIRROR_KEY), bytes)
+        })
     }
 }
 
@@ -397,10 +405,10 @@ mod tests {
     fn map_grows_in_whole_units_up_to_its_maximum() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut store = Store::open(dir.path(), Hash([1; 32]), 1_500_000).expect("a new one");
-        store.limit_map(6_000_000);
+        store.limit_map_size(6_000_000);
         let mapped = |store: &Store| {
-            let bytes = store.opened().expect("it is open").env.info().map_size as u64;
-            assert_eq!(bytes % MAP_UNIT_BYTES, 0);
+            let bytes = store.require_open().expect("it is open").env.info().map_size as u64;
+            assert_eq!(bytes % MAP_ALIGNMENT_BYTES, 0);
             bytes
         };
         assert!(mapped(&store) >= 1_500_000);

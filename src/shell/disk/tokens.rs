@@ -18,13 +18,13 @@ use crate::shell::host::random;
 const FILE: &str = "tokens.json";
 /// The most tokens, and the longest name of one.
 const TOKENS_MAX: usize = 256;
-const NAME_MAX: usize = 32;
+const NAME_LENGTH_MAX: usize = 32;
 /// What every token begins with, so that people and scanners for secrets know one.
 const PREFIX: &str = "hnt_";
 
 /// The file of a node's tokens.
 #[derive(Debug, Clone)]
-pub(crate) struct Tokens {
+pub(crate) struct TokenFile {
     dir: PathBuf,
 }
 
@@ -59,15 +59,15 @@ pub(crate) enum TokenError {
     Io(PathBuf, io::Error),
 }
 
-impl Tokens {
+impl TokenFile {
     /// The token file in a node's data directory.
-    pub(crate) fn in_dir(data_dir: &Path) -> Tokens {
-        Tokens { dir: data_dir.to_owned() }
+    pub(crate) fn in_dir(data_dir: &Path) -> TokenFile {
+        TokenFile { dir: data_dir.to_owned() }
     }
 
     /// The hash under which a secret is stored. Secrets are random, so a fast hash is enough.
     pub(crate) fn digest(secret: &str) -> Hash {
-        hash("token", &[Tokens::unquoted(secret).as_bytes()])
+        hash("token", &[TokenFile::unquoted(secret).as_bytes()])
     }
 
     /// A token without the blanks and quotes that get around it when it is copied, or read from a
@@ -90,7 +90,7 @@ impl Tokens {
     /// Makes a token, and returns its secret.
     pub(crate) fn add(&self, token: Token) -> Result<String, TokenError> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        if !(1..=NAME_MAX).contains(&token.name.len()) || !token.name.bytes().all(is_plain) {
+        if !(1..=NAME_LENGTH_MAX).contains(&token.name.len()) || !token.name.bytes().all(is_plain) {
             return Err(TokenError::BadName);
         }
         let bytes = random::bytes::<20>()
@@ -103,7 +103,7 @@ impl Tokens {
             if all.len() >= TOKENS_MAX {
                 return Err(TokenError::TooMany);
             }
-            all.push(Stored { token, hash: Tokens::digest(&secret) });
+            all.push(Stored { token, hash: TokenFile::digest(&secret) });
             Ok(secret)
         })
     }
@@ -165,7 +165,7 @@ impl TokenError {
     }
 
     /// Advice on how to fix this error.
-    pub(crate) fn action(&self) -> &'static str {
+    pub(crate) fn advice(&self) -> &'static str {
         match self {
             TokenError::BadName => "choose a name such as phone or backup-script",
             TokenError::Taken(_) => "choose another name, or revoke that token first",
@@ -186,7 +186,7 @@ impl fmt::Display for TokenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             TokenError::BadName => {
-                write!(f, "a token's name has 1 to {NAME_MAX} letters, digits and . - _")
+                write!(f, "a token's name has 1 to {NAME_LENGTH_MAX} letters, digits and . - _")
             }
             TokenError::Taken(name) => write!(f, "there is a token called {name} already"),
             TokenError::Unknown(name) => write!(f, "there is no token called {name:?}"),

@@ -8,7 +8,7 @@ use log::LevelFilter;
 
 use super::Driver;
 use crate::shell::telemetry::logging;
-use crate::shell::telemetry::parts::Levels;
+use crate::shell::telemetry::parts::LogLevels;
 
 /// Reads the configuration again. An error says what is wrong with it and what to do.
 pub type Reload = Box<dyn Fn() -> Result<Fresh, String>>;
@@ -24,7 +24,7 @@ pub struct Fresh {
 impl Driver {
     /// Reloads the configuration. If it is invalid, the node logs why and keeps the old one.
     pub(super) fn reload(&mut self) {
-        self.service.reloading();
+        self.service_manager.reloading();
         let fresh = (self.reload)().and_then(|fresh| match self.rejection_reason(&fresh.network) {
             Some(why) => Err(why),
             None => Ok(fresh),
@@ -33,14 +33,14 @@ impl Driver {
             Ok(fresh) => self.apply_config(fresh),
             Err(why) => log::error!("not reloaded, the node goes on as it was: {why}"),
         }
-        self.service.ready();
+        self.service_manager.ready();
     }
 
     fn apply_config(&mut self, fresh: Fresh) {
         let now = self.clock.now();
         let Fresh { network, log, later } = fresh;
         logging::set_level(log);
-        let log = Levels::current();
+        let log = LogLevels::current();
         for key in later {
             log::warn!("{key} has changed: it counts from the next start");
         }

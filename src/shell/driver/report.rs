@@ -10,18 +10,18 @@ use super::Driver;
 use crate::shell::engine::Engine;
 use crate::shell::http::document::judge_health;
 use crate::shell::telemetry::log_throttle::LogThrottle;
-use crate::shell::telemetry::parts::STATUS_REPORT;
+use crate::shell::telemetry::parts::STATUS_REPORT_TARGET;
 
 /// Says in the log when the health of the node or its reasons change.
 #[derive(Default)]
-pub(super) struct Reporter {
+pub(super) struct HealthReporter {
     /// The health and the reason codes that were logged last.
     last_logged: Option<(Health, Vec<String>)>,
     /// Throttles the health lines, since peers can make some reasons flap.
     log_throttle: LogThrottle,
 }
 
-impl Reporter {
+impl HealthReporter {
     /// Returns the node's status as one line, and logs the health if it has changed.
     pub(super) fn status_line(&mut self, engine: &Engine, now: Now) -> String {
         let status = engine.status(now);
@@ -63,17 +63,17 @@ impl Reporter {
 
 impl Driver {
     /// Writes the node's status to the log.
-    pub(super) fn report(&self) {
+    pub(super) fn log_status(&self) {
         let engine = self.engine.borrow();
         let status = engine.status(self.clock.now());
         let verdict = judge_health(&engine, &status);
-        log::info!(target: STATUS_REPORT, "status: {}", verdict.health.name());
+        log::info!(target: STATUS_REPORT_TARGET, "status: {}", verdict.health.name());
         for reason in verdict.reasons {
-            log::info!(target: STATUS_REPORT, "status: {}: {}", reason.code, reason.text);
+            log::info!(target: STATUS_REPORT_TARGET, "status: {}: {}", reason.code, reason.text);
         }
         let tasks = self.tasks.reports().into_iter().filter_map(|it| it.describe());
         for line in status.iter().flat_map(report_lines).chain(tasks) {
-            log::info!(target: STATUS_REPORT, "status: {line}");
+            log::info!(target: STATUS_REPORT_TARGET, "status: {line}");
         }
     }
 }

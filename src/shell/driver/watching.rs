@@ -10,13 +10,13 @@ use crate::shell::telemetry::logging;
 
 impl Driver {
     /// Updates the state of the database, log and recorder jobs. Called on each loop iteration.
-    pub(super) fn update_jobs(&self) {
+    pub(super) fn update_job_states(&self) {
         let engine = self.engine.borrow();
-        self.tasks.set(Job::Database, engine.node().err().map(|it| it.cause.as_str()));
+        self.tasks.set_failure(Job::Database, engine.node().err().map(|it| it.cause.as_str()));
         let lost = logging::is_losing_lines().then_some("nobody reads it, or its disk is full");
-        self.tasks.set(Job::Log, lost);
+        self.tasks.set_failure(Job::Log, lost);
         if let Some(recorder) = engine.recorder() {
-            self.tasks.set(Job::Recorder, recorder.stop_reason());
+            self.tasks.set_failure(Job::Recorder, recorder.stop_reason());
         }
     }
 
@@ -24,15 +24,15 @@ impl Driver {
     pub(super) fn update_jobs_from_event(&self, event: &Event) {
         match event {
             Event::DialFailed { why: why @ DialFailure::Busy, .. } => {
-                self.tasks.set(Job::Dialler, Some(&why.to_string()));
+                self.tasks.set_failure(Job::Dialler, Some(&why.to_string()));
             }
             Event::DialFailed { .. } | Event::Connected { .. } => {
-                self.tasks.set(Job::Dialler, None)
+                self.tasks.set_failure(Job::Dialler, None)
             }
             Event::Ledger(LedgerNews::Fault(fault)) if *fault != LedgerFault::Locked => {
-                self.tasks.set(Job::Ledger, Some(&fault.to_string()));
+                self.tasks.set_failure(Job::Ledger, Some(&fault.to_string()));
             }
-            Event::Ledger(LedgerNews::Blocks { .. }) => self.tasks.set(Job::Ledger, None),
+            Event::Ledger(LedgerNews::Blocks { .. }) => self.tasks.set_failure(Job::Ledger, None),
             Event::Wake
             | Event::Received { .. }
             | Event::Disconnected { .. }
@@ -46,7 +46,7 @@ impl Driver {
     /// Reads the next part of the PoW ledger and passes it to the core.
     pub(super) fn poll_ledger(&mut self) {
         let engine = self.engine.borrow();
-        let Some(watch) = &mut self.ledger else { return };
+        let Some(watch) = &mut self.ledger_poller else { return };
         // While the database is down there is no core, so skip this poll.
         let Ok(node) = engine.node() else { return watch.rest() };
         let event = watch.look(node.ledger());

@@ -6,8 +6,8 @@ use hypernode_core::node::Node;
 use hypernode_core::retention::policy::{Keep, Retention};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
-use super::growth::{Growth, Sample};
-use crate::shell::disk::store::{Store, Usage};
+use super::growth::{GrowthEstimator, SizeSample};
+use crate::shell::disk::store::{DiskUsage, Store};
 
 const MEASURE_INTERVAL_MS: u64 = 5_000;
 /// No forecast is shown if the disk would take more than this many days to fill.
@@ -16,12 +16,12 @@ const FORECAST_DAYS_MAX: u64 = 100 * 365;
 /// Tracks disk usage and growth, from which follow the retention and the disk's status.
 #[derive(Default)]
 pub(crate) struct DiskMonitor {
-    keep: Keep,
-    usage: Option<Usage>,
+    retention_setting: Keep,
+    usage: Option<DiskUsage>,
     /// The growth of the database, which fills its map, and the growth with the files of programs,
     /// which fills the disk.
-    growth: Growth,
-    total_growth: Growth,
+    database_growth: GrowthEstimator,
+    total_growth: GrowthEstimator,
     reserve: DiskReserve,
     /// The state of the disk reserve that was last reported to the core.
     reported_reserve: DiskReserve,
@@ -30,8 +30,8 @@ pub(crate) struct DiskMonitor {
 
 impl DiskMonitor {
     /// Sets how long old blocks are kept. The core learns of it with the next event.
-    pub(crate) fn set_keep(&mut self, keep: Keep) {
-        self.keep = keep;
+    pub(crate) fn set_retention_setting(&mut self, keep: Keep) {
+        self.retention_setting = keep;
         self.next_measurement = Monotonic(0);
     }
 
@@ -62,50 +62,53 @@ impl DiskMonitor {
         self.next_measurement = now.mono.plus(MEASURE_INTERVAL_MS);
         // Ignore the error: the next read or write reports a failing disk.
         self.usage = store.usage().ok();
-        self.reserve = self.usage.map_or(self.reserve, |it| it.reserve(self.reserve));
+        self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
         let retention = self.retention();
-        store.allow_headroom(retention.keep_ms().is_some());
+        store.allow_pruning_headroom(retention.keep_ms().is_some());
         let is_paused = store.has_other_reader();
         node.set_retention(retention, is_paused);
-        let Some(usage) = self.usage.filter(|_| self.growth.is_due(now.mono, round_ms)) else {
+        let Some(usage) =
+            self.usage.filter(|_| self.database_growth.is_sample_due(now.mono, round_ms))
+        else {
             return Some((retention, is_paused));
         };
         if node.is_fetching_past() {
-            (self.growth, self.total_growth) = Default::default();
+            (self.database_growth, self.total_growth) = Default::default();
         }
         let sample =
-            Sample { at: now.mono, bytes: usage.used_bytes, sealed: node.sealed_state().round };
-        self.growth.add(sample, round_ms);
+            SizeSample { at: now.mono, bytes: usage.used_bytes, sealed: node.sealed_state().round };
+        self.database_growth.add(sample, round_ms);
         self.total_growth
-            .add(Sample { bytes: sample.bytes + usage.program_bytes, ..sample }, round_ms);
+            .add(SizeSample { bytes: sample.bytes + usage.program_data_bytes, ..sample }, round_ms);
         Some((retention, is_paused))
     }
 
     /// The disk's usage, growth and forecast, for `hypernode status`.
     pub(crate) fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
         let (usage, retention) = (self.usage?, self.retention());
-        let (room_bytes, limit) = usage.room_bytes();
-        let [own, growth] = [&self.growth, &self.total_growth]
-            .map(|it| it.per_day(round_ms, retention.pass_ms(round_ms)));
+        let (room_bytes, limit) = usage.available_bytes();
+        let [own, growth] = [&self.database_growth, &self.total_growth]
+            .map(|it| it.bytes_per_day(round_ms, retention.pass_ms(round_ms)));
         let hours = |room: u64, growth: Option<u64>| room.saturating_mul(24).checked_div(growth?);
-        let hours = [hours(usage.map_room(), own), hours(usage.disk_room(), growth)];
+        let hours =
+            [hours(usage.available_map_bytes(), own), hours(usage.available_disk_bytes(), growth)];
         let hours = hours.into_iter().flatten().min();
         let hours = hours.filter(|hours| hours / 24 <= FORECAST_DAYS_MAX);
         Some(DiskStatus {
-            used_bytes: usage.used_bytes + usage.program_bytes,
-            file_bytes: usage.file_bytes + usage.program_bytes,
+            used_bytes: usage.used_bytes + usage.program_data_bytes,
+            file_bytes: usage.file_bytes + usage.program_data_bytes,
             room_bytes,
             limit,
             growth_bytes_per_day: growth,
             full_at: hours.map(|hours| now.wall.plus(hours * (DAY_MS / 24))),
-            will_prune: self.keep == Keep::Auto && retention.keep_ms().is_none(),
+            will_prune: self.retention_setting == Keep::Auto && retention.keep_ms().is_none(),
         })
     }
 
     fn retention(&self) -> Retention {
         Retention {
-            keep: self.keep,
-            room: self.usage.map(|usage| usage.room()).unwrap_or_default(),
+            keep: self.retention_setting,
+            room: self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default(),
         }
     }
 }

@@ -7,16 +7,16 @@ use hypernode_core::types::clock::{DAY_MS, Monotonic, Round};
 const HOUR_MS: u64 = 3_600_000;
 /// A growth rate is reported after this many rounds or an hour, whichever comes first, but never
 /// before two rounds.
-const ROUNDS_MIN: u64 = 20;
+const ROUNDS_FOR_ESTIMATE_MIN: u64 = 20;
 /// When there are this many samples, every second one is dropped.
 const SAMPLES_MAX: usize = 256;
 /// If sealed rounds outrun elapsed rounds by more than this, the node is catching up. That is not
 /// normal growth, so the samples are discarded.
-const CATCH_UP_ROUNDS: u64 = 3;
+const CATCH_UP_THRESHOLD_ROUNDS: u64 = 3;
 
 /// The size of the database at one moment, and the round of the newest seal then.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sample {
+pub(crate) struct SizeSample {
     pub at: Monotonic,
     pub bytes: u64,
     pub sealed: Round,
@@ -25,32 +25,34 @@ pub(crate) struct Sample {
 /// Estimates a growth rate from samples of a size. Invariant: there are at most `SAMPLES_MAX`
 /// samples, oldest first.
 #[derive(Default)]
-pub(crate) struct Growth {
-    samples: VecDeque<Sample>,
-    step_ms: u64,
+pub(crate) struct GrowthEstimator {
+    samples: VecDeque<SizeSample>,
+    sample_interval_ms: u64,
 }
 
-impl Growth {
+impl GrowthEstimator {
     /// Whether it is time for a sample.
-    pub(crate) fn is_due(&self, now: Monotonic, round_ms: u64) -> bool {
-        let step_ms = self.step_ms.max(round_ms.min(HOUR_MS / 4));
+    pub(crate) fn is_sample_due(&self, now: Monotonic, round_ms: u64) -> bool {
+        let step_ms = self.sample_interval_ms.max(round_ms.min(HOUR_MS / 4));
         self.samples.back().is_none_or(|last| now.since(last.at) >= step_ms)
     }
 
     /// Adds a sample, and drops those that are no longer needed.
-    pub(crate) fn add(&mut self, sample: Sample, round_ms: u64) {
-        let has_caught_up = |last: &Sample| {
-            sample.sealed.0 > last.sealed.0 + sample.at.since(last.at) / round_ms + CATCH_UP_ROUNDS
+    pub(crate) fn add(&mut self, sample: SizeSample, round_ms: u64) {
+        let has_caught_up = |last: &SizeSample| {
+            sample.sealed.0
+                > last.sealed.0 + sample.at.since(last.at) / round_ms + CATCH_UP_THRESHOLD_ROUNDS
         };
         if self.samples.back().is_some_and(has_caught_up) {
-            *self = Growth::default();
+            *self = GrowthEstimator::default();
         }
         while self.samples.get(1).is_some_and(|it| sample.at.since(it.at) >= 2 * DAY_MS) {
             self.samples.pop_front();
         }
         if self.samples.len() == SAMPLES_MAX {
             self.samples = self.samples.iter().copied().step_by(2).collect();
-            self.step_ms = sample.at.since(self.samples[0].at) / self.samples.len() as u64;
+            self.sample_interval_ms =
+                sample.at.since(self.samples[0].at) / self.samples.len() as u64;
         }
         self.samples.push_back(sample);
         debug_assert!(self.samples.len() <= SAMPLES_MAX);
@@ -58,10 +60,12 @@ impl Growth {
 
     /// The growth in bytes per day, or `None` if it is too early to say. `pass_ms` is the time
     /// between two pruning passes, if the node prunes.
-    pub(crate) fn per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
+    pub(crate) fn bytes_per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
         let (first, last) = (self.samples.front()?, self.samples.back()?);
         let measured = last.at.since(first.at);
-        if measured < (ROUNDS_MIN * round_ms).min(HOUR_MS).max(2 * pass_ms.unwrap_or(round_ms)) {
+        if measured
+            < (ROUNDS_FOR_ESTIMATE_MIN * round_ms).min(HOUR_MS).max(2 * pass_ms.unwrap_or(round_ms))
+        {
             return None;
         }
         let aged = |from: u64, to: u64| {
@@ -90,15 +94,15 @@ mod tests {
     const ROUND_MS: u64 = 60_000;
 
     fn after(minutes: u64, pass_ms: Option<u64>, size: impl Fn(u64) -> (u64, u64)) -> Option<u64> {
-        let mut growth = Growth::default();
+        let mut growth = GrowthEstimator::default();
         for minute in 0..=minutes {
             let (at, (bytes, sealed)) = (Monotonic(minute * ROUND_MS), size(minute));
-            if growth.is_due(at, ROUND_MS) {
-                growth.add(Sample { at, bytes, sealed: Round(sealed) }, ROUND_MS);
+            if growth.is_sample_due(at, ROUND_MS) {
+                growth.add(SizeSample { at, bytes, sealed: Round(sealed) }, ROUND_MS);
             }
             assert!(growth.samples.len() <= SAMPLES_MAX);
         }
-        growth.per_day(ROUND_MS, pass_ms)
+        growth.bytes_per_day(ROUND_MS, pass_ms)
     }
 
     #[test]

@@ -43,7 +43,7 @@ enum Entry {
     Event(Now, RecordedInput, String),
     /// For the preceding event: the results of secret-key operations, the snapshot parts that were
     /// read, and the digests of the effects.
-    Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<Digest>),
+    Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<EffectDigest>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -76,11 +76,11 @@ struct Start {
 
 /// The fingerprint of an effect: a short label, and the first 8 bytes of its hash.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Digest(String, u64);
+struct EffectDigest(String, u64);
 
 /// Computes the fingerprint of an output. Notes get none, since they change nothing and differ
 /// between versions.
-fn digest(output: &Output) -> Option<Digest> {
+fn digest(output: &Output) -> Option<EffectDigest> {
     let mut hasher = Hasher::new("effect");
     let mut add = |bytes: &[u8]| {
         hasher.update(&(bytes.len() as u64).to_be_bytes());
@@ -92,14 +92,14 @@ fn digest(output: &Output) -> Option<Digest> {
             add(&message.to_frame());
             add(json(peers).as_bytes());
             let name = format!("send {}", message.kind());
-            return Some(Digest(name, hasher.finish().leading_u64()));
+            return Some(EffectDigest(name, hasher.finish().leading_u64()));
         }
         Output::DialMember { endpoint } | Output::Punch { endpoint } => {
             &Effect::Dial { endpoint: *endpoint }
         }
         other => {
             add(format!("{other:?}").as_bytes());
-            return Some(Digest("relay".to_owned(), hasher.finish().leading_u64()));
+            return Some(EffectDigest("relay".to_owned(), hasher.finish().leading_u64()));
         }
     };
     let (name, rest) = match effect {
@@ -123,7 +123,7 @@ fn digest(output: &Output) -> Option<Digest> {
         Effect::Stop(reason) => ("stop".to_owned(), json(reason)),
     };
     add(rest.as_bytes());
-    Some(Digest(name, hasher.finish().leading_u64()))
+    Some(EffectDigest(name, hasher.finish().leading_u64()))
 }
 
 fn json(value: &impl Serialize) -> String {
@@ -136,7 +136,7 @@ fn checksum(bytes: &[u8]) -> [u8; 4] {
 }
 
 /// The files of a recording by their numbers, oldest first.
-fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+fn list_recording_files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();

@@ -66,7 +66,7 @@ fn failing_persist() -> Effect {
 }
 
 fn perform(engine: &mut Engine, now: Now, effects: Vec<Effect>) -> Step {
-    engine.perform(now, effects.into_iter().map(Output::Effect).collect()).into()
+    engine.perform_outputs(now, effects.into_iter().map(Output::Effect).collect()).into()
 }
 
 fn send() -> Effect {
@@ -91,7 +91,7 @@ fn failed_write_stops_all_effects_until_core_is_reopened() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut engine = engine(&dir);
     let step = perform(&mut engine, now(1), vec![failing_persist(), persist(b"k"), send()]);
-    assert_eq!(step, Outcome::lost().into());
+    assert_eq!(step, StepOutcome::core_failed().into());
     assert!(engine.status(now(2)).is_err());
     assert_eq!(engine.next_wake(), Monotonic(30_001));
     engine.handle(now(30_000), Event::Wake);
@@ -135,9 +135,9 @@ fn refused_signature_is_counted_and_never_sent() {
         "the same"
     );
     let step = perform(&mut engine, now(2), vec![record(1, 2), send()]);
-    assert_eq!(step, Outcome::lost().into());
-    assert_eq!(engine.refused_signature, 1);
-    assert_eq!(engine.handle(now(2), Event::Wake), Outcome::lost().into());
+    assert_eq!(step, StepOutcome::core_failed().into());
+    assert_eq!(engine.refused_signature_count, 1);
+    assert_eq!(engine.handle(now(2), Event::Wake), StepOutcome::core_failed().into());
     assert!(engine.node().is_ok(), "a new core knows what was signed");
     perform(&mut engine, now(3), vec![record(1, 2), send()]);
     assert!(engine.node().is_err(), "one that tries again stands still");
@@ -145,7 +145,7 @@ fn refused_signature_is_counted_and_never_sent() {
     let asked = SignRecord::Block(BlockRecord { round: Round(1), slot: Slot(1), hash });
     let note = Note::SignatureRefused { asked };
     perform(&mut engine, now(3), vec![Effect::Note(note)]);
-    assert_eq!(engine.refused_signature, 3, "those that the core refuses itself count too");
+    assert_eq!(engine.refused_signature_count, 3, "those that the core refuses itself count too");
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn node_whose_map_is_full_goes_on_once_it_may_prune() {
     );
     let network = Rc::new(Network::parse(&text).unwrap());
     let mut store = Store::open(&dir.path().join("full"), network.id(), 0).unwrap();
-    store.limit_map(1 << 20);
+    store.limit_map_size(1 << 20);
     let guard = SignStateFile::begin(&dir.path().join("key"), network.id(), key).unwrap();
     let parts = Parts {
         network,

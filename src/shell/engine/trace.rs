@@ -8,8 +8,8 @@ use hypernode_core::types::hash::TxId;
 use serde::{Deserialize, Serialize};
 
 /// How many recent messages, and how many seals, the trace keeps. That takes about a MiB.
-const MESSAGES_MAX: usize = 2_048;
-const STEPS_MAX: usize = 12;
+const TRACED_MESSAGES_MAX: usize = 2_048;
+const STEPS_PER_MESSAGE_MAX: usize = 12;
 
 /// What can happen to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,16 +33,16 @@ pub(crate) struct TraceStep {
 
 /// The history of recent messages, from acceptance to seal.
 #[derive(Default)]
-pub(crate) struct Trace {
+pub(crate) struct MessageTrace {
     steps: BTreeMap<TxId, Vec<TraceStep>>,
     /// The eviction order, oldest first. Invariant: it holds each key of `steps` exactly once.
-    order: VecDeque<TxId>,
+    eviction_order: VecDeque<TxId>,
     /// When the sealed height has risen, from what, and to what.
-    seals: VecDeque<(Timestamp, Height, Height)>,
-    sealed: Option<Height>,
+    sealed_height_changes: VecDeque<(Timestamp, Height, Height)>,
+    sealed_height: Option<Height>,
 }
 
-impl Trace {
+impl MessageTrace {
     /// Records a note of the core, if it says that messages were accepted or moved.
     pub(crate) fn record_note(&mut self, at: Timestamp, note: &Note) {
         if let Note::MessageAccepted { id } = note {
@@ -63,11 +63,11 @@ impl Trace {
 
     /// Records the time if the sealed height has risen. Called after each event.
     pub(crate) fn record_sealed_height(&mut self, at: Timestamp, height: Height) {
-        if let Some(before) = self.sealed.replace(height).filter(|it| *it < height) {
-            if self.seals.len() == MESSAGES_MAX {
-                self.seals.pop_front();
+        if let Some(before) = self.sealed_height.replace(height).filter(|it| *it < height) {
+            if self.sealed_height_changes.len() == TRACED_MESSAGES_MAX {
+                self.sealed_height_changes.pop_front();
             }
-            self.seals.push_back((at, before, height));
+            self.sealed_height_changes.push_back((at, before, height));
         }
     }
 
@@ -77,7 +77,7 @@ impl Trace {
         let last_move = steps.iter().rfind(|it| it.height.is_some());
         let height = last_move.filter(|it| it.step == Stage::InBlock).and_then(|it| it.height);
         let seal = self
-            .seals
+            .sealed_height_changes
             .iter()
             .find(|(_, from, to)| height.is_some_and(|it| *from < it && it <= *to));
         steps.extend(seal.map(|it| TraceStep { at: it.0, step: Stage::Sealed, height }));
@@ -87,19 +87,19 @@ impl Trace {
     fn add(&mut self, id: TxId, step: TraceStep) {
         let steps = self.steps.entry(id).or_default();
         if steps.is_empty() {
-            self.order.push_back(id);
+            self.eviction_order.push_back(id);
         }
         // Skip repeats: a message is announced to each peer separately.
         if steps.last().is_none_or(|last| (last.step, last.height) != (step.step, step.height)) {
             steps.push(step);
         }
-        if steps.len() > STEPS_MAX {
+        if steps.len() > STEPS_PER_MESSAGE_MAX {
             steps.remove(0);
         }
-        if self.order.len() > MESSAGES_MAX {
-            self.order.pop_front().and_then(|oldest| self.steps.remove(&oldest));
+        if self.eviction_order.len() > TRACED_MESSAGES_MAX {
+            self.eviction_order.pop_front().and_then(|oldest| self.steps.remove(&oldest));
         }
-        debug_assert_eq!(self.order.len(), self.steps.len());
+        debug_assert_eq!(self.eviction_order.len(), self.steps.len());
     }
 }
 
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn message_is_sealed_only_with_the_block_that_has_it_last_and_old_ones_are_forgotten() {
-        let (mut trace, id) = (Trace::default(), TxId(Hash::default()));
+        let (mut trace, id) = (MessageTrace::default(), TxId(Hash::default()));
         let moved = |height, is_undone| {
             let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
             Note::MessagesMoved { point, ids: vec![id], is_undone }
@@ -130,9 +130,9 @@ mod tests {
             trace.steps(&id).iter().map(|it| it.at.0).collect::<Vec<_>>(),
             [1, 2, 4, 5, 7, 8]
         );
-        for number in 0..MESSAGES_MAX {
+        for number in 0..TRACED_MESSAGES_MAX {
             trace.record_announced(Timestamp(9), &[TxId(hash("other", &[&number.to_be_bytes()]))]);
         }
-        assert_eq!((trace.steps(&id), trace.steps.len()), (Vec::new(), MESSAGES_MAX));
+        assert_eq!((trace.steps(&id), trace.steps.len()), (Vec::new(), TRACED_MESSAGES_MAX));
     }
 }

@@ -13,21 +13,21 @@ use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 /// systemd-timesyncd makes this file at the first synchronisation since boot.
 const SYNCHRONISED_FILE: &str = "/run/systemd/timesync/synchronized";
 /// How long we cache whether the clock is synchronised.
-const RECHECK: Duration = Duration::from_secs(1);
+const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// What `adjtimex` returns when the clock is not synchronised.
-const TIME_ERROR: c_int = 5;
+const ADJTIMEX_UNSYNCHRONISED: c_int = 5;
 
 /// The clocks of this process.
 pub struct SystemClock {
     start: Instant,
-    synchronised: Cell<Option<(Instant, bool)>>,
+    last_sync_check: Cell<Option<(Instant, bool)>>,
 }
 
 #[allow(clippy::disallowed_methods, reason = "here the clocks are read, for the whole node")]
 impl SystemClock {
     /// Creates a clock whose monotonic time starts at zero.
     pub fn start() -> SystemClock {
-        SystemClock { start: Instant::now(), synchronised: Cell::new(None) }
+        SystemClock { start: Instant::now(), last_sync_check: Cell::new(None) }
     }
 
     /// Reads the wall time, the monotonic time, and whether the wall time is synchronised.
@@ -43,11 +43,11 @@ impl SystemClock {
     }
 
     fn synchronised(&self, at: Instant) -> bool {
-        match self.synchronised.get() {
-            Some((checked, answer)) if at.duration_since(checked) < RECHECK => answer,
+        match self.last_sync_check.get() {
+            Some((checked, answer)) if at.duration_since(checked) < SYNC_CHECK_INTERVAL => answer,
             _ => {
                 let answer = Path::new(SYNCHRONISED_FILE).exists() || kernel_is_synchronised();
-                self.synchronised.set(Some((at, answer)));
+                self.last_sync_check.set(Some((at, answer)));
                 answer
             }
         }
@@ -71,7 +71,7 @@ fn kernel_is_synchronised() -> bool {
     // SAFETY: the call writes a `struct timex`, for which there is room. Its first field, the
     // modes, is 0: nothing is set. All that is read of it is the return value.
     let state = unsafe { adjtimex(&mut timex) };
-    (0..TIME_ERROR).contains(&state)
+    (0..ADJTIMEX_UNSYNCHRONISED).contains(&state)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ pub struct ServiceManager {
     watchdog_interval_ms: Option<u64>,
     last_watchdog_ping: Option<Monotonic>,
     last_status_update: Option<Monotonic>,
-    line: String,
+    last_status_line: String,
     is_ready_sent: bool,
 }
 
@@ -28,12 +28,12 @@ impl ServiceManager {
         let watched = sd_notify::watchdog_enabled(false, &mut watchdog_us);
         // Ping four times as often as required, since the loop may be busy for a while.
         let watchdog_interval_ms = watched.then_some(watchdog_us / 1000 / 4);
-        let line = String::new();
+        let last_status_line = String::new();
         ServiceManager {
             watchdog_interval_ms,
             last_watchdog_ping: None,
             last_status_update: None,
-            line,
+            last_status_line,
             is_ready_sent: true,
         }
     }
@@ -75,9 +75,9 @@ impl ServiceManager {
         if is_due(self.last_status_update, STATUS_EVERY_MS) {
             self.last_status_update = Some(now);
             let line = line();
-            if self.line != line {
+            if self.last_status_line != line {
                 notify(NotifyState::Status(&line));
-                self.line = line;
+                self.last_status_line = line;
             }
         }
     }

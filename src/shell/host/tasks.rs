@@ -33,7 +33,7 @@ pub(crate) enum Job {
 
 /// What happens when a job fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Policy {
+enum FailurePolicy {
     /// Restart after a pause that doubles up to `budget` times and then stays the same. We never
     /// give up, since nodes run unattended.
     Restart { pause_ms: u64, budget: u32 },
@@ -57,32 +57,32 @@ pub(crate) struct TaskReport {
 
 /// The supervisor of a node's jobs. Clones share their state.
 #[derive(Clone, Default)]
-pub(crate) struct Tasks(Rc<RefCell<BTreeMap<Job, TaskReport>>>);
+pub(crate) struct JobSupervisor(Rc<RefCell<BTreeMap<Job, TaskReport>>>);
 
 impl Job {
     /// The job's name in reports, and what happens when it fails.
-    fn name_and_policy(self) -> (&'static str, Policy) {
-        let accepting = Policy::Restart { pause_ms: 100, budget: 4 };
-        let slowly = Policy::Restart { pause_ms: 1_000, budget: 6 };
+    fn name_and_policy(self) -> (&'static str, FailurePolicy) {
+        let accepting = FailurePolicy::Restart { pause_ms: 100, budget: 4 };
+        let slowly = FailurePolicy::Restart { pause_ms: 1_000, budget: 6 };
         match self {
             Job::Listener => ("listener", accepting),
-            Job::Handshakes => ("handshakes", Policy::End),
-            Job::Dialler => ("dialler", Policy::Continue),
+            Job::Handshakes => ("handshakes", FailurePolicy::End),
+            Job::Dialler => ("dialler", FailurePolicy::Continue),
             Job::Api => ("api", accepting),
             Job::Page => ("page", accepting),
-            Job::Uplink => ("uplink", Policy::End),
+            Job::Uplink => ("uplink", FailurePolicy::End),
             Job::NeighboursV4 => ("neighbours_ipv4", slowly),
             Job::NeighboursV6 => ("neighbours_ipv6", slowly),
-            Job::Ledger => ("ledger", Policy::Continue),
-            Job::Log => ("log", Policy::Continue),
+            Job::Ledger => ("ledger", FailurePolicy::Continue),
+            Job::Log => ("log", FailurePolicy::Continue),
             Job::Store => ("store", slowly),
-            Job::Database => ("database", Policy::Reopen),
-            Job::Recorder => ("recorder", Policy::Continue),
+            Job::Database => ("database", FailurePolicy::Reopen),
+            Job::Recorder => ("recorder", FailurePolicy::Continue),
         }
     }
 }
 
-impl Tasks {
+impl JobSupervisor {
     /// Runs a job on an executor, until the task is dropped.
     pub(crate) fn spawn(
         &self,
@@ -99,11 +99,11 @@ impl Tasks {
         let ((name, policy), clock, mut in_a_row) =
             (job.name_and_policy(), SystemClock::start(), 0);
         loop {
-            self.set(job, None);
+            self.set_failure(job, None);
             let begun = clock.now().mono;
             let cause = attempt().await;
-            self.set(job, Some(&cause));
-            let Policy::Restart { pause_ms, budget } = policy else {
+            self.set_failure(job, Some(&cause));
+            let FailurePolicy::Restart { pause_ms, budget } = policy else {
                 return log::error!("the task {name} has ended: {cause}");
             };
             if clock.now().mono.since(begun) > pause_ms << budget {
@@ -123,12 +123,12 @@ impl Tasks {
 
     /// Marks a job as down with a cause, or as working with `None`. Jobs without a task of their
     /// own call only this.
-    pub(crate) fn set(&self, job: Job, down: Option<&str>) {
+    pub(crate) fn set_failure(&self, job: Job, down: Option<&str>) {
         let ((name, policy), mut reports) = (job.name_and_policy(), self.0.borrow_mut());
         let new = || TaskReport { name: name.to_owned(), restarts: 0, down: None };
         let report = reports.entry(job).or_insert_with(new);
         if report.down.as_deref() != down {
-            report.restarts += u64::from(down.is_none() && policy != Policy::Continue);
+            report.restarts += u64::from(down.is_none() && policy != FailurePolicy::Continue);
             report.down = down.map(str::to_owned);
         }
     }
@@ -136,7 +136,8 @@ impl Tasks {
     /// Describes the failure of a job without which the node must exit, if there is one.
     pub(crate) fn fatal_failure(&self) -> Option<String> {
         let reports = self.0.borrow();
-        let mut needed = reports.iter().filter(|(job, _)| job.name_and_policy().1 == Policy::End);
+        let mut needed =
+            reports.iter().filter(|(job, _)| job.name_and_policy().1 == FailurePolicy::End);
         needed.find_map(|(_, it)| it.down.as_ref().and(it.describe()))
     }
 
@@ -163,7 +164,7 @@ mod tests {
 
     #[test]
     fn task_that_the_node_needs_ends_it_and_others_start_again() {
-        let (tasks, mut attempts) = (Tasks::default(), 0);
+        let (tasks, mut attempts) = (JobSupervisor::default(), 0);
         let (third, has_begun) = smol::channel::bounded(1);
         let fails_twice = async || {
             attempts += 1;

@@ -30,7 +30,7 @@ use smol::{LocalExecutor, Task};
 
 use crate::shell::engine::Engine;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::host::tasks::{Job, Tasks};
+use crate::shell::host::tasks::{Job, JobSupervisor};
 use crate::shell::net::connection_limits::Refused;
 use crate::shell::net::tcp;
 
@@ -63,10 +63,10 @@ use access::Listener;
 pub use error::ApiError;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
-pub(crate) use port::{HttpPort, PORT as HTTP_PORT};
-use service::Service;
+pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig};
+use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
-pub(crate) use store::DEFAULT_SPACE;
+pub(crate) use store::DEFAULT_KEY_SPACE;
 pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 
 /// The most memory that the API may use, in bytes. The socket and the port each hold a request for
@@ -74,9 +74,9 @@ pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 /// times: as bytes, as text and as records.
 pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
-    + 3 * service::LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
-    + stream::MEMORY_BYTES
-    + store::MEMORY_BYTES;
+    + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
+    + stream::ALL_STREAMS_MEMORY_BYTES
+    + store::BUFFER_MEMORY_BYTES_MAX;
 /// The most connections of one listener, not counting long-lived ones. An answer takes
 /// milliseconds, so a connection that is evicted is one whose client does not send or read.
 const CONNECTIONS_MAX: usize = 32;
@@ -107,13 +107,13 @@ pub struct ApiContext {
 pub struct Api {
     path: PathBuf,
     executor: Rc<LocalExecutor<'static>>,
-    service: Rc<Service>,
+    service: Rc<ApiState>,
     socket: ListenerTasks,
     port: ListenerTasks,
     /// Runs the key-value store.
-    store: Option<Task<()>>,
+    kv_store_task: Option<Task<()>>,
     /// When the API last checked that its socket file exists.
-    last_check: Monotonic,
+    last_socket_check: Monotonic,
     socket_exists: bool,
 }
 
@@ -131,29 +131,29 @@ impl Api {
         path: &Path,
         context: ApiContext,
     ) -> Api {
-        Api::start_in(executor, listener, path, context, None, &Tasks::default())
+        Api::start_supervised(executor, listener, path, context, None, &JobSupervisor::default())
     }
 
     /// Like [`Api::start`], with a data directory for tokens and history, and a supervisor that
     /// restarts the API's tasks.
-    pub(crate) fn start_in(
+    pub(crate) fn start_supervised(
         executor: &Rc<LocalExecutor<'static>>,
         listener: UnixListener,
         path: &Path,
         context: ApiContext,
         data_dir: Option<&Path>,
-        tasks: &Tasks,
+        tasks: &JobSupervisor,
     ) -> Api {
-        let mut service = Service::new(context.clone(), data_dir);
+        let mut service = ApiState::new(context.clone(), data_dir);
         service.tasks = tasks.clone();
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
-            last_check: context.clock.now().mono,
+            last_socket_check: context.clock.now().mono,
             service: Rc::new(service),
             socket: ListenerTasks::default(),
             port: ListenerTasks::default(),
-            store: None,
+            kv_store_task: None,
             socket_exists: true,
         };
         api.serve_socket(listener);
@@ -171,7 +171,7 @@ impl Api {
 
     /// Starts to answer on a TCP port, too. If `bound` is `None`, the port is bound in the
     /// background, with retries.
-    pub(crate) fn open_port(&mut self, port: HttpPort, bound: Option<std::net::TcpListener>) {
+    pub(crate) fn open_port(&mut self, port: HttpPortConfig, bound: Option<std::net::TcpListener>) {
         let (bound, listener, port) = (Cell::new(bound), OnceCell::new(), Rc::new(port));
         self.service.port.replace(Some(Rc::clone(&port)));
         let next = async move || {
@@ -188,7 +188,7 @@ impl Api {
             let _ = stream.set_nodelay(true);
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
             let is_client_allowed =
-                stream.local_addr().is_ok_and(|own| port.serves(client.ip(), own.ip()));
+                stream.local_addr().is_ok_and(|own| port.allows_client(client.ip(), own.ip()));
             let via = Listener::Port { port: Rc::clone(&port), is_client_allowed };
             Ok(((stream, via), client_id(client.ip())))
         };
@@ -197,12 +197,13 @@ impl Api {
 
     /// Runs the key-value store with this command: at once if `is_needed`, otherwise from its first
     /// use.
-    pub(crate) fn run_store(&mut self, command: Command, is_needed: bool) {
+    pub(crate) fn run_kv_store(&mut self, command: Command, is_needed: bool) {
         let service = Rc::clone(&self.service);
         if is_needed {
-            service.start_store();
+            service.start_kv_store();
         }
-        self.store = Some(self.executor.spawn(async move { store::run(&service, command).await }));
+        self.kv_store_task =
+            Some(self.executor.spawn(async move { store::run(&service, command).await }));
     }
 
     fn accept<S: AsyncRead + AsyncWrite + Unpin + 'static>(
@@ -221,7 +222,8 @@ impl Api {
                     let max = if bytes <= BODY_BYTES_MAX { usize::MAX } else { UNREAD_BYTES_MAX };
                     connection.reserve_answer(bytes, max)
                 };
-                exchange::run(stream, &service, &listener, &connection, may_send).await;
+                exchange::serve_connection(stream, &service, &listener, &connection, may_send)
+                    .await;
             }
         };
         self.service.tasks.spawn(&self.executor, job, async move || {
@@ -245,12 +247,12 @@ impl Api {
     pub fn keep(&mut self) {
         let now = self.service.context.clock.now().mono;
         self.service.tick(now);
-        if now.since(self.last_check) < CHECK_INTERVAL_MS {
+        if now.since(self.last_socket_check) < CHECK_INTERVAL_MS {
             return;
         }
-        self.last_check = now;
+        self.last_socket_check = now;
         store::start_if_used(&self.service);
-        troubles::check(&self.service);
+        troubles::update_health_problems(&self.service);
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
             return;
@@ -269,7 +271,7 @@ impl Api {
 
     /// Stops the API. When this returns, no task holds a reference to the [`ApiContext`].
     pub async fn stop(mut self) {
-        if let Some(store) = self.store.take() {
+        if let Some(store) = self.kv_store_task.take() {
             store.cancel().await;
         }
         for listening in [&mut self.socket, &mut self.port] {
@@ -278,7 +280,7 @@ impl Api {
             }
             listening.connections.close().await;
         }
-        self.service.history.borrow_mut().finish(&self.service.context);
+        self.service.history.borrow_mut().save_on_shutdown(&self.service.context);
     }
 }
 
@@ -306,8 +308,15 @@ pub async fn serve<S>(stream: S, context: &ApiContext, may_send: impl Fn(usize) 
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let service = Service::new(context.clone(), None);
-    exchange::run(stream, &service, &Listener::Socket, &Connection::default(), may_send).await;
+    let service = ApiState::new(context.clone(), None);
+    exchange::serve_connection(
+        stream,
+        &service,
+        &Listener::Socket,
+        &Connection::default(),
+        may_send,
+    )
+    .await;
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ pub enum ClientError {
 
 /// Sends a GET to a node's socket.
 pub fn get(socket: &Path, path: &str) -> Result<Answer, ClientError> {
-    ask(socket, path, None, None, DEFAULT_TIMEOUT)
+    send_request(socket, path, None, None, DEFAULT_TIMEOUT)
 }
 
 /// Sends a POST to a node's socket. Requests with the same idempotency `key` take effect once.
@@ -54,12 +54,12 @@ pub fn post(
     key: Option<&str>,
     body: &[u8],
 ) -> Result<Answer, ClientError> {
-    ask(socket, path, key, Some(body), DEFAULT_TIMEOUT)
+    send_request(socket, path, key, Some(body), DEFAULT_TIMEOUT)
 }
 
 /// Sends a GET, or a POST if there is a body, and waits at most `time` for the answer.
 #[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
-pub(crate) fn ask(
+pub(crate) fn send_request(
     socket: &Path,
     path: &str,
     key: Option<&str>,
@@ -72,13 +72,13 @@ pub(crate) fn ask(
 
 /// The HTTP port of a node.
 #[derive(Clone)]
-pub(crate) struct Remote {
+pub(crate) struct RemoteNode {
     /// The host of the URL, with its port if the URL has one.
     pub host: String,
     pub token: Option<String>,
 }
 
-impl Remote {
+impl RemoteNode {
     /// The address to connect to, as `HOST:PORT`. The default port is 80.
     pub(crate) fn host_and_port(&self) -> String {
         let has_port = self.host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
@@ -87,7 +87,7 @@ impl Remote {
 
     /// Sends a GET, or a POST if there is a body, and waits at most `time` for the answer.
     #[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
-    pub(crate) fn ask(
+    pub(crate) fn send_request(
         &self,
         path: &str,
         key: Option<&str>,
@@ -107,7 +107,7 @@ impl Remote {
     }
 }
 
-impl fmt::Debug for Remote {
+impl fmt::Debug for RemoteNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.host)
     }
@@ -200,7 +200,7 @@ mod tests {
         net::listen(&socket, 1).expect("it is bound");
         // First nobody answers, then the queue is full and nothing even connects: each must end.
         for _ in 0..4 {
-            let asked = ask(&path, "/health", None, None, Duration::from_millis(20));
+            let asked = send_request(&path, "/health", None, None, Duration::from_millis(20));
             assert!(matches!(asked, Err(ClientError::Timeout)), "{asked:?}");
         }
     }

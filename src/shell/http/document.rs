@@ -8,7 +8,7 @@ use hypernode_core::contract::status::{
 };
 use hypernode_core::contract::tables::{self, Reader, StoredHeader};
 use hypernode_core::monitor::health::{self, Verdict};
-use hypernode_core::node::Reach;
+use hypernode_core::node::MemberConnectivity;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
@@ -52,14 +52,14 @@ pub use members::{
     ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument,
 };
-pub(crate) use outages::{OutageDocument, OutagesDocument, UndecidedDocument};
+pub(crate) use outages::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
 pub(crate) use presence::DaysDocument;
 pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
 pub(crate) use record_search::{PageRequest, RecordSearch, RecordsPage};
-pub(crate) use round::{JudgedRound, JudgedSlot, SlotOutcome};
 pub use round::{RoundDocument, SlotDocument, SlotState};
+pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
 pub(crate) use space::{RootDocument, SpaceDocument, SpacesDocument};
@@ -101,12 +101,12 @@ pub struct StatusDocument {
 
 /// A document with the key `reach`, for which the released types have no field.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct WithReach<T> {
+pub(crate) struct WithReachability<T> {
     #[serde(flatten)]
     pub document: T,
     /// What the node knows about reachability. It is empty in the answers of older versions.
     #[serde(default)]
-    pub reach: Reach,
+    pub reach: MemberConnectivity,
 }
 
 /// The node's current, ended and missing connections (`hypernode.peers/1`).
@@ -227,9 +227,9 @@ pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -
         (Ok(status), Ok(node)) => {
             let mut verdict =
                 health::judge(status).with_admission(status, node.own_admission().as_ref());
-            node.explain_reach(&mut verdict);
-            node.explain_reserve(&mut verdict);
-            verdict.reasons.extend_from_slice(engine.troubles());
+            node.add_open_port_hints(&mut verdict);
+            node.explain_low_disk_space(&mut verdict);
+            verdict.reasons.extend_from_slice(engine.shell_health_problems());
             verdict.reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
             verdict.health =
                 verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);
@@ -294,13 +294,13 @@ impl HeaderDocument {
 
 impl BlocksDocument {
     /// Bytes of JSON after which an answer takes no further block.
-    const BYTES_MAX: usize = 1024 * 1024;
+    const ANSWER_JSON_BYTES_MAX: usize = 1024 * 1024;
 
     /// As many of these blocks as one answer holds, and at least one.
     pub fn of(all: impl Iterator<Item = BlockDocument>) -> BlocksDocument {
         let (mut blocks, mut bytes) = (Vec::new(), 0);
         for block in all {
-            if bytes >= Self::BYTES_MAX {
+            if bytes >= Self::ANSWER_JSON_BYTES_MAX {
                 return BlocksDocument { blocks, next: Some(block.header.height) };
             }
             bytes += serde_json::to_vec(&block).map_or(0, |json| json.len());
@@ -364,7 +364,7 @@ mod tests {
             (answer.blocks.len(), answer.next)
         };
         assert_eq!(answer(100), (64, None));
-        assert_eq!(answer(BlocksDocument::BYTES_MAX / 2), (2, Some(Height(12))));
-        assert_eq!(answer(BlocksDocument::BYTES_MAX * 2), (1, Some(Height(11))));
+        assert_eq!(answer(BlocksDocument::ANSWER_JSON_BYTES_MAX / 2), (2, Some(Height(12))));
+        assert_eq!(answer(BlocksDocument::ANSWER_JSON_BYTES_MAX * 2), (1, Some(Height(11))));
     }
 }

@@ -9,18 +9,18 @@ thread_local! {
 }
 
 /// Adds `bytes` to the total received, and returns `bytes`.
-pub(crate) fn received(bytes: usize) -> usize {
+pub(crate) fn count_received(bytes: usize) -> usize {
     RECEIVED.set(RECEIVED.get() + bytes as u64);
     bytes
 }
 
 /// Adds `bytes` to the total sent, and returns `bytes`.
-pub(crate) fn sent(bytes: usize) -> usize {
+pub(crate) fn count_sent(bytes: usize) -> usize {
     SENT.set(SENT.get() + bytes as u64);
     bytes
 }
 
 /// Bytes received and sent since the start.
-pub(crate) fn totals() -> (u64, u64) {
+pub(crate) fn total_received_and_sent() -> (u64, u64) {
     (RECEIVED.get(), SENT.get())
 }

@@ -19,25 +19,25 @@ use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{LocalExecutor, Task, Timer};
 
 use super::byte_count;
-use super::frame::{Decoded, FrameDecoder, Owed};
+use super::frame::{DecodedFrame, FrameDecoder, Owed};
 use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
 use super::read_rate_limit::ReadRateLimit;
 
 /// The most bytes in one peer's send queue: two of the largest frames.
-const WAITING_BYTES_MAX: usize = 4 * 1024 * 1024;
+const SEND_QUEUE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The overhead in bytes charged for each queued frame, so that tiny frames fill the queue too.
-const FRAME_COST: usize = 64;
+const FRAME_OVERHEAD_BYTES: usize = 64;
 /// A peer is disconnected if a write to it makes no progress for this long.
-const WRITE_STALL: Duration = Duration::from_secs(30);
+const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a closing connection may take to send what is queued.
-const CLOSE_TIME: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The size of the buffer for one read from the socket.
-const READ_BYTES: usize = 16 * 1024;
+const READ_BUFFER_BYTES: usize = 16 * 1024;
 /// Buffers shrink to this capacity after use, since a connection is idle most of the time.
 const IDLE_BUFFER_BYTES: usize = 32 * 1024;
 /// The most memory that a connection uses apart from its send queue: one record in each direction,
 /// as ciphertext and plaintext, and the largest unsolicited frame, raw and decoded.
-pub const CONNECTION_BYTES: usize = READ_BYTES + 4 * RECORD_PLAIN_MAX + 2 * QUORUM_BYTES_MAX;
+pub const CONNECTION_BYTES: usize = READ_BUFFER_BYTES + 4 * RECORD_PLAIN_MAX + 2 * QUORUM_BYTES_MAX;
 
 /// What a connection tells the driver.
 pub enum ConnectionEvent {
@@ -62,14 +62,14 @@ pub type Frame = Rc<Vec<u8>>;
 pub struct QueuedBytes {
     bytes: Cell<usize>,
     /// Invariant: the sum of `bytes` over all counters that share it.
-    all: Rc<Cell<usize>>,
+    total_of_all_connections: Rc<Cell<usize>>,
 }
 
 /// The driver's end of a connection. Dropping it closes at once.
 pub struct Connection {
-    frames: Sender<Frame>,
-    waiting: Rc<QueuedBytes>,
-    owed: Owed,
+    send_queue: Sender<Frame>,
+    queued_bytes: Rc<QueuedBytes>,
+    expected_responses: Owed,
     rate_limit: Rc<ReadRateLimit>,
     stream: TcpStream,
     reader: Task<()>,
@@ -88,7 +88,7 @@ impl<T> Inbox<T> {
         self.events.send((self.peer, event)).await.is_ok()
     }
 
-    async fn end(&self, fault: Fault) {
+    async fn report_disconnect(&self, fault: Fault) {
         self.put(Event::Disconnected { peer: self.peer, fault }.into()).await;
     }
 }
@@ -96,19 +96,19 @@ impl<T> Inbox<T> {
 impl QueuedBytes {
     /// Creates a counter at zero. `all` is the shared total of all peers.
     pub fn new(all: &Rc<Cell<usize>>) -> QueuedBytes {
-        QueuedBytes { bytes: Cell::new(0), all: Rc::clone(all) }
+        QueuedBytes { bytes: Cell::new(0), total_of_all_connections: Rc::clone(all) }
     }
 
     fn add(&self, bytes: usize) {
         self.bytes.set(self.bytes.get() + bytes);
-        self.all.set(self.all.get() + bytes);
+        self.total_of_all_connections.set(self.total_of_all_connections.get() + bytes);
     }
 
     /// Subtracts bytes that were sent or discarded.
     fn remove(&self, bytes: usize) {
         let bytes = bytes.min(self.bytes.get());
         self.bytes.set(self.bytes.get() - bytes);
-        self.all.set(self.all.get() - bytes);
+        self.total_of_all_connections.set(self.total_of_all_connections.get() - bytes);
     }
 }
 
@@ -159,36 +159,48 @@ impl Connection {
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
-                inbox.end(read(stream, opener, decoder, &inbox, &rate_limit).await).await;
+                inbox
+                    .report_disconnect(
+                        read_loop(stream, opener, decoder, &inbox, &rate_limit).await,
+                    )
+                    .await;
             })
         };
         let writer = {
             let (stream, waiting) = (stream.clone(), Rc::clone(&waiting));
             executor.spawn(async move {
-                if let Err(fault) = write(stream, sealer, frames, &waiting).await {
-                    inbox.end(fault).await;
+                if let Err(fault) = write_loop(stream, sealer, frames, &waiting).await {
+                    inbox.report_disconnect(fault).await;
                 }
             })
         };
-        Connection { frames: sender, waiting, owed, rate_limit, stream, reader, writer }
+        Connection {
+            send_queue: sender,
+            queued_bytes: waiting,
+            expected_responses: owed,
+            rate_limit,
+            stream,
+            reader,
+            writer,
+        }
     }
 
     /// Queues a message, encoded as `frame`.
     pub fn send(&self, message: &Message, frame: &Frame) -> Result<(), Stuck> {
         self.send_frame(frame)?;
-        self.owed.asked(message);
+        self.expected_responses.asked(message);
         Ok(())
     }
 
     /// Queues a frame that asks for no large answer.
     pub(super) fn send_frame(&self, frame: &Frame) -> Result<(), Stuck> {
-        let cost = frame.len() + FRAME_COST;
-        if self.waiting() + cost > WAITING_BYTES_MAX {
+        let cost = frame.len() + FRAME_OVERHEAD_BYTES;
+        if self.waiting() + cost > SEND_QUEUE_BYTES_MAX {
             return Err(Stuck);
         }
-        self.waiting.add(cost);
+        self.queued_bytes.add(cost);
         // This fails only if the writer task has failed, which reports the disconnection itself.
-        let _ = self.frames.try_send(Rc::clone(frame));
+        let _ = self.send_queue.try_send(Rc::clone(frame));
         Ok(())
     }
 
@@ -199,7 +211,7 @@ impl Connection {
 
     /// The bytes in this peer's send queue.
     pub fn waiting(&self) -> usize {
-        self.waiting.bytes.get()
+        self.queued_bytes.bytes.get()
     }
 
     /// Has the system send a reset when the socket is closed, and forget the connection at once.
@@ -210,15 +222,22 @@ impl Connection {
 
     /// Closes at once, and subtracts the unsent bytes from the total of all peers.
     pub fn abandon(self) {
-        self.waiting.remove(self.waiting());
+        self.queued_bytes.remove(self.waiting());
     }
 
     /// Stops receiving, sends what is queued for up to a second, and closes.
     pub async fn close(self) {
-        let Connection { frames, waiting: _, owed: _, rate_limit: _, mut stream, reader, writer } =
-            self;
+        let Connection {
+            send_queue,
+            queued_bytes: _,
+            expected_responses: _,
+            rate_limit: _,
+            mut stream,
+            reader,
+            writer,
+        } = self;
         drop(reader);
-        drop(frames);
+        drop(send_queue);
         let last = async {
             writer.await;
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
@@ -227,13 +246,13 @@ impl Connection {
             while matches!(stream.read(&mut rest).await, Ok(1..)) {}
         };
         let late = async {
-            Timer::after(CLOSE_TIME).await;
+            Timer::after(CLOSE_TIMEOUT).await;
         };
         last.or(late).await;
     }
 }
 
-async fn read<T>(
+async fn read_loop<T>(
     mut stream: TcpStream,
     mut opener: Opener,
     mut decoder: FrameDecoder,
@@ -241,7 +260,7 @@ async fn read<T>(
     rate_limit: &ReadRateLimit,
 ) -> Fault {
     let peer = inbox.peer;
-    let mut bytes = vec![0; READ_BYTES];
+    let mut bytes = vec![0; READ_BUFFER_BYTES];
     let mut plain = Vec::new();
     let mut length = 0;
     loop {
@@ -261,10 +280,10 @@ async fn read<T>(
                 Ok(Some((message, bytes))) => {
                     messages += 1;
                     let input = match message {
-                        Decoded::Message(it) => {
+                        DecodedFrame::Message(it) => {
                             Event::Received { peer, message: Rc::new(it), bytes }.into()
                         }
-                        Decoded::Extension(it) => {
+                        DecodedFrame::Extension(it) => {
                             Input::Received { peer, message: Rc::new(it), bytes }
                         }
                     };
@@ -282,12 +301,12 @@ async fn read<T>(
         rate_limit.pay(opener.records() - before, messages).await;
         match stream.read(&mut bytes).await {
             Ok(0) | Err(_) => return Fault::None,
-            Ok(count) => length = byte_count::received(count),
+            Ok(count) => length = byte_count::count_received(count),
         }
     }
 }
 
-async fn write(
+async fn write_loop(
     mut stream: TcpStream,
     mut sealer: Sealer,
     frames: Receiver<Frame>,
@@ -297,12 +316,12 @@ async fn write(
     let mut bytes = Vec::new();
     // Ends when the driver's end is gone and nothing is queued.
     while let Ok(frame) = frames.recv().await {
-        let mut cost = frame.len() + FRAME_COST;
+        let mut cost = frame.len() + FRAME_OVERHEAD_BYTES;
         plain.extend_from_slice(&frame);
         drop(frame);
         while plain.len() < RECORD_PLAIN_MAX {
             let Ok(frame) = frames.try_recv() else { break };
-            cost += frame.len() + FRAME_COST;
+            cost += frame.len() + FRAME_OVERHEAD_BYTES;
             plain.extend_from_slice(&frame);
         }
         // Encryption fails only when the nonce is exhausted, after 2^64 records.
@@ -313,12 +332,12 @@ async fn write(
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             let stalled = async {
-                Timer::after(WRITE_STALL).await;
+                Timer::after(WRITE_STALL_TIMEOUT).await;
                 Ok(0)
             };
             match stream.write(rest).or(stalled).await {
                 Ok(0) => return Err(Fault::Stuck),
-                Ok(count) => rest = &rest[byte_count::sent(count)..],
+                Ok(count) => rest = &rest[byte_count::count_sent(count)..],
                 Err(_) => return Err(Fault::None),
             }
         }

@@ -48,23 +48,23 @@ use crate::shell::host::clock::SystemClock;
 use crate::shell::telemetry::log_throttle::LogThrottle;
 
 /// The most inbound handshakes in progress at once.
-const PENDING_MAX: usize = 256;
+const PENDING_HANDSHAKES_MAX: usize = 256;
 /// The memory of one pending handshake: its keys and its input buffer.
-const PENDING_BYTES: usize = 8 * 1024;
+const HANDSHAKE_MEMORY_BYTES: usize = 8 * 1024;
 /// The most memory that all pending handshakes use together.
-pub const MEMORY_BYTES: usize = PENDING_MAX * PENDING_BYTES;
+pub const MEMORY_BYTES: usize = PENDING_HANDSHAKES_MAX * HANDSHAKE_MEMORY_BYTES;
 
 /// Limits the number of inbound handshakes and of outbound connections.
 pub struct ConnectionLimits {
-    dialled_max: u32,
-    /// Invariant: the number of live [`DialSlot`]s, at most `dialled_max`.
-    dialled: Cell<u32>,
+    outbound_max: u32,
+    /// Invariant: the number of live [`DialSlot`]s, at most `outbound_max`.
+    outbound_count: Cell<u32>,
     /// The inbound handshakes by sequence number, oldest first. Dropping a sender aborts its
-    /// handshake. Invariant: there are at most `PENDING_MAX`.
-    pending: RefCell<BTreeMap<u64, (IpAddr, Sender<Infallible>)>>,
-    last_pending: Cell<u64>,
+    /// handshake. Invariant: there are at most `PENDING_HANDSHAKES_MAX`.
+    pending_handshakes: RefCell<BTreeMap<u64, (IpAddr, Sender<Infallible>)>>,
+    last_handshake_id: Cell<u64>,
     members: RefCell<MemberAddresses>,
-    turns: HandshakeQueue,
+    handshake_queue: HandshakeQueue,
 }
 
 /// Permission for one dialled connection, given back when it is dropped.
@@ -73,9 +73,9 @@ pub struct DialSlot(Rc<ConnectionLimits>);
 /// An inbound handshake. It counts against the limit until it is dropped or evicted.
 pub struct PendingHandshake {
     limits: Rc<ConnectionLimits>,
-    number: u64,
+    id: u64,
     ip: IpAddr,
-    eviction: Receiver<Infallible>,
+    eviction_signal: Receiver<Infallible>,
 }
 
 /// The record of connection attempts that have failed since the process started.
@@ -91,15 +91,15 @@ struct FailedAttempts {
 }
 
 impl ConnectionLimits {
-    /// Creates limits that allow `dialled_max` outbound connections.
-    pub fn new(dialled_max: u32) -> ConnectionLimits {
+    /// Creates limits that allow `outbound_max` outbound connections.
+    pub fn new(outbound_max: u32) -> ConnectionLimits {
         ConnectionLimits {
-            dialled_max,
-            dialled: Cell::new(0),
-            pending: RefCell::default(),
-            last_pending: Cell::new(0),
+            outbound_max,
+            outbound_count: Cell::new(0),
+            pending_handshakes: RefCell::default(),
+            last_handshake_id: Cell::new(0),
             members: RefCell::default(),
-            turns: HandshakeQueue::default(),
+            handshake_queue: HandshakeQueue::default(),
         }
     }
 
@@ -110,59 +110,59 @@ impl ConnectionLimits {
 
     /// Runs the scheduler that lets pending handshakes proceed at a limited rate. Never returns.
     pub async fn give_turns(self: Rc<ConnectionLimits>) {
-        self.turns.give(|| self.members.borrow().clone()).await;
+        self.handshake_queue.give(|| self.members.borrow().clone()).await;
     }
 
     /// Permission to dial, unless there are too many dialled connections.
     pub fn dial(self: &Rc<ConnectionLimits>) -> Option<DialSlot> {
-        let dialled = self.dialled.get();
-        debug_assert!(dialled <= self.dialled_max);
-        (dialled < self.dialled_max).then(|| {
-            self.dialled.set(dialled + 1);
+        let dialled = self.outbound_count.get();
+        debug_assert!(dialled <= self.outbound_max);
+        (dialled < self.outbound_max).then(|| {
+            self.outbound_count.set(dialled + 1);
             DialSlot(Rc::clone(self))
         })
     }
 
     /// Registers an inbound handshake from `ip`. If that exceeds the limit, one is evicted.
     pub fn begin_handshake(self: &Rc<ConnectionLimits>, ip: IpAddr) -> PendingHandshake {
-        let number = self.last_pending.get() + 1;
-        self.last_pending.set(number);
+        let number = self.last_handshake_id.get() + 1;
+        self.last_handshake_id.set(number);
         let (sender, stands) = smol::channel::bounded(1);
-        let mut pending = self.pending.borrow_mut();
+        let mut pending = self.pending_handshakes.borrow_mut();
         pending.insert(number, (ip, sender));
-        if pending.len() > PENDING_MAX {
+        if pending.len() > PENDING_HANDSHAKES_MAX {
             let all = pending.iter().map(|(number, (ip, _))| (*number, *ip));
             if let Some(evicted) = before_identity(all, &self.members.borrow()) {
                 pending.remove(&evicted);
             }
         }
-        PendingHandshake { limits: Rc::clone(self), number, ip, eviction: stands }
+        PendingHandshake { limits: Rc::clone(self), id: number, ip, eviction_signal: stands }
     }
 }
 
 impl Drop for DialSlot {
     fn drop(&mut self) {
-        self.0.dialled.set(self.0.dialled.get() - 1);
+        self.0.outbound_count.set(self.0.outbound_count.get() - 1);
     }
 }
 
 impl PendingHandshake {
     /// Waits until the handshake queue lets this handshake proceed.
     pub async fn turn(&self) {
-        self.limits.turns.wait(self.number, self.ip).await;
+        self.limits.handshake_queue.wait(self.id, self.ip).await;
     }
 
     /// Completes when this handshake is evicted in favour of another.
     pub async fn evicted(&self) {
         // Nothing is ever sent: this returns when the sender is dropped.
-        let _ = self.eviction.recv().await;
+        let _ = self.eviction_signal.recv().await;
     }
 }
 
 impl Drop for PendingHandshake {
     fn drop(&mut self) {
-        self.limits.pending.borrow_mut().remove(&self.number);
-        self.limits.turns.leave(self.number);
+        self.limits.pending_handshakes.borrow_mut().remove(&self.id);
+        self.limits.handshake_queue.leave(self.id);
     }
 }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     fn is_evicted(handshake: &PendingHandshake) -> bool {
-        handshake.eviction.is_closed()
+        handshake.eviction_signal.is_closed()
     }
 
     #[test]
@@ -232,10 +232,10 @@ mod tests {
         let limits = limits();
         let idle = begin(&limits, 300);
         let stands: Vec<bool> = idle.iter().map(|it| !is_evicted(it)).collect();
-        assert_eq!(stands, [vec![false; 44], vec![true; PENDING_MAX]].concat());
-        assert_eq!(limits.pending.borrow().len(), PENDING_MAX);
+        assert_eq!(stands, [vec![false; 44], vec![true; PENDING_HANDSHAKES_MAX]].concat());
+        assert_eq!(limits.pending_handshakes.borrow().len(), PENDING_HANDSHAKES_MAX);
         drop(idle);
-        assert!(limits.pending.borrow().is_empty());
+        assert!(limits.pending_handshakes.borrow().is_empty());
     }
 
     #[test]
@@ -245,7 +245,7 @@ mod tests {
         let flood: Vec<_> =
             (0..1_000).map(|_| limits.begin_handshake([9, 9, 9, 9].into())).collect();
         assert!(!honest.iter().any(is_evicted));
-        assert_eq!(flood.iter().filter(|it| !is_evicted(it)).count(), PENDING_MAX - 100);
+        assert_eq!(flood.iter().filter(|it| !is_evicted(it)).count(), PENDING_HANDSHAKES_MAX - 100);
     }
 
     #[test]

@@ -25,16 +25,16 @@ use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
-use crate::shell::host::tasks::{Job, Tasks};
-use port_mapping::{Forwarding, PortMapper};
+use crate::shell::host::tasks::{Job, JobSupervisor};
+use port_mapping::{PortMapper, UpnpMapping};
 use resolver::Resolver;
 
 /// How often we check whether the machine's address has changed.
-const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// An unchanged address is reported to the core again after this many checks.
 const CHECKS_PER_REPORT: u32 = 10;
 /// The capacity of the channel that carries discovery results to the driver.
-const RESULTS_MAX: usize = 8;
+const QUEUED_RESULTS_MAX: usize = 8;
 
 /// Which discovery mechanisms the operator has enabled.
 #[derive(Debug, Clone, Copy, Default)]
@@ -50,7 +50,7 @@ pub struct Discoverer {
     resolver: Resolver,
     results: Receiver<Discovery>,
     /// A mapping that the router keeps until we release it.
-    permanent: Rc<Cell<Option<Forwarding>>>,
+    permanent_port_mapping: Rc<Cell<Option<UpnpMapping>>>,
     _tasks: Vec<Task<()>>,
 }
 
@@ -63,25 +63,30 @@ impl Discoverer {
         listen: Endpoint,
         (network_id, key): (Hash, PublicKey),
     ) -> Discoverer {
-        Discoverer::start_with(executor, &Tasks::default(), options, (listen, network_id, key))
+        Discoverer::start_with(
+            executor,
+            &JobSupervisor::default(),
+            options,
+            (listen, network_id, key),
+        )
     }
 
     /// Like [`Discoverer::start`], with the tasks under the given supervisor.
     pub(crate) fn start_with(
         executor: &Rc<LocalExecutor<'static>>,
-        supervisor: &Tasks,
+        supervisor: &JobSupervisor,
         options: DiscoveryOptions,
         (listen, network_id, key): (Endpoint, Hash, PublicKey),
     ) -> Discoverer {
-        let (sender, results) = smol::channel::bounded(RESULTS_MAX);
-        let (mut tasks, permanent) = (Vec::new(), Rc::new(Cell::new(None)));
+        let (sender, results) = smol::channel::bounded(QUEUED_RESULTS_MAX);
+        let (mut tasks, permanent_port_mapping) = (Vec::new(), Rc::new(Cell::new(None)));
         for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
             let (uplinks, neighbours) = (sender.clone(), sender.clone());
-            let kept = Rc::clone(&permanent);
+            let kept = Rc::clone(&permanent_port_mapping);
             tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
                 let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
                 let mapper = mapper.map(PortMapper::with_upnp);
-                watch_uplink(listen, family, mapper, &kept, uplinks.clone()).await;
+                watch_address_and_mapping(listen, family, mapper, &kept, uplinks.clone()).await;
                 "nobody takes its results".to_owned()
             }));
             let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
@@ -92,7 +97,7 @@ impl Discoverer {
             tasks.extend(options.local_discovery.then(|| supervisor.spawn(executor, job, both)));
         }
         let resolver = Resolver::new(Rc::clone(executor), sender);
-        Discoverer { resolver, results, permanent, _tasks: tasks }
+        Discoverer { resolver, results, permanent_port_mapping, _tasks: tasks }
     }
 
     /// Starts a lookup of a host name. `member` is who announced it, or `None` for the operator.
@@ -115,7 +120,7 @@ impl Drop for Discoverer {
     /// Releases a permanent port mapping. The executor is shutting down, so this blocks, for two
     /// seconds at most.
     fn drop(&mut self) {
-        if let Some(forwarding) = self.permanent.take() {
+        if let Some(forwarding) = self.permanent_port_mapping.take() {
             smol::block_on(forwarding.release());
         }
     }
@@ -123,11 +128,11 @@ impl Drop for Discoverer {
 
 /// Reports our address in one family and the router's answer. It repeats the report, because a core
 /// that was opened again has forgotten it.
-async fn watch_uplink(
+async fn watch_address_and_mapping(
     listen: Endpoint,
     family: Family,
     mut mapper: Option<PortMapper>,
-    permanent: &Cell<Option<Forwarding>>,
+    permanent: &Cell<Option<UpnpMapping>>,
     results: Sender<Discovery>,
 ) {
     let mut reported = None;
@@ -135,12 +140,12 @@ async fn watch_uplink(
         let local = route::local_ip(listen, family);
         let uplink = match local {
             Some(local) => {
-                Some(Uplink { local, mapping: ask_router(mapper.as_mut(), local).await })
+                Some(Uplink { local, mapping: request_port_mapping(mapper.as_mut(), local).await })
             }
             None => None,
         };
         if family == Family::V4 {
-            permanent.set(mapper.as_ref().and_then(PortMapper::permanent));
+            permanent.set(mapper.as_ref().and_then(PortMapper::permanent_mapping));
         }
         match uplink {
             _ if uplink == reported => {}
@@ -153,10 +158,10 @@ async fn watch_uplink(
         if results.send(Discovery::Uplink(family, uplink)).await.is_err() {
             return;
         }
-        let due = mapper.as_ref().and_then(PortMapper::due);
+        let due = mapper.as_ref().and_then(PortMapper::next_renewal);
         for _ in 0..CHECKS_PER_REPORT {
             let renewal = async { due.map_or_else(Timer::never, Timer::at).await };
-            let woken = Timer::after(CHECK_INTERVAL).or(renewal).await;
+            let woken = Timer::after(ADDRESS_CHECK_INTERVAL).or(renewal).await;
             if Some(woken) == due || route::local_ip(listen, family) != local {
                 break;
             }
@@ -164,7 +169,7 @@ async fn watch_uplink(
     }
 }
 
-async fn ask_router(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {
+async fn request_port_mapping(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {
     match mapper.zip(route::router(Family::of(local), port_mapping::ROUTER_PORT)) {
         Some((mapper, router)) => mapper.renew_if_due(local, router).await,
         None => Mapping::NotAsked,

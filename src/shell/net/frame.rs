@@ -8,47 +8,47 @@ use std::cell::Cell;
 use std::fmt;
 use std::rc::Rc;
 
-use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
 
 /// An empty buffer with more capacity than this is freed, since large frames are rare.
 const IDLE_BUFFER_BYTES: usize = 64 * 1024;
 /// The kinds whose frames may be larger than control messages.
-const BODIES: u8 = 10;
-const HEADERS: u8 = 14;
-const SEALS: u8 = 23;
-const STATE: u8 = 25;
-const PAST: u8 = 101;
+const BODIES_FRAME_KIND: u8 = 10;
+const HEADERS_FRAME_KIND: u8 = 14;
+const SEALS_FRAME_KIND: u8 = 23;
+const STATE_FRAME_KIND: u8 = 25;
+const HISTORY_PAGE_FRAME_KIND: u8 = 101;
 
 /// The large answers that a peer owes us. Shared between the side that sends and the side that
 /// reads.
 #[derive(Clone, Default)]
-pub struct Owed(Rc<Counts>);
+pub struct Owed(Rc<OwedAnswers>);
 
 #[derive(Default)]
-struct Counts {
+struct OwedAnswers {
     headers: Cell<u32>,
     bodies: Cell<u32>,
     seals: Cell<u32>,
     states: Cell<u32>,
-    past: Cell<u32>,
+    history_pages: Cell<u32>,
 }
 
 /// Collects plaintext and hands out messages.
 pub struct FrameDecoder {
-    owed: Owed,
+    expected_responses: Owed,
     buffer: Vec<u8>,
     /// The length of the consumed prefix of `buffer`. Invariant: `used <= buffer.len()`.
-    used: usize,
-    head: Option<(u8, usize)>,
+    consumed_bytes: usize,
+    current_kind_and_length: Option<(u8, usize)>,
     /// Bytes still to come of a frame that is skipped. Invariant: 0 while `head` is set.
-    skip: usize,
+    bytes_to_skip: usize,
 }
 
 /// The content of a frame.
-pub(super) enum Decoded {
+pub(super) enum DecodedFrame {
     Message(Message),
-    Extension(Extension),
+    Extension(ExtensionMessage),
 }
 
 /// Why a peer's stream cannot be decoded. The connection is then closed.
@@ -69,7 +69,7 @@ impl Owed {
             Message::WantBodies { .. } => increment(&self.0.bodies),
             Message::WantSeals { .. } => increment(&self.0.seals),
             Message::WantState { .. } => increment(&self.0.states),
-            Message::WantPast { .. } => increment(&self.0.past),
+            Message::WantPast { .. } => increment(&self.0.history_pages),
             _ => {}
         }
     }
@@ -78,11 +78,11 @@ impl Owed {
     /// unsolicited. Other kinds of frames always pass.
     fn accept_response(&self, kind: u8) -> bool {
         let count = match kind {
-            BODIES => &self.0.bodies,
-            HEADERS => &self.0.headers,
-            SEALS => &self.0.seals,
-            STATE => &self.0.states,
-            PAST => &self.0.past,
+            BODIES_FRAME_KIND => &self.0.bodies,
+            HEADERS_FRAME_KIND => &self.0.headers,
+            SEALS_FRAME_KIND => &self.0.seals,
+            STATE_FRAME_KIND => &self.0.states,
+            HISTORY_PAGE_FRAME_KIND => &self.0.history_pages,
             _ => return true,
         };
         let owed = count.get();
@@ -97,14 +97,20 @@ fn increment(count: &Cell<u32>) {
 
 impl FrameDecoder {
     /// Creates a decoder for a new stream.
-    pub fn new(owed: Owed) -> FrameDecoder {
-        FrameDecoder { owed, buffer: Vec::new(), used: 0, head: None, skip: 0 }
+    pub fn new(expected_responses: Owed) -> FrameDecoder {
+        FrameDecoder {
+            expected_responses,
+            buffer: Vec::new(),
+            consumed_bytes: 0,
+            current_kind_and_length: None,
+            bytes_to_skip: 0,
+        }
     }
 
     /// Adds plaintext. Take messages until there are none before adding more.
     pub fn push(&mut self, plain: &[u8]) {
-        self.buffer.drain(..self.used);
-        self.used = 0;
+        self.buffer.drain(..self.consumed_bytes);
+        self.consumed_bytes = 0;
         if self.buffer.is_empty() && self.buffer.capacity() > IDLE_BUFFER_BYTES {
             self.buffer = Vec::new();
         }
@@ -116,8 +122,8 @@ impl FrameDecoder {
     pub fn take(&mut self) -> Result<Option<(Message, u32)>, DecodeError> {
         loop {
             match self.take_frame()? {
-                Some((Decoded::Message(message), bytes)) => return Ok(Some((message, bytes))),
-                Some((Decoded::Extension(_), _)) => {}
+                Some((DecodedFrame::Message(message), bytes)) => return Ok(Some((message, bytes))),
+                Some((DecodedFrame::Extension(_), _)) => {}
                 None => return Ok(None),
             }
         }
@@ -125,40 +131,41 @@ impl FrameDecoder {
 
     /// The content and the bytes of the next frame of a known kind; nothing when more plaintext is
     /// needed.
-    pub(super) fn take_frame(&mut self) -> Result<Option<(Decoded, u32)>, DecodeError> {
+    pub(super) fn take_frame(&mut self) -> Result<Option<(DecodedFrame, u32)>, DecodeError> {
         loop {
-            debug_assert!(self.skip == 0 || self.head.is_none());
-            let rest = &self.buffer[self.used..];
-            if self.skip > 0 {
-                let step = self.skip.min(rest.len());
-                self.used += step;
-                self.skip -= step;
-                if self.skip > 0 {
+            debug_assert!(self.bytes_to_skip == 0 || self.current_kind_and_length.is_none());
+            let rest = &self.buffer[self.consumed_bytes..];
+            if self.bytes_to_skip > 0 {
+                let step = self.bytes_to_skip.min(rest.len());
+                self.consumed_bytes += step;
+                self.bytes_to_skip -= step;
+                if self.bytes_to_skip > 0 {
                     return Ok(None);
                 }
                 continue;
             }
-            let Some((kind, length)) = self.head else {
+            let Some((kind, length)) = self.current_kind_and_length else {
                 let Some(head) = rest.first_chunk::<FRAME_HEAD>() else { return Ok(None) };
                 let (kind, length) = message::parse_head(*head).map_err(DecodeError::Frame)?;
-                if !self.owed.accept_response(kind) {
+                if !self.expected_responses.accept_response(kind) {
                     return Err(DecodeError::Unasked(kind));
                 }
-                self.used += FRAME_HEAD;
-                match Message::is_skipped(kind) && !Extension::is_known(kind) {
-                    true => self.skip = length,
-                    false => self.head = Some((kind, length)),
+                self.consumed_bytes += FRAME_HEAD;
+                match Message::is_skipped(kind) && !ExtensionMessage::is_known(kind) {
+                    true => self.bytes_to_skip = length,
+                    false => self.current_kind_and_length = Some((kind, length)),
                 }
                 continue;
             };
             let Some(body) = rest.get(..length) else { return Ok(None) };
-            let message = match Extension::is_known(kind) {
-                true => Extension::from_body(kind, body).map(|it| it.map(Decoded::Extension)),
-                false => Message::from_body(kind, body).map(|it| it.map(Decoded::Message)),
+            let message = match ExtensionMessage::is_known(kind) {
+                true => ExtensionMessage::from_body(kind, body)
+                    .map(|it| it.map(DecodedFrame::Extension)),
+                false => Message::from_body(kind, body).map(|it| it.map(DecodedFrame::Message)),
             };
             let message = message.map_err(DecodeError::Frame)?;
-            self.used += length;
-            self.head = None;
+            self.consumed_bytes += length;
+            self.current_kind_and_length = None;
             if let Some(message) = message {
                 let bytes = u32::try_from(FRAME_HEAD + length).expect("limits are below 4 GiB");
                 return Ok(Some((message, bytes)));
@@ -271,7 +278,7 @@ mod tests {
     fn large_answer_is_accepted_once_per_question() {
         let mut decoder = decoder(&[]);
         let above = Point { height: Height(1), hash: BlockHash(Hash([1; 32])) };
-        decoder.owed.asked(&Message::WantHeaders { request: 1, above });
+        decoder.expected_responses.asked(&Message::WantHeaders { request: 1, above });
         let answer = Message::Headers { request: 1, headers: Vec::new() };
         decoder.push(&answer.to_frame());
         assert_eq!(decoder.take(), Ok(Some((answer.clone(), 7))));

@@ -31,7 +31,7 @@ use super::token_bucket::{Rate, TokenBucket, now};
 /// peers reconnecting after a power cut.
 const HANDSHAKE_RATE: Rate = Rate { units_per_second: 20, burst: 100 };
 /// The interval at which the turn counts of all groups are reset, which also bounds their memory.
-const RESET_INTERVAL: Duration = Duration::from_secs(300);
+const TURN_COUNT_RESET_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Addresses that share their turns: a registered masternode's is a group of its own, all others
 /// are grouped by their /24 or /56.
@@ -80,10 +80,10 @@ impl HandshakeQueue {
     /// registered addresses of masternodes.
     pub async fn give(&self, members: impl Fn() -> MemberAddresses) {
         let mut bucket = TokenBucket::new(now(), HANDSHAKE_RATE.burst);
-        let mut forget_at = now() + RESET_INTERVAL;
+        let mut forget_at = now() + TURN_COUNT_RESET_INTERVAL;
         loop {
             let _ = self.wakeup.1.recv().await;
-            while let Some(turn) = self.next(&members()) {
+            while let Some(turn) = self.pop_next_waiter(&members()) {
                 let _ = turn.try_send(());
                 let wait = bucket.spend(now(), 1, HANDSHAKE_RATE);
                 if !wait.is_zero() {
@@ -91,13 +91,13 @@ impl HandshakeQueue {
                 }
                 if now() >= forget_at {
                     self.recent_turns.borrow_mut().clear();
-                    forget_at = now() + RESET_INTERVAL;
+                    forget_at = now() + TURN_COUNT_RESET_INTERVAL;
                 }
             }
         }
     }
 
-    fn next(&self, members: &MemberAddresses) -> Option<Sender<()>> {
+    fn pop_next_waiter(&self, members: &MemberAddresses) -> Option<Sender<()>> {
         let group = |ip: &IpAddr| match members.contains_key(ip) {
             true => (true, *ip),
             false => (false, subnet(*ip)),
@@ -130,7 +130,7 @@ mod tests {
             receivers.push(receiver);
         }
         let turn = |_| {
-            let turn = turns.next(&members)?;
+            let turn = turns.pop_next_waiter(&members)?;
             let _ = turn.try_send(());
             receivers.iter().position(|it| it.try_recv().is_ok())
         };

@@ -26,10 +26,10 @@ const VERSION_LOWEST: u16 = 1;
 const VERSION_HIGHEST: u16 = 1;
 const PATTERN: &str = "Noise_XX_25519_ChaChaPoly_BLAKE2s";
 /// Longest message of the handshake, the second: two keys and two tags.
-const HANDSHAKE_MESSAGE_MAX: usize = 96;
+const HANDSHAKE_MESSAGE_BYTES_MAX: usize = 96;
 /// The first message of the handshake: the ephemeral key of the dialler.
 const FIRST_MESSAGE_BYTES: usize = 32;
-const LENGTH_BYTES: usize = 2;
+const LENGTH_PREFIX_BYTES: usize = 2;
 const TAG_BYTES: usize = 16;
 /// An empty buffer shrinks to this capacity, since a channel is idle most of the time.
 const IDLE_BUFFER_BYTES: usize = 32 * 1024;
@@ -79,11 +79,11 @@ pub struct Handshake {
     input: Vec<u8>,
     output: Vec<u8>,
     /// Whether the other side may turn out to be a dialler, too.
-    may_be_crossed: bool,
+    allows_simultaneous_open: bool,
     /// The other side's preamble, once it is here.
     theirs: Option<Preamble>,
     /// The last message that we have sent.
-    sent: Vec<u8>,
+    last_sent_message: Vec<u8>,
 }
 
 /// An established encrypted channel.
@@ -97,14 +97,14 @@ pub struct Channel {
 /// Turns plaintext into records.
 pub struct Sealer {
     state: Rc<StatelessTransportState>,
-    records: u64,
+    records_encrypted: u64,
 }
 
 /// Turns records, in whatever pieces they come, into plaintext. Holds at most one record beyond
 /// what it was given.
 pub struct Opener {
     state: Rc<StatelessTransportState>,
-    records: u64,
+    records_decrypted: u64,
     input: Vec<u8>,
 }
 
@@ -140,7 +140,7 @@ impl Preamble {
         }
     }
 
-    fn accepts(&self, theirs: &Preamble) -> Result<(), NoiseError> {
+    fn check_compatible(&self, theirs: &Preamble) -> Result<(), NoiseError> {
         if theirs.magic != self.magic {
             return Err(NoiseError::Magic { theirs: theirs.magic });
         }
@@ -161,12 +161,12 @@ impl Preamble {
 impl StaticKey {
     /// A fresh key.
     pub fn generate() -> StaticKey {
-        let pair = builder().generate_keypair().expect("the system gives random bytes");
+        let pair = noise_builder().generate_keypair().expect("the system gives random bytes");
         StaticKey(Rc::new(pair.private))
     }
 }
 
-fn builder<'a>() -> Builder<'a> {
+fn noise_builder<'a>() -> Builder<'a> {
     Builder::new(PATTERN.parse().expect("the pattern is a constant that a test uses"))
 }
 
@@ -174,7 +174,7 @@ impl Handshake {
     /// Starts a handshake. The first `output` is our preamble.
     pub fn new(role: Role, ours: Preamble, key: StaticKey) -> Handshake {
         let output = ours.to_bytes().to_vec();
-        let (input, sent) = (Vec::new(), Vec::new());
+        let (input, last_sent_message) = (Vec::new(), Vec::new());
         Handshake {
             role,
             ours,
@@ -182,17 +182,17 @@ impl Handshake {
             noise: None,
             input,
             output,
-            may_be_crossed: false,
+            allows_simultaneous_open: false,
             theirs: None,
-            sent,
+            last_sent_message,
         }
     }
 
     /// Lets a dialler deal with another dialler. Two dials between the same two ports that cross on
     /// the way make one connection, and neither side learns that from TCP. Then both send a first
     /// message, and the one whose message is lower stays the dialler.
-    pub(super) fn allow_crossed_dials(&mut self) {
-        self.may_be_crossed = self.role == Role::Dialler;
+    pub(super) fn allow_simultaneous_open(&mut self) {
+        self.allows_simultaneous_open = self.role == Role::Dialler;
     }
 
     /// Our role. After crossed dials it may not be the one with which we began.
@@ -236,7 +236,7 @@ impl Handshake {
         }
         let Some(theirs) = self.input.first_chunk::<PREAMBLE_BYTES>() else { return Ok(false) };
         let theirs = Preamble::from_bytes(theirs);
-        self.ours.accepts(&theirs)?;
+        self.ours.check_compatible(&theirs)?;
         self.theirs = Some(theirs);
         self.input.drain(..PREAMBLE_BYTES);
         self.start_noise();
@@ -250,7 +250,7 @@ impl Handshake {
             Role::Acceptor => (theirs, self.ours),
         };
         let prologue = [dialler.to_bytes(), acceptor.to_bytes()].concat();
-        let builder = builder()
+        let builder = noise_builder()
             .prologue(&prologue)
             .and_then(|builder| builder.local_private_key(&self.key.0))
             .expect("each is set once");
@@ -263,24 +263,25 @@ impl Handshake {
 
     fn write(&mut self) -> Result<(), NoiseError> {
         let noise = self.noise.as_mut().expect("the preambles have met");
-        let mut message = [0; HANDSHAKE_MESSAGE_MAX];
+        let mut message = [0; HANDSHAKE_MESSAGE_BYTES_MAX];
         let length = noise.write_message(&[], &mut message).map_err(|_| NoiseError::Handshake)?;
         push_record(&message[..length], &mut self.output);
-        self.sent = message[..length].to_vec();
+        self.last_sent_message = message[..length].to_vec();
         Ok(())
     }
 
     fn read(&mut self) -> Result<bool, NoiseError> {
         let Some(length) = record_length(&self.input) else { return Ok(false) };
-        if length > HANDSHAKE_MESSAGE_MAX {
+        if length > HANDSHAKE_MESSAGE_BYTES_MAX {
             return Err(NoiseError::Handshake);
         }
-        let Some(message) = self.input.get(LENGTH_BYTES..LENGTH_BYTES + length) else {
+        let Some(message) = self.input.get(LENGTH_PREFIX_BYTES..LENGTH_PREFIX_BYTES + length)
+        else {
             return Ok(false);
         };
-        if std::mem::take(&mut self.may_be_crossed) && length == FIRST_MESSAGE_BYTES {
-            match self.sent[..].cmp(message) {
-                Ordering::Less => drop(self.input.drain(..LENGTH_BYTES + length)),
+        if std::mem::take(&mut self.allows_simultaneous_open) && length == FIRST_MESSAGE_BYTES {
+            match self.last_sent_message[..].cmp(message) {
+                Ordering::Less => drop(self.input.drain(..LENGTH_PREFIX_BYTES + length)),
                 Ordering::Greater => {
                     self.role = Role::Acceptor;
                     self.start_noise();
@@ -291,13 +292,13 @@ impl Handshake {
             return Ok(true);
         }
         let noise = self.noise.as_mut().expect("the preambles have met");
-        let mut payload = [0; HANDSHAKE_MESSAGE_MAX];
+        let mut payload = [0; HANDSHAKE_MESSAGE_BYTES_MAX];
         match noise.read_message(message, &mut payload) {
             Ok(0) => {}
             // Payloads of the handshake carry nothing in this protocol.
             Ok(_) | Err(_) => return Err(NoiseError::Handshake),
         }
-        self.input.drain(..LENGTH_BYTES + length);
+        self.input.drain(..LENGTH_PREFIX_BYTES + length);
         Ok(true)
     }
 
@@ -306,8 +307,8 @@ impl Handshake {
         let hash = noise.get_handshake_hash().try_into().expect("BLAKE2s has 32 bytes");
         let state = noise.into_stateless_transport_mode().map_err(|_| NoiseError::Handshake)?;
         let state = Rc::new(state);
-        let sealer = Sealer { state: Rc::clone(&state), records: 0 };
-        let opener = Opener { state, records: 0, input: std::mem::take(&mut self.input) };
+        let sealer = Sealer { state: Rc::clone(&state), records_encrypted: 0 };
+        let opener = Opener { state, records_decrypted: 0, input: std::mem::take(&mut self.input) };
         Ok(Channel { hash: Hash(hash), sealer, opener })
     }
 }
@@ -322,9 +323,9 @@ impl Sealer {
             let start = out.len();
             out.resize(start + length, 0);
             self.state
-                .write_message(self.records, piece, &mut out[start..])
+                .write_message(self.records_encrypted, piece, &mut out[start..])
                 .map_err(|_| NoiseError::Record)?;
-            self.records += 1;
+            self.records_encrypted += 1;
         }
         Ok(())
     }
@@ -333,7 +334,7 @@ impl Sealer {
 impl Opener {
     /// The number of records decrypted so far.
     pub fn records(&self) -> u64 {
-        self.records
+        self.records_decrypted
     }
 
     /// Takes bytes in and appends the plaintext of all records that are whole to `plain`.
@@ -345,14 +346,14 @@ impl Opener {
             if length <= TAG_BYTES {
                 return Err(NoiseError::Record);
             }
-            let from = at + LENGTH_BYTES;
+            let from = at + LENGTH_PREFIX_BYTES;
             let Some(record) = self.input.get(from..from + length) else { break };
             let start = plain.len();
             plain.resize(start + length - TAG_BYTES, 0);
             self.state
-                .read_message(self.records, record, &mut plain[start..])
+                .read_message(self.records_decrypted, record, &mut plain[start..])
                 .map_err(|_| NoiseError::Record)?;
-            self.records += 1;
+            self.records_decrypted += 1;
             at = from + length;
         }
         self.input.drain(..at);

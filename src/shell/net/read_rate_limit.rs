@@ -33,21 +33,21 @@ use super::token_bucket::{Rate, TokenBucket, now};
 
 /// The units per second that all strangers share. A message costs 7 units if it is read alone, and
 /// 1 or 2 in a batch.
-const STRANGERS_PER_SECOND: u32 = 1_000;
+const STRANGERS_UNITS_PER_SECOND: u32 = 1_000;
 /// A stranger's burst, in seconds of its rate.
 const BURST_SECONDS: u32 = 10;
 /// The units that a stranger starts with: enough for a few requests.
-const STRANGER_START: u32 = 50;
+const STRANGER_INITIAL_UNITS: u32 = 50;
 /// The read rate of a peer that has not identified itself yet.
-const UNKNOWN: Rate = Rate { units_per_second: 5, burst: 30 };
+const UNIDENTIFIED_PEER_RATE: Rate = Rate { units_per_second: 5, burst: 30 };
 /// The read rate of a masternode: 16 MB/s of responses, or five times the messages that the core
 /// lets it send.
-const MEMBER: Rate = Rate { units_per_second: 5_000, burst: 10_000 };
+const MEMBER_RATE: Rate = Rate { units_per_second: 5_000, burst: 10_000 };
 /// The fixed cost of a read, for the wake-up and the system calls. Each record and each message
 /// costs one more unit.
-const READ_UNITS: u32 = 5;
+const READ_COST_UNITS: u32 = 5;
 /// Throttled connections resume at multiples of this interval, so that they share a wake-up.
-const TICK: Duration = Duration::from_millis(100);
+const RESUME_TICK: Duration = Duration::from_millis(100);
 
 /// The kind of a peer, which decides its read rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,8 +64,8 @@ pub enum PeerClass {
 pub struct Strangers {
     /// Invariant: the number of live [`ReadRateLimit`]s of the class `Stranger`.
     count: Cell<u32>,
-    /// Multiples of [`TICK`] are counted from here.
-    start: Instant,
+    /// Multiples of [`RESUME_TICK`] are counted from here.
+    tick_origin: Instant,
 }
 
 /// How fast one connection is read.
@@ -74,27 +74,27 @@ pub struct ReadRateLimit {
     class: Cell<PeerClass>,
     bucket: Cell<TokenBucket>,
     /// Ends the wait in `pay` when the peer has turned out to be a masternode.
-    recognised: (Sender<()>, Receiver<()>),
+    became_member_signal: (Sender<()>, Receiver<()>),
 }
 
 impl Default for Strangers {
     fn default() -> Strangers {
-        Strangers { count: Cell::new(0), start: now() }
+        Strangers { count: Cell::new(0), tick_origin: now() }
     }
 }
 
 impl Strangers {
     /// Each stranger's equal share of the common read rate.
-    fn rate(&self) -> Rate {
-        let units_per_second = STRANGERS_PER_SECOND / self.count.get().max(1);
+    fn rate_per_stranger(&self) -> Rate {
+        let units_per_second = STRANGERS_UNITS_PER_SECOND / self.count.get().max(1);
         Rate { units_per_second, burst: units_per_second * BURST_SECONDS }
     }
 
-    /// Rounds `at` up to the next multiple of [`TICK`].
+    /// Rounds `at` up to the next multiple of [`RESUME_TICK`].
     fn round_up_to_tick(&self, at: Instant) -> Instant {
-        let passed = at.saturating_duration_since(self.start).as_millis();
-        let ticks = u32::try_from(passed.div_ceil(TICK.as_millis())).unwrap_or(u32::MAX);
-        self.start + TICK * ticks
+        let passed = at.saturating_duration_since(self.tick_origin).as_millis();
+        let ticks = u32::try_from(passed.div_ceil(RESUME_TICK.as_millis())).unwrap_or(u32::MAX);
+        self.tick_origin + RESUME_TICK * ticks
     }
 }
 
@@ -102,14 +102,14 @@ impl ReadRateLimit {
     /// Creates the limit for a new connection. An outbound one gets a masternode's rate.
     pub fn new(strangers: &Rc<Strangers>, is_dialled: bool) -> ReadRateLimit {
         let (class, start) = match is_dialled {
-            true => (PeerClass::Masternode, MEMBER.burst),
-            false => (PeerClass::Unknown, UNKNOWN.burst),
+            true => (PeerClass::Masternode, MEMBER_RATE.burst),
+            false => (PeerClass::Unknown, UNIDENTIFIED_PEER_RATE.burst),
         };
         ReadRateLimit {
             strangers: Rc::clone(strangers),
             class: Cell::new(class),
             bucket: Cell::new(TokenBucket::new(now(), start)),
-            recognised: smol::channel::bounded(1),
+            became_member_signal: smol::channel::bounded(1),
         }
     }
 
@@ -122,13 +122,13 @@ impl ReadRateLimit {
         let count = self.strangers.count.get();
         if class == PeerClass::Stranger {
             self.strangers.count.set(count + 1);
-            self.bucket.set(TokenBucket::new(now(), STRANGER_START));
+            self.bucket.set(TokenBucket::new(now(), STRANGER_INITIAL_UNITS));
         } else if before == PeerClass::Stranger {
             self.strangers.count.set(count - 1);
         } else if class == PeerClass::Masternode {
             // Its first messages come together with its hello, and may have been charged at the
             // rate for unknown peers.
-            let _ = self.recognised.0.try_send(());
+            let _ = self.became_member_signal.0.try_send(());
         }
     }
 
@@ -136,18 +136,18 @@ impl ReadRateLimit {
     pub async fn pay(&self, records: u64, messages: u32) {
         if let Some(until) = self.charge(now(), records, messages) {
             let earned = async { _ = Timer::at(until).await };
-            earned.or(async { _ = self.recognised.1.recv().await }).await;
+            earned.or(async { _ = self.became_member_signal.1.recv().await }).await;
         }
     }
 
     fn charge(&self, now: Instant, records: u64, messages: u32) -> Option<Instant> {
         // Masternodes pay less per read, since each quick seal brings a dozen separate messages.
-        let read = if self.class.get() == PeerClass::Masternode { 1 } else { READ_UNITS };
+        let read = if self.class.get() == PeerClass::Masternode { 1 } else { READ_COST_UNITS };
         let units = u32::try_from(records).unwrap_or(u32::MAX / 2) + messages + read;
         let rate = match self.class.get() {
-            PeerClass::Unknown => UNKNOWN,
-            PeerClass::Stranger => self.strangers.rate(),
-            PeerClass::Masternode => MEMBER,
+            PeerClass::Unknown => UNIDENTIFIED_PEER_RATE,
+            PeerClass::Stranger => self.strangers.rate_per_stranger(),
+            PeerClass::Masternode => MEMBER_RATE,
         };
         let mut bucket = self.bucket.get();
         let wait = bucket.spend(now, units, rate);
@@ -177,10 +177,10 @@ mod tests {
     fn read(strangers: u32, seconds: u64) -> (u64, u64) {
         let all = Rc::new(Strangers::default());
         let limits: Vec<ReadRateLimit> = (0..strangers).map(|_| stranger(&all)).collect();
-        let end = all.start + Duration::from_secs(seconds);
+        let end = all.tick_origin + Duration::from_secs(seconds);
         let (mut messages, mut reads) = (0, 0);
         for rate_limit in &limits {
-            let mut at = all.start;
+            let mut at = all.tick_origin;
             while at < end {
                 // A message every 10 ms, each in a record, and all that waited are read at once.
                 let until = rate_limit.charge(at, 10, 10).unwrap_or(at + Duration::from_millis(10));
@@ -210,7 +210,7 @@ mod tests {
         let start = now();
         assert!(flooder.charge(start, 800, 800) > Some(start + Duration::from_secs(2)));
         // Ten questions a second, for as long as it likes.
-        let asks = (0..1_000).map(|step| start + TICK * step);
+        let asks = (0..1_000).map(|step| start + RESUME_TICK * step);
         assert!(asks.into_iter().all(|at| honest.charge(at, 1, 1).is_none()));
     }
 
@@ -241,10 +241,11 @@ mod tests {
         let all = Rc::new(Strangers::default());
         let rate_limit = ReadRateLimit::new(&all, true);
         // 500 messages a second, each alone.
-        let sent = (0..5_000).map(|step| all.start + Duration::from_millis(2 * step));
+        let sent = (0..5_000).map(|step| all.tick_origin + Duration::from_millis(2 * step));
         assert!(sent.into_iter().all(|at| rate_limit.charge(at, 1, 1).is_none()));
         // Records of one byte: what 16 KiB of them cost.
-        let flood = (0..20).filter_map(|_| rate_limit.charge(all.start + TICK * 100, 862, 0));
-        assert!(flood.last() > Some(all.start + TICK * 100 + Duration::from_secs(1)));
+        let flood =
+            (0..20).filter_map(|_| rate_limit.charge(all.tick_origin + RESUME_TICK * 100, 862, 0));
+        assert!(flood.last() > Some(all.tick_origin + RESUME_TICK * 100 + Duration::from_secs(1)));
     }
 }

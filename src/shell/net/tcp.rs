@@ -16,7 +16,7 @@ use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
@@ -30,7 +30,7 @@ use super::connection_limits::{ConnectionLimits, DialSlot, Refused};
 use super::noise::{Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
 use crate::shell::host::bounds::Bounds;
-use crate::shell::host::tasks::{Job, Tasks};
+use crate::shell::host::tasks::{Job, JobSupervisor};
 
 mod relay;
 mod setup;
@@ -39,9 +39,9 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use relay::MEMORY_BYTES as RELAY_BYTES;
+pub(crate) use relay::BUFFER_MEMORY_BYTES_MAX as RELAY_BYTES;
 use relay::Relays;
-use setup::{HandshakeContext, Link, SetupEvent, Source};
+use setup::{DialSource, EncryptedSocket, HandshakeContext, SetupEvent};
 pub use socket::bind;
 
 /// The most connection events that may queue for the driver. When the queue is full, reading
@@ -55,38 +55,38 @@ pub const ANSWER_BYTES: usize = 2 * BODIES_BYTES_MAX;
 const SETUP_EVENTS_MAX: usize = 16;
 /// Connections that we are closing, each for up to a second so that the peer hears why. When there
 /// are more, the oldest is closed at once.
-const CLOSING_MAX: usize = 64;
+const CLOSING_CONNECTIONS_MAX: usize = 64;
 /// The memory budget of closing connections: one outgoing record each, as ciphertext and plaintext.
 /// Their send queues are counted elsewhere.
-pub const CLOSING_BYTES: usize = CLOSING_MAX * 2 * RECORD_PLAIN_MAX;
+pub const CLOSING_BYTES: usize = CLOSING_CONNECTIONS_MAX * 2 * RECORD_PLAIN_MAX;
 
 /// All connections of a node.
 pub struct Tcp {
     executor: Rc<LocalExecutor<'static>>,
     context: Rc<HandshakeContext>,
     /// The task that accepts connections, and the task that schedules their handshakes.
-    listening: Option<[Task<()>; 2]>,
+    listener_tasks: Option<[Task<()>; 2]>,
     limits: Rc<ConnectionLimits>,
     /// Where we listen.
     listens_at: Option<SocketAddr>,
     relays: Relays,
     /// Connections being made.
-    attempts: Vec<Task<()>>,
+    connection_attempts: Vec<Task<()>>,
     setup_events: Receiver<SetupEvent>,
     events: Receiver<(PeerId, Input)>,
     events_sender: Sender<(PeerId, Input)>,
     /// The established connections. Each outbound one holds a dial slot.
     connections: BTreeMap<PeerId, (Connection, Option<DialSlot>)>,
-    strangers: Rc<Strangers>,
-    /// The total bytes in all send queues. When it exceeds `waiting_max`, the peer with the longest
-    /// queue is disconnected.
-    waiting: Rc<Cell<usize>>,
-    waiting_max: usize,
+    shared_stranger_limit: Rc<Strangers>,
+    /// The total bytes in all send queues. When it exceeds `total_queued_bytes_max`, the peer with
+    /// the longest queue is disconnected.
+    total_queued_bytes: Rc<Cell<usize>>,
+    total_queued_bytes_max: usize,
     /// The id of the newest connection. Ids are never reused.
-    last_peer: u64,
+    last_peer_id: u64,
     /// Failed dials and disconnections that we caused ourselves and have yet to report.
     pending_events: VecDeque<Event>,
-    closing: Vec<Task<()>>,
+    closing_connections: Vec<Task<()>>,
 }
 
 impl Tcp {
@@ -103,33 +103,33 @@ impl Tcp {
         Tcp {
             executor: Rc::clone(executor),
             context: Rc::new(context),
-            listening: None,
+            listener_tasks: None,
             limits: Rc::new(ConnectionLimits::new(bounds.dialled)),
             listens_at: None,
             relays: Relays::default(),
-            attempts: Vec::new(),
+            connection_attempts: Vec::new(),
             setup_events,
             events,
             events_sender,
             connections: BTreeMap::new(),
-            strangers: Rc::default(),
-            waiting: Rc::default(),
-            waiting_max: bounds.sending_bytes,
-            last_peer: 0,
+            shared_stranger_limit: Rc::default(),
+            total_queued_bytes: Rc::default(),
+            total_queued_bytes_max: bounds.sending_bytes,
+            last_peer_id: 0,
             pending_events: VecDeque::new(),
-            closing: Vec::new(),
+            closing_connections: Vec::new(),
         }
     }
 
     /// Accepts connections from now on.
     pub fn listen(&mut self, listener: std::net::TcpListener) -> io::Result<()> {
-        self.listen_with(&Tasks::default(), listener)
+        self.listen_with(&JobSupervisor::default(), listener)
     }
 
     /// Like [`Tcp::listen`], with the tasks under the given supervisor.
     pub(crate) fn listen_with(
         &mut self,
-        tasks: &Tasks,
+        tasks: &JobSupervisor,
         listener: std::net::TcpListener,
     ) -> io::Result<()> {
         rustix::net::listen(&listener, socket::BACKLOG)?;
@@ -142,7 +142,7 @@ impl Tcp {
             Rc::clone(&limits).give_turns().await;
             "it gives no more turns".to_owned()
         };
-        self.listening = Some([
+        self.listener_tasks = Some([
             tasks.spawn(&self.executor, Job::Listener, accepting),
             tasks.spawn(&self.executor, Job::Handshakes, turns),
         ]);
@@ -193,12 +193,16 @@ impl Tcp {
             if let Some(event) = self.try_next_input() {
                 return event;
             }
-            let setup_events = async { Arrival::Setup(self.setup_events.recv().await) };
-            let events = async { Arrival::Connection(self.events.recv().await) };
+            let setup_events =
+                async { SetupOrConnectionEvent::Setup(self.setup_events.recv().await) };
+            let events = async { SetupOrConnectionEvent::Connection(self.events.recv().await) };
             let event = match setup_events.or(events).await {
-                Arrival::Setup(Ok(event)) => self.on_setup_event(event),
-                Arrival::Connection(Ok((peer, event))) => self.on_connection_event(peer, event),
-                Arrival::Setup(Err(_)) | Arrival::Connection(Err(_)) => {
+                SetupOrConnectionEvent::Setup(Ok(event)) => self.on_setup_event(event),
+                SetupOrConnectionEvent::Connection(Ok((peer, event))) => {
+                    self.on_connection_event(peer, event)
+                }
+                SetupOrConnectionEvent::Setup(Err(_))
+                | SetupOrConnectionEvent::Connection(Err(_)) => {
                     unreachable!("we hold a sender of both")
                 }
             };
@@ -229,27 +233,31 @@ impl Tcp {
 
     /// Opens a connection; `Connected` or `DialFailed` follows.
     pub fn dial(&mut self, endpoint: Endpoint) {
-        self.dial_from(Source { listening: None, ..self.source(endpoint) }, endpoint);
+        self.dial_from(
+            DialSource { listen_address: None, ..self.choose_dial_source(endpoint) },
+            endpoint,
+        );
     }
 
     /// Like [`Tcp::dial`], but also tries to get through a closed port, by dialling from the port
     /// on which we listen.
     pub(crate) fn dial_member(&mut self, endpoint: Endpoint) {
-        self.dial_from(self.source(endpoint), endpoint);
+        self.dial_from(self.choose_dial_source(endpoint), endpoint);
     }
 
     /// Like [`Tcp::dial_member`], but from the port number of the endpoint.
-    pub(crate) fn punch(&mut self, endpoint: Endpoint) {
-        let source = self.source(endpoint);
-        let listening = source.listening.map(|at| SocketAddr::new(at.ip(), endpoint.port));
-        self.dial_from(Source { listening, ..source }, endpoint);
+    pub(crate) fn hole_punch(&mut self, endpoint: Endpoint) {
+        let source = self.choose_dial_source(endpoint);
+        let listen_address =
+            source.listen_address.map(|at| SocketAddr::new(at.ip(), endpoint.port));
+        self.dial_from(DialSource { listen_address, ..source }, endpoint);
     }
 
     /// Connects with the other holder of a ticket through a relay. `Relayed` follows if that works.
     pub(crate) fn dial_relay(&mut self, relay: Endpoint, ticket: Ticket, is_dialler: bool) {
         let Some(slot) = self.limits.dial() else { return };
         let role = if is_dialler { Role::Dialler } else { Role::Acceptor };
-        let from = self.source(relay);
+        let from = self.choose_dial_source(relay);
         self.spawn_attempt(setup::dial_relay(
             Rc::clone(&self.context),
             from,
@@ -265,7 +273,7 @@ impl Tcp {
         self.relays.open(&self.executor, pair, ticket);
     }
 
-    fn dial_from(&mut self, from: Source, endpoint: Endpoint) {
+    fn dial_from(&mut self, from: DialSource, endpoint: Endpoint) {
         match self.limits.dial() {
             Some(slot) => {
                 self.spawn_attempt(setup::dial(Rc::clone(&self.context), from, endpoint, slot))
@@ -279,34 +287,38 @@ impl Tcp {
     /// Chooses the source address of a dial. On loopback it is our listening address, since the
     /// system would use 127.0.0.1 for all nodes of a devnet, and there is no NAT to traverse.
     /// Elsewhere the system chooses.
-    fn source(&self, to: Endpoint) -> Source {
+    fn choose_dial_source(&self, to: Endpoint) -> DialSource {
         let ip = self.listens_at.map(|at| at.ip()).filter(|ip| {
             ip.is_loopback() && to.ip.is_loopback() && ip.is_ipv4() == to.ip.is_ipv4()
         });
-        Source { ip, listening: self.listens_at.filter(|_| !to.ip.is_loopback()) }
+        DialSource { ip, listen_address: self.listens_at.filter(|_| !to.ip.is_loopback()) }
     }
 
     /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected`
     /// follows.
     pub fn send(&mut self, peers: &[PeerId], message: &Message) {
         let frame: Frame = Rc::new(message.to_frame());
-        self.queue(peers, |connection| connection.send(message, &frame));
+        self.queue_for_peers(peers, |connection| connection.send(message, &frame));
     }
 
     /// Like [`Tcp::send`], for an extension.
-    pub(crate) fn send_extension(&mut self, peers: &[PeerId], message: &Extension) {
+    pub(crate) fn send_extension(&mut self, peers: &[PeerId], message: &ExtensionMessage) {
         let frame: Frame = Rc::new(message.to_frame());
-        self.queue(peers, |connection| connection.send_frame(&frame));
+        self.queue_for_peers(peers, |connection| connection.send_frame(&frame));
     }
 
-    fn queue(&mut self, peers: &[PeerId], send: impl Fn(&Connection) -> Result<(), Stuck>) {
+    fn queue_for_peers(
+        &mut self,
+        peers: &[PeerId],
+        send: impl Fn(&Connection) -> Result<(), Stuck>,
+    ) {
         for peer in peers {
             let Some((connection, _)) = self.connections.get(peer) else { continue };
             if send(connection).is_err() {
                 self.drop_stuck(*peer);
             }
         }
-        while self.waiting.get() > self.waiting_max {
+        while self.total_queued_bytes.get() > self.total_queued_bytes_max {
             let fullest =
                 self.connections.iter().max_by_key(|(_, (connection, _))| connection.waiting());
             let Some((peer, _)) = fullest else { break };
@@ -326,11 +338,11 @@ impl Tcp {
     pub fn close(&mut self, peer: PeerId) {
         self.pending_events.retain(|event| !concerns_peer(event, peer));
         if let Some((connection, slot)) = self.connections.remove(&peer) {
-            self.closing.retain(|task| !task.is_finished());
-            if self.closing.len() >= CLOSING_MAX {
-                drop(self.closing.remove(0));
+            self.closing_connections.retain(|task| !task.is_finished());
+            if self.closing_connections.len() >= CLOSING_CONNECTIONS_MAX {
+                drop(self.closing_connections.remove(0));
             }
-            self.closing.push(self.executor.spawn(close(connection, slot)));
+            self.closing_connections.push(self.executor.spawn(close(connection, slot)));
         }
     }
 
@@ -346,7 +358,7 @@ impl Tcp {
 
     /// Drops all connections, connection attempts and relays, with their unreported events.
     pub fn clear(&mut self) {
-        self.attempts.clear();
+        self.connection_attempts.clear();
         self.relays = Relays::default();
         while self.setup_events.try_recv().is_ok() {}
         self.connections.clear();
@@ -361,23 +373,28 @@ impl Tcp {
     /// Closes all connections, and waits until what is queued has left, at most a second.
     pub async fn finish(mut self) {
         for (connection, slot) in std::mem::take(&mut self.connections).into_values() {
-            self.closing.push(self.executor.spawn(close(connection, slot)));
+            self.closing_connections.push(self.executor.spawn(close(connection, slot)));
         }
-        for task in self.closing {
+        for task in self.closing_connections {
             task.await;
         }
     }
 
     fn spawn_attempt(&mut self, task: impl Future<Output = ()> + 'static) {
-        self.attempts.retain(|task| !task.is_finished());
-        self.attempts.push(self.executor.spawn(task));
+        self.connection_attempts.retain(|task| !task.is_finished());
+        self.connection_attempts.push(self.executor.spawn(task));
     }
 
     fn on_setup_event(&mut self, event: SetupEvent) -> Option<Input> {
         match event {
             SetupEvent::Accepted { from, stream } => {
                 let pending = self.limits.begin_handshake(from.ip);
-                self.spawn_attempt(setup::admit(Rc::clone(&self.context), stream, from, pending));
+                self.spawn_attempt(setup::run_inbound_handshake(
+                    Rc::clone(&self.context),
+                    stream,
+                    from,
+                    pending,
+                ));
                 None
             }
             SetupEvent::Ticket { from, ticket, stream } => {
@@ -389,12 +406,16 @@ impl Tcp {
             }
             SetupEvent::Connected { endpoint, link, slot } => {
                 let (dialled, channel) = (slot.is_some(), link.channel.hash);
-                let peer = self.start(link, slot);
+                let peer = self.start_connection(link, slot);
                 Some(Event::Connected { peer, endpoint, dialled, channel }.into())
             }
             SetupEvent::Relayed { ticket, link, slot } => {
                 let channel = link.channel.hash;
-                Some(Input::Relayed { peer: self.start(link, Some(slot)), ticket, channel })
+                Some(Input::Relayed {
+                    peer: self.start_connection(link, Some(slot)),
+                    ticket,
+                    channel,
+                })
             }
             SetupEvent::Failed { endpoint, why } => {
                 Some(Event::DialFailed { endpoint, why }.into())
@@ -403,12 +424,16 @@ impl Tcp {
     }
 
     /// Starts the tasks of a new connection, and gives it its number.
-    fn start(&mut self, Link { stream, channel }: Link, slot: Option<DialSlot>) -> PeerId {
-        self.last_peer += 1;
-        let peer = PeerId(self.last_peer);
+    fn start_connection(
+        &mut self,
+        EncryptedSocket { stream, channel }: EncryptedSocket,
+        slot: Option<DialSlot>,
+    ) -> PeerId {
+        self.last_peer_id += 1;
+        let peer = PeerId(self.last_peer_id);
         let inbox = Inbox { peer, events: self.events_sender.clone(), convert: Some };
-        let waiting = QueuedBytes::new(&self.waiting);
-        let rate_limit = ReadRateLimit::new(&self.strangers, slot.is_some());
+        let waiting = QueuedBytes::new(&self.total_queued_bytes);
+        let rate_limit = ReadRateLimit::new(&self.shared_stranger_limit, slot.is_some());
         let connection =
             Connection::start_with(&self.executor, stream, *channel, inbox, waiting, rate_limit);
         self.connections.insert(peer, (connection, slot));
@@ -427,7 +452,7 @@ impl Tcp {
     }
 }
 
-enum Arrival {
+enum SetupOrConnectionEvent {
     Setup(Result<SetupEvent, smol::channel::RecvError>),
     Connection(Result<(PeerId, Input), smol::channel::RecvError>),
 }

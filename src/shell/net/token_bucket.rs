@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Clone, Copy)]
 pub struct TokenBucket {
     /// The balance in thousandths of a unit. It is negative while the bucket is in debt.
-    balance: i64,
-    at: Instant,
+    balance_milliunits: i64,
+    last_refill: Instant,
 }
 
 /// The refill rate and the capacity of a token bucket.
@@ -33,20 +33,22 @@ pub fn now() -> Instant {
 impl TokenBucket {
     /// Creates a bucket that holds `units`.
     pub fn new(now: Instant, units: u32) -> TokenBucket {
-        TokenBucket { balance: 1_000 * i64::from(units), at: now }
+        TokenBucket { balance_milliunits: 1_000 * i64::from(units), last_refill: now }
     }
 
     /// Charges `units` for work already done. Returns how long it takes until the bucket is out of
     /// debt.
     pub fn spend(&mut self, now: Instant, units: u32, rate: Rate) -> Duration {
-        let passed = u32::try_from(now.saturating_duration_since(self.at).as_millis());
+        let passed = u32::try_from(now.saturating_duration_since(self.last_refill).as_millis());
         let passed = passed.unwrap_or(u32::MAX);
         // Advance by whole milliseconds, so that the remainder counts in the next call.
-        self.at += Duration::from_millis(passed.into());
+        self.last_refill += Duration::from_millis(passed.into());
         let per_second = i64::from(rate.units_per_second.max(1));
-        let earned = self.balance.saturating_add(i64::from(passed).saturating_mul(per_second));
-        self.balance = earned.min(1_000 * i64::from(rate.burst)) - 1_000 * i64::from(units);
-        let debt = self.balance.min(0).unsigned_abs();
+        let earned =
+            self.balance_milliunits.saturating_add(i64::from(passed).saturating_mul(per_second));
+        self.balance_milliunits =
+            earned.min(1_000 * i64::from(rate.burst)) - 1_000 * i64::from(units);
+        let debt = self.balance_milliunits.min(0).unsigned_abs();
         Duration::from_millis(debt.div_ceil(per_second.unsigned_abs()))
     }
 }

@@ -22,16 +22,16 @@ use simplelog::{ConfigBuilder, WriteLogger, format_description};
 
 use super::log_throttle::LogThrottle;
 use super::nonblocking_writer::{LineWriter, NonblockingWriter};
-use super::parts::{self, Levels};
+use super::parts::{self, LogLevels};
 
 static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 
 /// Installs the global logger. Fails if called twice in a process.
 pub fn start(level: LevelFilter) -> io::Result<()> {
     let writer = NonblockingWriter::new(io::stderr())?;
-    let logger: Box<dyn Log> = match is_journal() {
+    let logger: Box<dyn Log> = match is_stderr_journal() {
         true => Box::new(JournalLog(Mutex::new(LogWriter(LineWriter::new(writer, "<4>"))))),
-        false => with_time(LogWriter(LineWriter::new(writer, ""))),
+        false => timestamped_logger(LogWriter(LineWriter::new(writer, ""))),
     };
     log::set_boxed_logger(Box::new(EscapingLog(logger))).map_err(io::Error::other)?;
     set_level(level);
@@ -46,7 +46,7 @@ pub fn catch_up() {
 
 /// Sets the general log level. Parts with a level of their own keep it.
 pub fn set_level(level: LevelFilter) {
-    let mut levels = Levels::current();
+    let mut levels = LogLevels::current();
     levels.general = level;
     levels.apply();
 }
@@ -65,11 +65,13 @@ impl Write for LogWriter {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush().inspect(|()| IS_LOSING_LINES.store(self.0.has_lost(), Ordering::Relaxed))
+        self.0
+            .flush()
+            .inspect(|()| IS_LOSING_LINES.store(self.0.has_unreported_drops(), Ordering::Relaxed))
     }
 }
 
-fn with_time(lines: LogWriter) -> Box<dyn Log> {
+fn timestamped_logger(lines: LogWriter) -> Box<dyn Log> {
     let config = ConfigBuilder::new()
         .set_time_format_custom(format_description!(
             "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"
@@ -87,7 +89,7 @@ fn with_time(lines: LogWriter) -> Box<dyn Log> {
     clippy::disallowed_methods,
     reason = "before the configuration is read there may be errors"
 )]
-fn is_journal() -> bool {
+fn is_stderr_journal() -> bool {
     let named = std::env::var("JOURNAL_STREAM").ok();
     let stderr = rustix::fs::fstat(io::stderr()).ok();
     matches!((named, stderr), (Some(named), Some(stderr)) if named == format!("{}:{}", stderr.st_dev, stderr.st_ino))
@@ -99,7 +101,7 @@ struct EscapingLog(Box<dyn Log>);
 
 impl Log for EscapingLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= Levels::current().level_for(metadata.target())
+        metadata.level() <= LogLevels::current().level_for(metadata.target())
             && self.0.enabled(metadata)
     }
 
@@ -131,17 +133,17 @@ impl Log for JournalLog {
         if self.enabled(record.metadata()) {
             let line = format!("{}\n", journal_line(record));
             // This write never fails: a line that cannot be written is counted as dropped.
-            let _ = self.lines().write_all(line.as_bytes());
+            let _ = self.lock_writer().write_all(line.as_bytes());
         }
     }
 
     fn flush(&self) {
-        let _ = self.lines().flush();
+        let _ = self.lock_writer().flush();
     }
 }
 
 impl JournalLog {
-    fn lines(&self) -> MutexGuard<'_, LogWriter> {
+    fn lock_writer(&self) -> MutexGuard<'_, LogWriter> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -159,8 +161,8 @@ fn journal_line(record: &Record<'_>) -> String {
 
 /// Logs a note of the core. Notes that peers can trigger at will are throttled.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
-    let target = parts::target(note);
-    if target == parts::MEMPOOL && !log::log_enabled!(target: target, Level::Debug) {
+    let target = parts::log_target(note);
+    if target == parts::MEMPOOL_TARGET && !log::log_enabled!(target: target, Level::Debug) {
         return;
     }
     let (level, line) = note_line(note, names);
@@ -230,15 +232,15 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::SlotMissed { round, slot, why } => {
             (Level::Warn, format!("missed our slot {slot} of round {round}: {why}"))
         }
-        Note::SignatureRefused { asked } => (Level::Warn, refused_line(asked)),
+        Note::SignatureRefused { asked } => (Level::Warn, refused_signature_line(asked)),
         Note::ViewEntered { index, view } => {
             // While a member is away, each seal that it should have proposed takes a second view.
             let level = if *view > 1 { Level::Info } else { Level::Debug };
             (level, format!("sealing: view {view} of seal {index}"))
         }
-        Note::JoinRequested { name, inviter } => (Level::Info, request_line(*name, *inviter)),
-        Note::SealConflict { index, ruling } => (Level::Error, conflict_line(*index, *ruling)),
-        Note::SealDiscarded { seal } => (Level::Warn, discarded_line(seal.index)),
+        Note::JoinRequested { name, inviter } => (Level::Info, join_request_line(*name, *inviter)),
+        Note::SealConflict { index, ruling } => (Level::Error, seal_conflict_line(*index, *ruling)),
+        Note::SealDiscarded { seal } => (Level::Warn, discarded_seals_line(seal.index)),
         Note::Sealed { seal, point, round, delay_ms } => {
             sealed_line(seal.index, *round, point, *delay_ms)
         }
@@ -252,8 +254,10 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::Equivocation(offence) => equivocation_line(offence),
         Note::MessageAccepted { id } => (Level::Debug, format!("accepted message {id}")),
-        Note::MemberAway { member, is_leaving, .. } => away_line(names, member, *is_leaving),
-        Note::MemberBack { member, .. } => back_line(names, member),
+        Note::MemberAway { member, is_leaving, .. } => {
+            member_offline_line(names, member, *is_leaving)
+        }
+        Note::MemberBack { member, .. } => member_back_online_line(names, member),
         Note::PeerReady { peer, key, endpoint } => {
             (Level::Debug, format!("connection {} with {endpoint} is {key:?}", peer.0))
         }
@@ -272,17 +276,19 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::SyncStarted { target } => (Level::Info, format!("fetching blocks up to {target}")),
         Note::SyncFinished => (Level::Info, "no blocks are being fetched any more".to_owned()),
-        Note::LedgerState { height, readable } => ledger_line(*height, *readable),
-        Note::LedgerRolledBack { height, blocks } => rolled_back_line(*height, *blocks),
-        Note::Jumped { from, seal, point } => jumped_line(*from, seal.index, point),
-        Note::JumpDisputed { seal } => disputed_line(seal.index),
-        Note::RecordsFetched { count } => fetched_line(*count),
+        Note::LedgerState { height, readable } => ledger_readability_line(*height, *readable),
+        Note::LedgerRolledBack { height, blocks } => ledger_rollback_line(*height, *blocks),
+        Note::Jumped { from, seal, point } => seal_jump_line(*from, seal.index, point),
+        Note::JumpDisputed { seal } => disputed_seal_line(seal.index),
+        Note::RecordsFetched { count } => records_fetched_line(*count),
         Note::Pruned { below } => pruned_line(below.0),
-        Note::MessagesMoved { point, ids, is_undone } => moved_line(point, ids.len(), *is_undone),
+        Note::MessagesMoved { point, ids, is_undone } => {
+            best_chain_change_line(point, ids.len(), *is_undone)
+        }
     }
 }
 
-fn fetched_line(count: u64) -> (Level, String) {
+fn records_fetched_line(count: u64) -> (Level, String) {
     (Level::Info, format!("all {count} older records are here"))
 }
 
@@ -290,7 +296,7 @@ fn pruned_line(below: u64) -> (Level, String) {
     (Level::Info, format!("pruned the blocks without records below height {below}"))
 }
 
-fn moved_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
+fn best_chain_change_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
     let what = if is_undone { "left" } else { "joined" };
     (
         Level::Debug,
@@ -321,11 +327,11 @@ fn banned_line(
     (Level::Warn, format!("{endpoint}{} {fate}: {reason}", key_suffix(key)))
 }
 
-fn jumped_line(from: u64, index: u64, point: &Point) -> (Level, String) {
+fn seal_jump_line(from: u64, index: u64, point: &Point) -> (Level, String) {
     (Level::Info, format!("jumped from seal {from} to seal {index}, block {}", block_label(point)))
 }
 
-fn disputed_line(index: u64) -> (Level, String) {
+fn disputed_seal_line(index: u64) -> (Level, String) {
     let why = "peers prove seals that do not follow from each other";
     (Level::Warn, format!("no jump to seal {index}: {why}; see `hypernode status`"))
 }
@@ -334,15 +340,15 @@ fn halted_line(index: u64) -> String {
     format!("halted at seal {index}: see `hypernode halt show`")
 }
 
-fn refused_line(asked: &SignRecord) -> String {
+fn refused_signature_line(asked: &SignRecord) -> String {
     format!("no second signature for {asked}")
 }
 
-fn rolled_back_line(height: u64, blocks: u32) -> (Level, String) {
+fn ledger_rollback_line(height: u64, blocks: u32) -> (Level, String) {
     (Level::Info, format!("the PoW ledger rolled back {blocks} blocks, now block {height}"))
 }
 
-fn ledger_line(height: u64, readable: bool) -> (Level, String) {
+fn ledger_readability_line(height: u64, readable: bool) -> (Level, String) {
     if readable {
         return (Level::Info, format!("the PoW ledger is read again, block {height}"));
     }
@@ -351,11 +357,11 @@ fn ledger_line(height: u64, readable: bool) -> (Level, String) {
     (Level::Warn, text)
 }
 
-fn request_line(name: Name, inviter: PublicKey) -> String {
+fn join_request_line(name: Name, inviter: PublicKey) -> String {
     format!("{name} would like to join, with an invitation of {inviter:?}: see `hypernode members`")
 }
 
-fn conflict_line(index: u64, ruling: Ruling) -> String {
+fn seal_conflict_line(index: u64, ruling: Ruling) -> String {
     let certified = format!("two checkpoints are certified for seal {index}");
     match ruling {
         Ruling::Halts => format!("{certified}: we halt"),
@@ -366,7 +372,7 @@ fn conflict_line(index: u64, ruling: Ruling) -> String {
     }
 }
 
-fn discarded_line(index: u64) -> String {
+fn discarded_seals_line(index: u64) -> String {
     format!(
         "seal {index} and those after it are not of the listed checkpoint's chain: asking others"
     )
@@ -395,12 +401,12 @@ fn equivocation_line(Offence { kind, offender }: &Offence) -> (Level, String) {
     (Level::Warn, format!("{offender:?} signed {kind}"))
 }
 
-fn away_line(names: Names<'_>, member: &PublicKey, is_leaving: bool) -> (Level, String) {
+fn member_offline_line(names: Names<'_>, member: &PublicKey, is_leaving: bool) -> (Level, String) {
     let why = if is_leaving { "was switched off" } else { "has vanished" };
     (Level::Warn, format!("{} {why}", display_name(names, member)))
 }
 
-fn back_line(names: Names<'_>, member: &PublicKey) -> (Level, String) {
+fn member_back_online_line(names: Names<'_>, member: &PublicKey) -> (Level, String) {
     (Level::Info, format!("{} is back", display_name(names, member)))
 }
 

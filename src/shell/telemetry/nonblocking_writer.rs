@@ -42,7 +42,7 @@ const TERMINAL_CHUNK_BYTES: usize = 128;
 pub struct NonblockingWriter {
     target: Target,
     /// The remainder of a partly written text. It is written first, so that texts never interleave.
-    rest: Vec<u8>,
+    unwritten_bytes: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -72,22 +72,22 @@ impl NonblockingWriter {
             }
             _ => Target::Open(to.into()),
         };
-        Ok(NonblockingWriter { target, rest: Vec::new() })
+        Ok(NonblockingWriter { target, unwritten_bytes: Vec::new() })
     }
 
     /// Writes a text; false when there is no room for it, and then nothing of it is written. One
     /// that is begun will be finished. An error means that there is no reader any more, or that the
     /// disk is full.
     pub fn offer(&mut self, text: &[u8]) -> io::Result<bool> {
-        let rest = std::mem::take(&mut self.rest);
+        let rest = std::mem::take(&mut self.unwritten_bytes);
         let written = self.write(&rest)?;
         if written < rest.len() {
-            self.rest = rest[written..].to_vec();
+            self.unwritten_bytes = rest[written..].to_vec();
             return Ok(false);
         }
         let written = self.write(text)?;
         if written > 0 {
-            self.rest = text[written..].to_vec();
+            self.unwritten_bytes = text[written..].to_vec();
         }
         Ok(written > 0 || text.is_empty())
     }
@@ -153,7 +153,7 @@ mod tests {
                 File::from(input.try_clone().expect("one more")),
                 CHUNK_BYTES,
             ),
-            rest: Vec::new(),
+            unwritten_bytes: Vec::new(),
         };
         let text = [&[b'x'; 999][..], b"\n"].concat();
         let ways: [(&str, NonblockingWriter, Box<dyn Read>); 3] = [
@@ -169,7 +169,7 @@ mod tests {
             let taken = fill(&mut writer, &text);
             assert!(taken > 10, "{name}: {taken}");
             let mut read = vec![0; taken * text.len()];
-            let begun = writer.rest.len();
+            let begun = writer.unwritten_bytes.len();
             reader.read_exact(&mut read[..taken * text.len() - begun]).expect("it was written");
             assert!(
                 writer.offer(b"end\n").expect("it has a reader"),

@@ -16,9 +16,9 @@
 use std::rc::Rc;
 
 use super::path::Reorg;
-use super::{Chain, ChainTip, Change, INVALID_MAX, Moved};
+use super::{Chain, ChainTip, Change, INVALID_BLOCKS_MAX, Moved};
 use crate::blocks::history;
-use crate::contract::event_context::{Consumer, SignatureBudget};
+use crate::contract::event_context::{SignatureBudget, SignatureConsumer};
 use crate::contract::tables::{self, MainRecord, Overlay, Reader, Table};
 use crate::rules::refusal::Refusal;
 use crate::types::block::BlockBody;
@@ -26,7 +26,7 @@ use crate::types::header::Header;
 use crate::types::point::Point;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
-const STEPS_MAX: usize = 128;
+const BLOCKS_PER_EVENT_MAX: usize = 128;
 
 impl Chain {
     /// Moves towards the best chain as far as one event may, and returns what has changed.
@@ -34,20 +34,20 @@ impl Chain {
         let mut change = Change::default();
         let mut reorg: Option<Reorg> = None;
         self.delete_orphan_bodies(db);
-        for _ in 0..STEPS_MAX {
-            if let Some(to) = self.finality.rollback {
+        for _ in 0..BLOCKS_PER_EVENT_MAX {
+            if let Some(to) = self.finality.pending_rollback_to {
                 if !self.roll_back(&to, db, &mut change) {
                     break;
                 }
                 continue;
             }
             if self.is_adoption_due() {
-                if !self.adopt(db, &mut change) {
+                if !self.adopt_next_seal(db, &mut change) {
                     break;
                 }
                 continue;
             }
-            let Some(target) = self.target.filter(|_| self.finality.breach.is_none()) else {
+            let Some(target) = self.reorg_target.filter(|_| self.finality.breach.is_none()) else {
                 break;
             };
             // The reorganisation is kept from step to step. To compute it each time would cost the
@@ -56,18 +56,18 @@ impl Chain {
             let Some(next) = known.or_else(|| self.reorg_to(&target, db)) else {
                 // A block on the way cannot be read, so the target cannot be reached. The next best
                 // chain may be.
-                self.reject(target, None, db, &mut change);
+                self.reject_branch(target, None, db, &mut change);
                 continue;
             };
             reorg = self.step_reorg(next, db, budget, &mut change);
             if reorg.is_none() {
                 break;
             }
-            if self.target == Some(self.tip.point) {
-                self.target = None;
+            if self.reorg_target == Some(self.tip.point) {
+                self.reorg_target = None;
             }
         }
-        self.tree.evict(&self.tip);
+        self.tree.evict_old_blocks(&self.tip);
         change
     }
 
@@ -81,10 +81,10 @@ impl Chain {
         change: &mut Change,
     ) -> Option<Reorg> {
         if self.tip.point != reorg.fork {
-            let Some(undone) = self.undo_one(db) else {
+            let Some(undone) = self.undo_tip_block(db) else {
                 // The database could not be read, which the driver notices after this event, or its
                 // record is damaged, or the block is sealed and must stay.
-                self.target = None;
+                self.reorg_target = None;
                 return None;
             };
             change.undone.push(undone);
@@ -92,18 +92,18 @@ impl Chain {
             reorg.fork = point;
             let block = (self.tip_at(&point, db), self.header_at(&point, db), db.body(&point));
             let (Some(tip), Some(header), Some(body)) = block else {
-                self.reject(point, None, db, change);
+                self.reject_branch(point, None, db, change);
                 return Some(reorg);
             };
             // A block that a certified seal proves by its hash is not validated again (§12).
             let proven = self.tree.get(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
                 true => Ok(()),
-                false => self.check_body_within(&header.header, &body, budget)?,
+                false => self.check_body_within_budget(&header.header, &body, budget)?,
             };
             match verdict {
-                Ok(()) => change.applied.push(self.apply(tip, &header.header, body, db)),
-                Err(why) => self.reject(point, Some(why), db, change),
+                Ok(()) => change.applied.push(self.apply_block(tip, &header.header, body, db)),
+                Err(why) => self.reject_branch(point, Some(why), db, change),
             }
         }
         Some(reorg)
@@ -113,12 +113,12 @@ impl Chain {
     /// must end, because the block cannot be read or is sealed.
     fn roll_back(&mut self, to: &Point, db: &mut Overlay, change: &mut Change) -> bool {
         if self.tip.point == *to {
-            self.finality.rollback = None;
-            self.target = None;
-            self.choose_target(db);
+            self.finality.pending_rollback_to = None;
+            self.reorg_target = None;
+            self.choose_reorg_target(db);
             return true;
         }
-        let Some(undone) = self.undo_one(db) else { return false };
+        let Some(undone) = self.undo_tip_block(db) else { return false };
         change.undone.push(undone);
         true
     }
@@ -126,7 +126,7 @@ impl Chain {
     /// Like `Rules::check_body`, but returns `None` when this event may verify no more signatures.
     /// The verifier remembers the good ones, so the next event goes on from there. It has room for
     /// more signatures than a block may hold.
-    fn check_body_within(
+    fn check_body_within_budget(
         &self,
         header: &Header,
         body: &BlockBody,
@@ -137,9 +137,9 @@ impl Chain {
             return Some(Err(why));
         }
         for message in &body.messages {
-            if !message.is_known_signed(&self.network, &self.verifier) {
+            if !message.is_signature_cached(&self.network, &self.verifier) {
                 let cost = message.signature_count();
-                if budget.left_for(Consumer::Bodies) < cost {
+                if budget.left_for(SignatureConsumer::Bodies) < cost {
                     return None;
                 }
                 budget.spend(cost);
@@ -151,7 +151,7 @@ impl Chain {
         Some(Ok(()))
     }
 
-    fn apply(
+    fn apply_block(
         &mut self,
         tip: ChainTip,
         header: &Header,
@@ -168,9 +168,9 @@ impl Chain {
 
     /// Undoes the last block of the best chain. `None` when that is sealed, or a record of it
     /// cannot be read.
-    fn undo_one(&mut self, db: &mut Overlay) -> Option<Moved> {
+    fn undo_tip_block(&mut self, db: &mut Overlay) -> Option<Moved> {
         let point = self.tip.point;
-        if point == self.adopted().point() {
+        if point == self.newest_adopted_seal().point() {
             // A sealed block is never undone.
             return None;
         }
@@ -191,7 +191,7 @@ impl Chain {
 
     /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is
     /// `None` when the block is not invalid, but cannot be read: then it may be fetched again.
-    fn reject(
+    fn reject_branch(
         &mut self,
         point: Point,
         why: Option<Refusal>,
@@ -203,21 +203,21 @@ impl Chain {
         }
         for gone in self.tree.remove_branch(&point.hash) {
             self.delete_block(&gone.point, db);
-            self.invalid.extend(why.map(|why| (gone.point.hash, why)));
+            self.invalid_blocks.extend(why.map(|why| (gone.point.hash, why)));
         }
-        self.invalid.extend(why.map(|why| (point.hash, why)));
-        while self.invalid.len() > INVALID_MAX {
-            self.invalid.pop_front();
+        self.invalid_blocks.extend(why.map(|why| (point.hash, why)));
+        while self.invalid_blocks.len() > INVALID_BLOCKS_MAX {
+            self.invalid_blocks.pop_front();
         }
         self.delete_block(&point, db);
         change.refused.extend(why.map(|why| (point, why)));
-        self.target = None;
-        self.choose_target(db);
+        self.reorg_target = None;
+        self.choose_reorg_target(db);
     }
 
     /// Looks for the best chain among all full blocks in memory.
-    pub(super) fn choose_target(&mut self, db: &dyn Reader) {
-        for full in self.tree.full_points() {
+    pub(super) fn choose_reorg_target(&mut self, db: &dyn Reader) {
+        for full in self.tree.full_block_points() {
             self.consider_as_target(full, db);
         }
     }
@@ -240,12 +240,12 @@ impl Chain {
     pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn Reader) {
         let Some(entry) = self.tree.get(&point.hash) else { return };
         let candidate = entry.as_tip();
-        let other = match &self.target {
+        let other = match &self.reorg_target {
             Some(target) => self.tip_at(target, db).unwrap_or(self.tip),
             None => self.tip,
         };
         if self.is_better(&candidate, &other, db) && !self.descends_from_declined(candidate, db) {
-            self.target = Some(point);
+            self.reorg_target = Some(point);
         }
     }
 }

@@ -25,9 +25,15 @@ pub(super) struct DeclinedBlocks {
 
 impl DeclinedBlocks {
     /// Declines a new block if it is above the `sealed` height and has a refused writer's record.
-    pub(crate) fn screen_block(&mut self, point: Point, messages: &[Tx], sealed: Height) {
+    pub(crate) fn decline_if_writer_refused(
+        &mut self,
+        point: Point,
+        messages: &[Tx],
+        sealed: Height,
+    ) {
         let is_refused = |tx: &Tx| {
-            record_number(tx).is_some() && self.writers.iter().any(|it| it.covers(&tx.sender))
+            record_number(tx).is_some()
+                && self.writers.iter().any(|it| it.applies_to_writer(&tx.sender))
         };
         if point.height > sealed && messages.iter().any(is_refused) {
             self.blocks.insert(point);
@@ -50,7 +56,7 @@ impl Chain {
         self.declined.writers = writers;
         if is_relaxed && !std::mem::take(&mut self.declined.blocks).is_empty() {
             self.revision += 1;
-            self.choose_target(db);
+            self.choose_reorg_target(db);
         }
     }
 

@@ -11,19 +11,19 @@ use crate::types::network::RuleSet;
 use crate::types::point::SealRef;
 
 /// How many rounds of unsealed blocks are searched for messages. Longer chains always need blocks.
-const SEARCHED_ROUNDS_MAX: usize = 3;
+const UNSEALED_ROUNDS_SCAN_MAX: usize = 3;
 
 impl Chain {
     /// The schedule of beats that applies to a round on the best chain.
     pub fn beats(&self, round: Round) -> Beats {
-        self.beats_by(&self.state.anchor_of(round))
+        self.beat_schedule_at_seal(&self.state.anchor_of(round))
     }
 
     /// Whether a round with this anchor is a beat. `None` if the anchor's state is gone, since the
     /// members can change the beats.
     pub(crate) fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
         let is_known = !self.rule_set().has_idle_rounds() || self.plans.anchor(anchor).is_some();
-        is_known.then(|| self.beats_by(anchor).has(round))
+        is_known.then(|| self.beat_schedule_at_seal(anchor).has(round))
     }
 
     /// Whether the newest adopted seal has rules 2.
@@ -44,22 +44,22 @@ impl Chain {
     /// The schedules of beats for `round` and the round before, on the chain that has `state`.
     pub(super) fn block_beats_on(&self, state: &ChainState, round: Round) -> BlockBeats {
         let [present, before] =
-            [round, round.previous()].map(|it| self.beats_by(&state.anchor_of(it)));
+            [round, round.previous()].map(|it| self.beat_schedule_at_seal(&state.anchor_of(it)));
         BlockBeats { round, present, before }
     }
 
     /// The schedule of beats in a seal's state. If the seal is not adopted yet, the newest state is
     /// used. All chains above a header that names it may then have the same error in weight.
-    pub(super) fn beats_by(&self, seal: &SealRef) -> Beats {
+    pub(super) fn beat_schedule_at_seal(&self, seal: &SealRef) -> Beats {
         let anchor = self.plans.anchor(seal);
         Beats::of(&anchor.as_ref().unwrap_or(self.sealed()).state, &self.network)
     }
 
     /// Whether an unsealed block has a message. Blocks go on until it is sealed, so that forks end.
     pub fn has_unsealed_message(&self, db: &dyn Reader) -> bool {
-        let (sealed, empty) = (self.adopted().height, messages_root(&[]));
+        let (sealed, empty) = (self.newest_adopted_seal().height, messages_root(&[]));
         let mut at = self.tip;
-        for _ in 0..SEARCHED_ROUNDS_MAX * self.network.clock.slots as usize {
+        for _ in 0..UNSEALED_ROUNDS_SCAN_MAX * self.network.clock.slots as usize {
             let Some(header) = self.header_at(&at.point, db).filter(|_| at.point.height > sealed)
             else {
                 return false;

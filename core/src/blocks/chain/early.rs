@@ -19,9 +19,9 @@ use crate::types::network::Network;
 
 /// Early blocks that are in the database only: the height of the lowest, and the first slot of any.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct EarlyBlocks {
-    height: Height,
-    at: (Round, Slot),
+pub(crate) struct FutureSlotBlocks {
+    lowest_height: Height,
+    earliest_slot: (Round, Slot),
 }
 
 impl Chain {
@@ -32,11 +32,13 @@ impl Chain {
         if self.awaits_seal() {
             return;
         }
-        if let Some(early) = self.early.take_if(|early| has_begun(&self.network, early.at, now)) {
-            self.load_tree(early.height.max(self.adopted().height.next()), db);
-            self.forget_early(now);
-            self.trim();
-            self.choose_target(db);
+        if let Some(early) =
+            self.early.take_if(|early| has_slot_begun(&self.network, early.earliest_slot, now))
+        {
+            self.load_tree(early.lowest_height.max(self.newest_adopted_seal().height.next()), db);
+            self.forget_future_blocks(now);
+            self.trim_tree();
+            self.choose_reorg_target(db);
         }
     }
 
@@ -48,66 +50,70 @@ impl Chain {
         if self.awaits_seal() || self.has_work() {
             return;
         }
-        if self.tip.at.is_none_or(|at| has_begun(&self.network, at, now)) {
+        if self.tip.at.is_none_or(|at| has_slot_begun(&self.network, at, now)) {
             return;
         }
-        let Some(parent) = self.last_begun(now, db) else { return };
-        self.finality.roll_back_to(parent.point);
+        let Some(parent) = self.last_block_not_in_future(now, db) else { return };
+        self.finality.schedule_rollback(parent.point);
         // The chain to follow instead may have left the memory long ago, while the early one was
         // better. So may the block to which we go back: we must find it again when a better fork
         // turns out to be invalid.
-        self.load_tree(self.lowest_rival(&parent, db), db);
-        self.forget_early(now);
-        self.trim();
+        self.load_tree(self.lowest_rival_tip_height(&parent, db), db);
+        self.forget_future_blocks(now);
+        self.trim_tree();
     }
 
     /// Leaves out early blocks when the node starts. They are in the database, and often make the
     /// best chain, which `advance` would follow until `leave_early` takes it back. If the tip
     /// itself is early, the clock may be wrong, and they stay.
     pub fn skip_early(&mut self, now: Timestamp, db: &dyn Reader) {
-        let is_early = |at| !has_begun(&self.network, at, now);
+        let is_early = |at| !has_slot_begun(&self.network, at, now);
         if self.awaits_seal() || self.tip.at.is_some_and(is_early) {
             return;
         }
         // An early block may be lower than all that are in memory.
-        for (point, stored) in tables::headers(db, self.adopted().height.next()) {
-            self.remember_early(point.height, &stored.header.header, now);
+        for (point, stored) in tables::headers(db, self.newest_adopted_seal().height.next()) {
+            self.note_if_future_slot(point.height, &stored.header.header, now);
         }
         if self.early.is_some() {
-            self.forget_early(now);
-            self.choose_target(db);
+            self.forget_future_blocks(now);
+            self.choose_reorg_target(db);
         }
     }
 
     /// Remembers where to find a block, if it is early. Returns whether it is.
-    fn remember_early(&mut self, height: Height, header: &Header, now: Timestamp) -> bool {
+    fn note_if_future_slot(&mut self, height: Height, header: &Header, now: Timestamp) -> bool {
         let at = (header.round, header.slot);
-        if has_begun(&self.network, at, now) {
+        if has_slot_begun(&self.network, at, now) {
             return false;
         }
-        let known = self.early.unwrap_or(EarlyBlocks { height, at });
-        self.early = Some(EarlyBlocks { height: known.height.min(height), at: known.at.min(at) });
+        let known =
+            self.early.unwrap_or(FutureSlotBlocks { lowest_height: height, earliest_slot: at });
+        self.early = Some(FutureSlotBlocks {
+            lowest_height: known.lowest_height.min(height),
+            earliest_slot: known.earliest_slot.min(at),
+        });
         true
     }
 
     /// Drops all early blocks from memory, and remembers where to find them.
-    fn forget_early(&mut self, now: Timestamp) {
+    fn forget_future_blocks(&mut self, now: Timestamp) {
         let all: Vec<_> =
             self.tree.entries().map(|entry| (entry.point, entry.header.clone())).collect();
         for (point, header) in all {
-            if self.remember_early(point.height, &header.header, now) {
+            if self.note_if_future_slot(point.height, &header.header, now) {
                 self.forget_branch(&point.hash);
             }
         }
-        self.target = None;
+        self.reorg_target = None;
     }
 
     /// The last block of the best chain whose slot has begun. `None` when the newest sealed block
     /// is too early, too.
-    fn last_begun(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
+    fn last_block_not_in_future(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = self.tip;
-        while tip.at.is_some_and(|at| !has_begun(&self.network, at, now)) {
-            if tip.point == self.adopted().point() {
+        while tip.at.is_some_and(|at| !has_slot_begun(&self.network, at, now)) {
+            if tip.point == self.newest_adopted_seal().point() {
                 return None;
             }
             tip = self.parent_tip(&tip, db)?;
@@ -117,7 +123,7 @@ impl Chain {
 }
 
 /// Whether a slot has begun, or begins within a slot.
-fn has_begun(network: &Network, (round, slot): (Round, Slot), now: Timestamp) -> bool {
+fn has_slot_begun(network: &Network, (round, slot): (Round, Slot), now: Timestamp) -> bool {
     let clock = &network.clock;
     clock.start_of(round, slot) <= now.plus(CLOCK_SKEW_MS_MAX + clock.slot_ms)
 }

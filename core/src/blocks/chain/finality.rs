@@ -38,7 +38,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::path::{Path, previous_of};
+use super::path::{ForkPath, previous_of};
 use super::{Chain, ChainTip, Change, Entry, HeaderVerdict};
 use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
 use crate::rules::refusal::Refusal;
@@ -76,27 +76,27 @@ pub struct Discarded {
 /// What the certified seals above the newest adopted one still require of the tree.
 pub(crate) struct Finality {
     /// The newest certified seal whose header we have had, with all its ancestors. It is never
-    /// older than the adopted seal. `Chain::newest_known_seal` checks for the header.
-    newest_known: Checkpoint,
+    /// older than the adopted seal. `Chain::newest_seal_with_block` checks for the header.
+    newest_seal_with_header: Checkpoint,
     /// The best chain is to be rolled back to this block: those above it conflict with a seal, or
     /// are of slots that are still to come (`early.rs`).
-    pub rollback: Option<Point>,
+    pub pending_rollback_to: Option<Point>,
     /// Whether the records for the next adoption could not be read. Then nothing more is adopted
     /// before a restart.
-    cannot_adopt: bool,
+    has_adoption_failed: bool,
     pub breach: Option<Breach>,
     /// The seals that were discarded last, until `take_discarded` reports them.
-    discarded: Option<Discarded>,
+    discarded_seals: Option<Discarded>,
 }
 
 impl Finality {
     pub(crate) fn new(adopted: Checkpoint) -> Finality {
         Finality {
-            newest_known: adopted,
-            rollback: None,
-            cannot_adopt: false,
+            newest_seal_with_header: adopted,
+            pending_rollback_to: None,
+            has_adoption_failed: false,
             breach: None,
-            discarded: None,
+            discarded_seals: None,
         }
     }
 
@@ -106,16 +106,16 @@ impl Finality {
     }
 
     /// Records that we have the header of this seal's block.
-    fn mark_known(&mut self, seal: &Checkpoint) {
-        if self.newest_known.index < seal.index {
-            self.newest_known = *seal;
+    fn mark_header_known(&mut self, seal: &Checkpoint) {
+        if self.newest_seal_with_header.index < seal.index {
+            self.newest_seal_with_header = *seal;
         }
     }
 
     /// Has `advance` roll the best chain back to this block, unless it goes back further already.
-    pub(crate) fn roll_back_to(&mut self, to: Point) {
-        if self.rollback.is_none_or(|before| to.height < before.height) {
-            self.rollback = Some(to);
+    pub(crate) fn schedule_rollback(&mut self, to: Point) {
+        if self.pending_rollback_to.is_none_or(|before| to.height < before.height) {
+            self.pending_rollback_to = Some(to);
         }
     }
 }
@@ -128,7 +128,7 @@ impl Chain {
 
     /// The newest certified round seal. Quick seals do not count.
     pub(crate) fn newest_round_seal(&self) -> &Checkpoint {
-        self.seals.certified_round()
+        self.seals.certified_round_seal()
     }
 
     /// Index of the newest certified seal that this chain has been told of.
@@ -144,19 +144,19 @@ impl Chain {
     /// The newest seal that the best chain has to go through: certified, or listed in the network
     /// file.
     pub fn awaited_seal(&self) -> &Checkpoint {
-        self.seals.awaited()
+        self.seals.newest_required()
     }
 
     /// Whether a certified or listed seal is not adopted yet. Until it is, this node does not
     /// forge, and it cannot check headers that name the seal.
     pub fn awaits_seal(&self) -> bool {
-        self.adopted().index < self.awaited_seal().index
+        self.newest_adopted_seal().index < self.awaited_seal().index
     }
 
     /// Whether the best chain is being rolled back. Until that is done, our tip may not go through
     /// the newest certified seal.
     pub fn is_rolling_back(&self) -> bool {
-        self.finality.rollback.is_some()
+        self.finality.pending_rollback_to.is_some()
     }
 
     /// Why this node must stop, if it must.
@@ -168,15 +168,17 @@ impl Chain {
     /// the order of their indices, without gaps; `advance` does the rollback and the adoption that
     /// follow.
     pub fn certified(&mut self, seal: &Checkpoint, db: &dyn Reader) {
-        if !self.seals.certify(seal) {
+        if !self.seals.add_certified(seal) {
             return;
         }
         if let Some(why) = self.why_invalid(&seal.block) {
             self.finality.record_breach(Breach::Refused { index: seal.index, why });
         }
         self.enforce_seal(seal, db);
-        if self.declined.forget_up_to(self.seals.awaited().height) && !self.is_rolling_back() {
-            self.choose_target(db);
+        if self.declined.forget_up_to(self.seals.newest_required().height)
+            && !self.is_rolling_back()
+        {
+            self.choose_reorg_target(db);
         }
     }
 
@@ -187,28 +189,28 @@ impl Chain {
         if self.needs_update() {
             return None;
         }
-        let newest_known = self.newest_known_seal(db);
+        let newest_known = self.newest_seal_with_block(db);
         Some((newest_known, self.seal_after(newest_known.index, db)?))
     }
 
     /// The newest certified seal whose block is here, and with it all headers below.
-    fn newest_known_seal(&self, db: &dyn Reader) -> Checkpoint {
-        match self.knows(&self.finality.newest_known.point(), db) {
-            true => self.finality.newest_known,
+    fn newest_seal_with_block(&self, db: &dyn Reader) -> Checkpoint {
+        match self.knows(&self.finality.newest_seal_with_header.point(), db) {
+            true => self.finality.newest_seal_with_header,
             // The block was dropped, so start again from the adopted seal, whose block stays.
-            false => *self.adopted(),
+            false => *self.newest_adopted_seal(),
         }
     }
 
     /// The certified seal after an index, if there is one.
     pub fn seal_after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
-        self.seals.after(index, db)
+        self.seals.certified_after(index, db)
     }
 
     /// Adds headers that sync has found to be proven: each is the parent of the next, and the last
     /// is a certified block or an ancestor of one. Nothing else of them is checked.
     pub fn add_proven(&mut self, now: Monotonic, headers: Vec<SignedHeader>, db: &dyn Reader) {
-        self.finality.newest_known = self.newest_known_seal(db);
+        self.finality.newest_seal_with_header = self.newest_seal_with_block(db);
         for header in headers {
             let point = header.point();
             if self.knows(&point, db) {
@@ -225,12 +227,12 @@ impl Chain {
             let Some(parent) = self.parent_of(&header.header, db) else { return };
             self.insert(point, Rc::new(header), &parent, true, now, db);
         }
-        while let Some(seal) = self.seal_after(self.finality.newest_known.index, db) {
+        while let Some(seal) = self.seal_after(self.finality.newest_seal_with_header.index, db) {
             if !self.knows(&seal.point(), db) {
                 break;
             }
             self.enforce_seal(&seal, db);
-            if self.finality.newest_known.index < seal.index {
+            if self.finality.newest_seal_with_header.index < seal.index {
                 break;
             }
         }
@@ -258,7 +260,7 @@ impl Chain {
         let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
         let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
-        if point.height <= self.adopted().height || listed.into_iter().any(unlisted) {
+        if point.height <= self.newest_adopted_seal().height || listed.into_iter().any(unlisted) {
             return conflicting;
         }
         if !self.awaits_seal() {
@@ -278,7 +280,7 @@ impl Chain {
         // seal is certified. A parent that is only in the database may be left over from a chain
         // that was dropped. It is good when it is on the best chain and is not about to be rolled
         // back.
-        let kept = self.finality.rollback.is_none_or(|to| parent.height <= to.height);
+        let kept = self.finality.pending_rollback_to.is_none_or(|to| parent.height <= to.height);
         match self.is_main(parent, db) {
             true if kept => None,
             true => conflicting,
@@ -299,7 +301,7 @@ impl Chain {
 
     /// Replays at start the stored seals that are certified but not adopted.
     pub(super) fn load_finality(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        let adopted = *self.adopted();
+        let adopted = *self.newest_adopted_seal();
         if !self.is_main(&adopted.point(), db) {
             return Err("the newest sealed block is not on the best chain");
         }
@@ -316,7 +318,7 @@ impl Chain {
     /// that block itself, the voters have made final what we hold to be invalid, and the node
     /// cannot go on.
     pub(super) fn record_breach_if_sealed(&mut self, point: &Point, why: Refusal, db: &dyn Reader) {
-        let newest_known = self.finality.newest_known;
+        let newest_known = self.finality.newest_seal_with_header;
         let mut at = newest_known.point();
         while at.height > point.height {
             let below = self.header_at(&at, db).and_then(|header| previous_of(&header.header));
@@ -335,16 +337,16 @@ impl Chain {
         let is_followed = path.as_ref().is_some_and(|path| path.fork == seal.point());
         if is_followed {
             // The sealed block is on the best chain. Cancel a rollback that would undo it as early.
-            self.finality.rollback.take_if(|to| to.height < seal.height);
+            self.finality.pending_rollback_to.take_if(|to| to.height < seal.height);
         }
         if let Some(to) = self.rollback_target(seal, path.as_ref(), db) {
-            self.finality.roll_back_to(to);
+            self.finality.schedule_rollback(to);
         }
         if let Some(path) = &path {
-            self.finality.mark_known(seal);
+            self.finality.mark_header_known(seal);
             let has_left = self.tree.get(&seal.block).is_none() && path.fork != seal.point();
             let is_cut_short = is_followed && self.is_rolling_back();
-            if self.tree.take_trimmed() || has_left || is_cut_short {
+            if self.tree.take_trimmed_flag() || has_left || is_cut_short {
                 // The sealed block, or blocks above it, may be in the database only: they left the
                 // memory while other chains were better, or were too old to be read at the last
                 // start. They are candidates for the best chain now.
@@ -354,11 +356,11 @@ impl Chain {
         self.drop_conflicting(seal, path.as_ref(), db);
         // Trim only after the conflicting blocks are gone: the sealed block's chain may have been
         // the lightest of all.
-        self.trim();
+        self.trim_tree();
     }
 
     /// Drops the blocks in memory that conflict with a seal, and all their descendants.
-    fn drop_conflicting(&mut self, seal: &Checkpoint, path: Option<&Path>, db: &dyn Reader) {
+    fn drop_conflicting(&mut self, seal: &Checkpoint, path: Option<&ForkPath>, db: &dyn Reader) {
         let conflicting = |entry: &&Entry| self.conflicts_with_seal(entry, seal, path, db);
         let roots: Vec<BlockHash> =
             self.tree.entries().filter(conflicting).map(|entry| entry.point.hash).collect();
@@ -368,9 +370,9 @@ impl Chain {
         for root in roots {
             self.forget_branch(&root);
         }
-        self.target = None;
-        if self.finality.rollback.is_none() {
-            self.choose_target(db);
+        self.reorg_target = None;
+        if self.finality.pending_rollback_to.is_none() {
+            self.choose_reorg_target(db);
         }
     }
 
@@ -379,7 +381,7 @@ impl Chain {
     fn rollback_target(
         &self,
         seal: &Checkpoint,
-        path: Option<&Path>,
+        path: Option<&ForkPath>,
         db: &dyn Reader,
     ) -> Option<Point> {
         let tip = &self.tip.point;
@@ -400,7 +402,7 @@ impl Chain {
     fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
         let child = self.main_at(seal.height.next(), db);
         let header = child.and_then(|child| self.header_at(&child, db));
-        header.is_some_and(|header| self.may_not_follow(seal, &header.header))
+        header.is_some_and(|header| self.is_forbidden_child(seal, &header.header))
     }
 
     /// Whether a block in memory conflicts with a seal. False also for a block whose parent is in
@@ -409,7 +411,7 @@ impl Chain {
         &self,
         entry: &Entry,
         seal: &Checkpoint,
-        path: Option<&Path>,
+        path: Option<&ForkPath>,
         db: &dyn Reader,
     ) -> bool {
         let height = entry.point.height;
@@ -423,7 +425,7 @@ impl Chain {
             return !below && !path.contains(&entry.point);
         }
         if header.previous == seal.block {
-            return self.may_not_follow(seal, header);
+            return self.is_forbidden_child(seal, header);
         }
         // A parent in memory gets its own check. Otherwise follow the ancestors down to the seal.
         let below = previous_of(header).filter(|_| self.tree.get(&header.previous).is_none());
@@ -434,7 +436,8 @@ impl Chain {
     fn descends_from_seal(&self, mut point: Point, seal: &Checkpoint, db: &dyn Reader) -> bool {
         while point.height > seal.height {
             if self.is_main(&point, db) {
-                let kept = self.finality.rollback.is_none_or(|to| point.height <= to.height);
+                let kept =
+                    self.finality.pending_rollback_to.is_none_or(|to| point.height <= to.height);
                 return kept && self.is_main(&seal.point(), db);
             }
             let below = self.header_at(&point, db).and_then(|header| previous_of(&header.header));
@@ -447,7 +450,7 @@ impl Chain {
     /// Whether a child of a sealed block may not stand there: because it is of the round that the
     /// seal closes, or because a listed checkpoint brings new voters and the child names an older
     /// seal, so that its forger did not know of them.
-    fn may_not_follow(&self, seal: &Checkpoint, child: &Header) -> bool {
+    fn is_forbidden_child(&self, seal: &Checkpoint, child: &Header) -> bool {
         let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
         seal.closes(child.round) || listed && child.seal.index < seal.index
     }
@@ -463,21 +466,23 @@ impl Chain {
     /// Whether we have all headers up to the block of the newest listed checkpoint. Also true
     /// without such a checkpoint.
     pub fn is_trusted_path_known(&self) -> bool {
-        self.seals.listed().is_none_or(|listed| self.finality.newest_known.index >= listed.index)
+        self.seals
+            .unadopted_listed_seal()
+            .is_none_or(|listed| self.finality.newest_seal_with_header.index >= listed.index)
     }
 
     /// Whether a seal is below the newest listed checkpoint, not adopted, and not listed itself.
     pub fn is_unconfirmed(&self, index: u64) -> bool {
-        let below = self.seals.listed().is_some_and(|listed| index < listed.index);
-        below && index > self.adopted().index && self.network.listed(index).is_none()
+        let below = self.seals.unadopted_listed_seal().is_some_and(|listed| index < listed.index);
+        below && index > self.newest_adopted_seal().index && self.network.listed(index).is_none()
     }
 
     /// Forgets all certified seals above the adopted one. `is_shown` marks them as proven false.
     pub fn discard(&mut self, is_shown: bool) {
-        self.seals.forget_certified();
-        let adopted = *self.adopted();
-        self.finality.newest_known = adopted;
-        self.finality.discarded = Some(Discarded { index: adopted.index + 1, is_shown });
+        self.seals.forget_unadopted();
+        let adopted = *self.newest_adopted_seal();
+        self.finality.newest_seal_with_header = adopted;
+        self.finality.discarded_seals = Some(Discarded { index: adopted.index + 1, is_shown });
     }
 
     /// A peer shows another certificate than we hold. If ours have not led to the listed checkpoint
@@ -491,7 +496,7 @@ impl Chain {
     /// The seals that were discarded since the last call. The caller forgets them, too, and fetches
     /// others.
     pub fn take_discarded(&mut self) -> Option<Discarded> {
-        self.finality.discarded.take()
+        self.finality.discarded_seals.take()
     }
 
     /// Whether the best chain has reached the block of the next seal, and nothing keeps us from
@@ -499,37 +504,37 @@ impl Chain {
     pub(super) fn is_adoption_due(&self) -> bool {
         let finality = &self.finality;
         let height = self.tip.point.height;
-        let held_up = finality.cannot_adopt
+        let held_up = finality.has_adoption_failed
             || finality.breach.is_some()
             || self.is_rolling_back()
             || self.needs_update();
-        !held_up && self.seals.next().is_some_and(|next| next.height <= height)
+        !held_up && self.seals.next_to_adopt().is_some_and(|next| next.height <= height)
     }
 
     /// Adopts the next seal. False when nothing more can be done in this event: the state takes
     /// more events to compute, cannot be computed, or is not the one that was signed.
-    pub(super) fn adopt(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
-        let Some(seal) = self.seals.next().copied() else { return false };
+    pub(super) fn adopt_next_seal(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
+        let Some(seal) = self.seals.next_to_adopt().copied() else { return false };
         // The best chain has gone back to the block of every certified seal, so this one is on it.
         let is_followed = self.is_main(&seal.point(), db) && !self.has_forbidden_child(&seal, db);
         let stored = tables::seal(db, seal.index).filter(|_| is_followed);
         let Some(stored) = stored else {
-            self.finality.cannot_adopt = true;
+            self.finality.has_adoption_failed = true;
             return false;
         };
-        let (before, from) = (self.sealed().clone(), self.adopted().height);
+        let (before, from) = (self.sealed().clone(), self.newest_adopted_seal().height);
         if seal.is_quick() {
-            return self.adopt_quick(&seal, db);
+            return self.adopt_quick_seal(&seal, db);
         }
         // A seal brings its registry if that is new. On a ledger network we take it as it is, and
         // elsewhere it must follow from the blocks.
         let renewed = stored.seal.registry.as_deref();
         let renewed = renewed.filter(|_| self.network.source == Source::Ledger);
-        let reached = self.cached_builder.borrow().end();
+        let reached = self.cached_builder.borrow().last_applied();
         let Some(mut state) = self.state_with(&seal.point(), renewed, db) else {
             // Either there are more blocks than one event may read, or one cannot be read.
-            let further = self.cached_builder.borrow().end() != reached;
-            self.finality.cannot_adopt = !further;
+            let further = self.cached_builder.borrow().last_applied() != reached;
+            self.finality.has_adoption_failed = !further;
             return false;
         };
         let listed = self.network.listed(seal.index);
@@ -551,15 +556,15 @@ impl Chain {
     }
 
     /// Adopts a quick seal. No state is stored for it, so it is adopted again after a restart.
-    fn adopt_quick(&mut self, seal: &Checkpoint, db: &mut Overlay) -> bool {
-        if self.quick_seal(&seal.point(), seal.vouched_time(), db) != Some(*seal) {
+    fn adopt_quick_seal(&mut self, seal: &Checkpoint, db: &mut Overlay) -> bool {
+        if self.quick_seal_checkpoint(&seal.point(), seal.vouched_time(), db) != Some(*seal) {
             let ours = self.sealed().checkpoint.state;
             self.finality.record_breach(Breach::State { index: seal.index, ours });
             return false;
         }
-        let from = self.adopted().height;
+        let from = self.newest_adopted_seal().height;
         self.seals.adopt(*seal, None, db);
-        self.finality.mark_known(seal);
+        self.finality.mark_header_known(seal);
         self.delete_conflicting_blocks(from, db);
         self.first_headers.forget_up_to(seal);
         // A round can have thousands of further blocks, and each seal looks at all blocks in
@@ -593,11 +598,11 @@ impl Chain {
                 self.tip = block;
             }
         }
-        self.finality.mark_known(&seal);
+        self.finality.mark_header_known(&seal);
     }
 
     fn forget_states(&mut self, below: u64, db: &mut Overlay) {
-        self.plans.retain_from(below);
+        self.plans.retain_anchors_from(below);
         let end = tables::index_key(below);
         while let Some((key, _)) = db.next(Table::States, &[]).filter(|(key, _)| *key < end) {
             db.delete(Table::States, key);
@@ -609,11 +614,12 @@ impl Chain {
     /// from its block. Otherwise the adoption of the later seals deletes them. `from` is the height
     /// of the seal before, below which this has been done already.
     fn delete_conflicting_blocks(&mut self, from: Height, db: &mut Overlay) {
-        let seal = *self.adopted();
+        let seal = *self.newest_adopted_seal();
         let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
         // A round seal can be of the block of the quick seal before it.
-        let here = (from == seal.height).then_some(seal.block).into_iter().collect();
-        let mut survivors = Survivors { height: from, below: BTreeSet::new(), here };
+        let at_height = (from == seal.height).then_some(seal.block).into_iter().collect();
+        let mut survivors =
+            BlocksSurvivingSeal { height: from, at_previous_height: BTreeSet::new(), at_height };
         let mut key = tables::height_key(from.next());
         while let Some((found, value)) = db.next(Table::Headers, &key) {
             let Some(point) = tables::parse_point_key(&found) else { break };
@@ -623,10 +629,10 @@ impl Chain {
             survivors.advance_to(point.height);
             let stays = match point.height <= seal.height {
                 true => self.main_at(point.height, db) == Some(point),
-                false => self.survives(&value, &survivors.below, &seal),
+                false => self.header_survives_seal(&value, &survivors.at_previous_height, &seal),
             };
             if stays {
-                survivors.here.insert(point.hash);
+                survivors.at_height.insert(point.hash);
             } else {
                 self.delete_block(&point, db);
                 for gone in self.tree.remove_branch(&point.hash) {
@@ -636,36 +642,41 @@ impl Chain {
             key = found;
             key.push(0);
         }
-        if self.target.is_some_and(|target| !self.knows(&target, db)) {
-            self.target = None;
-            self.choose_target(db);
+        if self.reorg_target.is_some_and(|target| !self.knows(&target, db)) {
+            self.reorg_target = None;
+            self.choose_reorg_target(db);
         }
     }
 
     /// Whether a stored header above the sealed block is a child of one of these blocks, and may
     /// follow the seal.
-    fn survives(&self, value: &[u8], parents: &BTreeSet<BlockHash>, seal: &Checkpoint) -> bool {
+    fn header_survives_seal(
+        &self,
+        value: &[u8],
+        parents: &BTreeSet<BlockHash>,
+        seal: &Checkpoint,
+    ) -> bool {
         let Some(StoredHeader { header, .. }) = tables::parse(value) else { return false };
         let header = &header.header;
-        let closed = header.previous == seal.block && self.may_not_follow(seal, header);
+        let closed = header.previous == seal.block && self.is_forbidden_child(seal, header);
         parents.contains(&header.previous) && !closed
     }
 }
 
 /// The blocks that survive a seal at one height and at the height below. A block above the sealed
 /// one survives only if its parent does.
-struct Survivors {
+struct BlocksSurvivingSeal {
     height: Height,
-    below: BTreeSet<BlockHash>,
-    here: BTreeSet<BlockHash>,
+    at_previous_height: BTreeSet<BlockHash>,
+    at_height: BTreeSet<BlockHash>,
 }
 
-impl Survivors {
+impl BlocksSurvivingSeal {
     fn advance_to(&mut self, to: Height) {
         while self.height < to {
             self.height = self.height.next();
-            self.below = std::mem::take(&mut self.here);
-            if self.below.is_empty() {
+            self.at_previous_height = std::mem::take(&mut self.at_height);
+            if self.at_previous_height.is_empty() {
                 // No block survives at this height, so none above it can.
                 self.height = to;
             }

@@ -17,9 +17,9 @@ use std::rc::Rc;
 
 use super::finality::Finality;
 use super::path::previous_of;
-use super::sealed::CachedBuilder;
-use super::surplus::FirstHeaders;
-use super::tree::Tree;
+use super::sealed::CachedStateBuilder;
+use super::surplus::FirstHeadersPerSlot;
+use super::tree::BlockTree;
 use super::{Chain, ChainTip, Entry};
 use crate::contract::pruned::Floor;
 use crate::contract::tables::{self, Reader, StoredSeal, Table};
@@ -54,20 +54,20 @@ impl Chain {
             anchor: anchor.seal,
         };
         let mut chain = Chain {
-            tree: Tree::new(genesis),
+            tree: BlockTree::new(genesis),
             tip: genesis,
             state: ChainState::genesis(&anchor),
-            cached_builder: RefCell::new(CachedBuilder::new(anchor.clone())),
+            cached_builder: RefCell::new(CachedStateBuilder::new(anchor.clone())),
             seals: NewestSeals::new(anchor, &network),
             network,
             plans,
             verifier,
-            target: None,
-            invalid: VecDeque::new(),
+            reorg_target: None,
+            invalid_blocks: VecDeque::new(),
             equivocations: Vec::new(),
             revision: 0,
-            pins: super::Pins::default(),
-            first_headers: FirstHeaders::default(),
+            pins: super::PinnedBlocks::default(),
+            first_headers: FirstHeadersPerSlot::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,
             declined: super::DeclinedBlocks::default(),
@@ -82,8 +82,8 @@ impl Chain {
         self.load_seals(db)?;
         let recent = self.load_best_chain(db)?;
         let lowest_recent = recent.last().map_or(Height(1), |(point, _)| point.height);
-        self.load_tree(lowest_recent.min(self.lowest_rival(&self.tip, db)), db);
-        self.trim();
+        self.load_tree(lowest_recent.min(self.lowest_rival_tip_height(&self.tip, db)), db);
+        self.trim_tree();
         for (point, stored) in tables::headers(db, self.sealed().checkpoint.height.next()) {
             self.first_headers.note(self.forged_slot(&stored.header.header), point.hash);
         }
@@ -96,7 +96,7 @@ impl Chain {
     /// (§9). One of the same weight must be at least as high. A heavier one may be far lower:
     /// blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows
     /// on without them.
-    pub(super) fn lowest_rival(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
+    pub(super) fn lowest_rival_tip_height(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
         let unsealed = self.sealed().checkpoint.height.next();
         let height = tip.point.height.max(unsealed);
         let mut lower =
@@ -129,7 +129,7 @@ impl Chain {
         let tip = Point { height: Height(height), hash: record.hash };
         self.tip = self.tip_at(&tip, db).ok_or("the header of the last block")?;
         let (round, _) = self.tip.at.ok_or("a block of height 0")?;
-        let recent = self.load_recent(tip, Round(round.0.saturating_sub(1)), db)?;
+        let recent = self.load_recent_bodies(tip, Round(round.0.saturating_sub(1)), db)?;
         self.load_state(round, db)?;
         Ok(recent)
     }
@@ -159,7 +159,7 @@ impl Chain {
             let sealed = self.tip_at(&checkpoint.point(), db).ok_or("a sealed block")?;
             self.state = ChainState::from_sealed(&self.sealed().state, sealed.seal, sealed.anchor);
         }
-        let mut cached = CachedBuilder::new(self.sealed().clone());
+        let mut cached = CachedStateBuilder::new(self.sealed().clone());
         let mut listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let listed = listed.find(|listed| listed.index > checkpoint.index).copied();
         let mut height = checkpoint.height;
@@ -184,7 +184,7 @@ impl Chain {
     }
 
     /// The body of each block of the best chain since a round, newest first.
-    fn load_recent(
+    fn load_recent_bodies(
         &self,
         tip: Point,
         since: Round,

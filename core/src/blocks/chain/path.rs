@@ -3,13 +3,13 @@
 //! A block is in memory or in the database, and most walks cross from one to the other. So they go
 //! through `tip_at` and `header_at`, which look in both. Whether a block is on the best chain is in
 //! table `main` of the database (`is_main`); from any other block we follow the parents down until
-//! we meet the best chain. That is what a [`Reorg`] and a [`Path`] are made of.
+//! we meet the best chain. That is what a [`Reorg`] and a [`ForkPath`] are made of.
 
 use std::rc::Rc;
 
 use super::{Chain, ChainTip, Entry};
 use crate::contract::tables::{self, Reader, StoredHeader};
-use crate::rules::chain::{Fork, compare_forks};
+use crate::rules::chain::{FirstDivergentBlock, compare_forks};
 use crate::types::clock::{Height, Round};
 use crate::types::header::{Header, SignedHeader};
 use crate::types::point::Point;
@@ -26,14 +26,14 @@ pub(crate) struct Reorg {
 }
 
 /// The blocks that connect some block with the best chain.
-pub(crate) struct Path {
+pub(crate) struct ForkPath {
     /// The last block that is on the best chain, too: the block itself when it is there.
     pub fork: Point,
     /// The blocks after the fork up to the block, lowest first.
     pub blocks: Vec<Point>,
 }
 
-impl Path {
+impl ForkPath {
     /// The block of this height above the fork.
     pub(crate) fn at(&self, height: Height) -> Option<Point> {
         let above = height.0.checked_sub(self.fork.height.next().0)?;
@@ -95,7 +95,12 @@ impl Chain {
 
     /// Whether the forger of a header has an earlier block in the same round of this chain. Then it
     /// adds nothing to the weight.
-    pub(super) fn has_forged(&self, parent: &ChainTip, header: &Header, db: &dyn Reader) -> bool {
+    pub(super) fn forger_has_block_in_round(
+        &self,
+        parent: &ChainTip,
+        header: &Header,
+        db: &dyn Reader,
+    ) -> bool {
         let mut point = parent.point;
         let mut at = parent.at;
         while at.is_some_and(|(round, _)| round == header.round) {
@@ -121,7 +126,7 @@ impl Chain {
             if below_a.point == below_b.point {
                 let fork = |tip: &ChainTip| {
                     let (round, slot) = tip.at.expect("only genesis has no slot");
-                    Fork { round, slot, hash: tip.point.hash }
+                    FirstDivergentBlock { round, slot, hash: tip.point.hash }
                 };
                 return compare_forks(&fork(&a), &fork(&b)).is_gt();
             }
@@ -161,18 +166,18 @@ impl Chain {
 
     /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or
     /// when it leaves the best chain below the newest adopted seal.
-    pub(super) fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<Path> {
+    pub(super) fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<ForkPath> {
         let mut blocks = Vec::new();
         let mut fork = *point;
         while !self.is_main(&fork, db) {
-            if fork.height <= self.adopted().height {
+            if fork.height <= self.newest_adopted_seal().height {
                 return None;
             }
             blocks.push(fork);
             fork = previous_of(&self.header_at(&fork, db)?.header)?;
         }
         blocks.reverse();
-        Some(Path { fork, blocks })
+        Some(ForkPath { fork, blocks })
     }
 
     /// The round of a block, if the block is here with all blocks below it down to the newest seal.

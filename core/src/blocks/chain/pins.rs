@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::tree::Tree;
+use super::tree::BlockTree;
 use super::{Chain, Entry, HeaderVerdict};
 use crate::contract::tables::Overlay;
 use crate::types::checkpoint::Checkpoint;
@@ -15,43 +15,43 @@ use crate::types::point::Point;
 
 /// The blocks that are protected when the tree is trimmed. They need not be in the tree yet.
 #[derive(Default)]
-pub(super) struct Pins {
+pub(super) struct PinnedBlocks {
     /// The block with the highest prepare quorum. It is fetched however light its chain is.
-    wanted: Option<Point>,
+    prepared_block: Option<Point>,
     /// The header that was fetched last on the way up to the wanted block.
-    last_ancestor: Option<BlockHash>,
+    last_fetched_ancestor: Option<BlockHash>,
     /// The header that was fetched last from a peer's best chain.
     last_fetched: Option<BlockHash>,
     /// The tips that connected members announce. They are trimmed only after all other tips.
     member_tips: BTreeSet<BlockHash>,
     /// The index of our newest certificate when one of `member_tips` was last trimmed.
-    overfull_at: Option<u64>,
+    member_tip_trimmed_at_seal: Option<u64>,
 }
 
-impl Pins {
+impl PinnedBlocks {
     pub(crate) fn pin_fetched(&mut self, hash: BlockHash) {
         self.last_fetched = Some(hash);
     }
 
     pub(crate) fn is_last_ancestor(&self, hash: BlockHash) -> bool {
-        self.last_ancestor == Some(hash)
+        self.last_fetched_ancestor == Some(hash)
     }
 
     /// Trims the tree, sparing our `tip` and the pinned blocks. Returns the dropped entries.
     pub(crate) fn trim(
         &mut self,
-        tree: &mut Tree,
+        tree: &mut BlockTree,
         tip: BlockHash,
         certified: &Checkpoint,
     ) -> Vec<Entry> {
-        let wanted = self.wanted.map(|point| point.hash);
+        let wanted = self.prepared_block.map(|point| point.hash);
         // A new block on our tip, even our own, comes as a header first. If heavier headers could
         // push it out before its body is stored, the best chain would never grow again.
         let next = tree.newest_child(&tip);
-        let kept = [Some(tip), next, wanted, self.last_ancestor, self.last_fetched];
+        let kept = [Some(tip), next, wanted, self.last_fetched_ancestor, self.last_fetched];
         let gone = tree.trim(&kept, &self.member_tips);
         if gone.iter().any(|entry| self.member_tips.contains(&entry.point.hash)) {
-            self.overfull_at = Some(certified.index);
+            self.member_tip_trimmed_at_seal = Some(certified.index);
         }
         gone
     }
@@ -61,18 +61,20 @@ impl Chain {
     /// Sets the block that has the highest prepare quorum: its body is fetched although it may be
     /// on no better chain. Returns whether it is another one than before.
     pub fn want(&mut self, point: Option<Point>) -> bool {
-        std::mem::replace(&mut self.pins.wanted, point) != point
+        std::mem::replace(&mut self.pins.prepared_block, point) != point
     }
 
     /// The block that has the highest prepare quorum, as set by `want`.
     pub fn wanted(&self) -> Option<Point> {
-        self.pins.wanted
+        self.pins.prepared_block
     }
 
     /// The wanted block in the tree. While its header is missing, the last of its ancestors that we
     /// have fetched.
     pub fn wanted_entry(&self) -> Option<&Entry> {
-        self.tree.get(&self.pins.wanted?.hash).or_else(|| self.tree.get(&self.pins.last_ancestor?))
+        self.tree
+            .get(&self.pins.prepared_block?.hash)
+            .or_else(|| self.tree.get(&self.pins.last_fetched_ancestor?))
     }
 
     /// Notes which tips the connected members show. These are the last to leave a tree that is too
@@ -85,7 +87,7 @@ impl Chain {
     /// our newest certificate came. It stays so when there is room again, because a hostile juror
     /// can fill the tree again within seconds.
     pub fn was_overfull(&self) -> bool {
-        self.pins.overfull_at == Some(self.certified_index())
+        self.pins.member_tip_trimmed_at_seal == Some(self.certified_index())
     }
 
     /// Like `add_header`, for a block that has a prepare quorum or is an ancestor of such a block.
@@ -96,7 +98,7 @@ impl Chain {
         header: Rc<SignedHeader>,
         db: &Overlay,
     ) -> HeaderVerdict {
-        self.pins.last_ancestor = Some(header.hash());
+        self.pins.last_fetched_ancestor = Some(header.hash());
         self.add_header(now, header, true, db)
     }
 }

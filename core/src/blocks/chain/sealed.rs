@@ -6,9 +6,10 @@
 //! (`rules/sealed_state_builder.rs`). After a long time without seals these may be thousands, too
 //! many to read in one event.
 //!
-//! So the chain keeps the builder between calls, as a [`CachedBuilder`]. For a later block of the
-//! same chain the builder continues; otherwise it begins again at the last seal. One call reads a
-//! bounded number of blocks. If that is not enough it returns `None`, and the next call continues.
+//! So the chain keeps the builder between calls, as a [`CachedStateBuilder`]. For a later block of
+//! the same chain the builder continues; otherwise it begins again at the last seal. One call reads
+//! a bounded number of blocks. If that is not enough it returns `None`, and the next call
+//! continues.
 
 use std::rc::Rc;
 
@@ -21,28 +22,31 @@ use crate::rules::sealed_state_builder::SealedStateBuilder;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::Round;
 use crate::types::header::Header;
-use crate::types::network::{Listed, Parameter, RECORD_BYTES_MAX};
+use crate::types::network::{Listed, Parameter, RECORD_QUOTA_CEILING};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
 /// The most blocks that one call of `state_with` reads.
-const BLOCKS_READ_MAX: usize = 256;
+const BLOCKS_READ_PER_CALL_MAX: usize = 256;
 
 /// The builder of the next sealed state, and the last block that it has taken in. It only goes
 /// forward.
-pub(crate) struct CachedBuilder {
-    end: Point,
+pub(crate) struct CachedStateBuilder {
+    last_applied: Point,
     builder: SealedStateBuilder,
 }
 
-impl CachedBuilder {
-    pub(crate) fn new(sealed: Rc<Anchor>) -> CachedBuilder {
-        CachedBuilder { end: sealed.checkpoint.point(), builder: SealedStateBuilder::new(sealed) }
+impl CachedStateBuilder {
+    pub(crate) fn new(sealed: Rc<Anchor>) -> CachedStateBuilder {
+        CachedStateBuilder {
+            last_applied: sealed.checkpoint.point(),
+            builder: SealedStateBuilder::new(sealed),
+        }
     }
 
     /// The last block that was applied to the builder.
-    pub(crate) fn end(&self) -> Point {
-        self.end
+    pub(crate) fn last_applied(&self) -> Point {
+        self.last_applied
     }
 
     /// Adds the next block. `None` if the state of an anchor that it needs is missing.
@@ -59,7 +63,7 @@ impl CachedBuilder {
             let anchors = [chain.tip_at(&point, db)?.anchor, parent.anchor_of(round.previous())];
             let plan = chain.plans.at(&anchors[0], round)?;
             let plan_before = chain.plans.at(&anchors[1], round.previous())?;
-            let [present, before] = anchors.map(|anchor| chain.beats_by(&anchor));
+            let [present, before] = anchors.map(|anchor| chain.beat_schedule_at_seal(&anchor));
             self.builder.begin_round_with_beats(
                 BlockBeats { round, present, before },
                 &chain.network,
@@ -68,7 +72,7 @@ impl CachedBuilder {
             );
         }
         self.builder.apply(&chain.network, &point.hash, header, messages);
-        self.end = point;
+        self.last_applied = point;
         Some(())
     }
 }
@@ -143,11 +147,16 @@ impl Chain {
         settings: &[(Parameter, u32)],
         db: &dyn Reader,
     ) -> Option<Listed> {
-        self.listing_with_voters(round, |member| member.last_round >= seen_since, settings, db)
+        self.checkpoint_with_new_voters(
+            round,
+            |member| member.last_round >= seen_since,
+            settings,
+            db,
+        )
     }
 
     /// Like `listing`, but the new voters are the members for which `stays` returns true.
-    pub(crate) fn listing_with_voters(
+    pub(crate) fn checkpoint_with_new_voters(
         &self,
         round: Round,
         stays: impl Fn(&Heard) -> bool,
@@ -157,7 +166,7 @@ impl Chain {
         let point = self.last_before(round.next(), db)?.point;
         let Point { height, hash } = point;
         let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
-        let calls = blocks.div_ceil(BLOCKS_READ_MAX as u64);
+        let calls = blocks.div_ceil(BLOCKS_READ_PER_CALL_MAX as u64);
         let mut state = (0..calls).find_map(|_| self.state_at(&point, db))?;
         let seen = state.heard.iter().filter(|member| stays(member));
         let voter = |member: &Heard| {
@@ -170,13 +179,13 @@ impl Chain {
         }
         let mut parameters = self.sealed().state.parameters;
         // A network file cannot hold the larger share of rules 2.
-        parameters.record_bytes = parameters.record_bytes.min(RECORD_BYTES_MAX);
+        parameters.record_bytes = parameters.record_bytes.min(RECORD_QUOTA_CEILING);
         settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
         let parameters = (!settings.is_empty()).then_some(parameters);
         state.bring((&voters, parameters), &self.sealed().state, &self.network);
-        let checkpoint = state.checkpoint(self.adopted().index + 1, height, hash);
+        let checkpoint = state.checkpoint(self.newest_adopted_seal().index + 1, height, hash);
         let listed = Listed { checkpoint, voters: Some(voters), parameters };
-        self.adopted().may_precede(&checkpoint).then_some(listed)
+        self.newest_adopted_seal().may_precede(&checkpoint).then_some(listed)
     }
 
     /// Like `state_at`, for a seal that brings a new ledger registry, sorted by address.
@@ -195,16 +204,16 @@ impl Chain {
         };
         let mut cached = self.cached_builder.borrow_mut();
         let can_continue = cached.builder.before().seal == self.sealed().seal
-            && cached.end.height <= point.height
-            && on_way(&cached.end);
+            && cached.last_applied.height <= point.height
+            && on_way(&cached.last_applied);
         if !can_continue {
-            *cached = CachedBuilder::new(self.sealed().clone());
+            *cached = CachedStateBuilder::new(self.sealed().clone());
         }
-        for _ in 0..BLOCKS_READ_MAX {
-            if cached.end == *point {
+        for _ in 0..BLOCKS_READ_PER_CALL_MAX {
+            if cached.last_applied == *point {
                 break;
             }
-            let height = cached.end.height.next();
+            let height = cached.last_applied.height.next();
             let next = if height <= path.fork.height {
                 self.main_at(height, db)?
             } else {
@@ -213,7 +222,7 @@ impl Chain {
             let (header, messages) = self.read_block(&next, db)?;
             cached.apply(self, next, &header.header, &messages, db)?;
         }
-        (cached.end == *point).then(|| cached.builder.build(&self.network, renewed))
+        (cached.last_applied == *point).then(|| cached.builder.build(&self.network, renewed))
     }
 }
 
@@ -298,7 +307,7 @@ mod tests {
         let builder = builder();
         let (mut disk, genesis) = (Disk::default(), *builder.chain(&Disk::default()).tip());
         let mut chain = builder.chain(&disk);
-        let blocks = builder.line(&genesis, 3, 1, BLOCKS_READ_MAX + 20);
+        let blocks = builder.line(&genesis, 3, 1, BLOCKS_READ_PER_CALL_MAX + 20);
         feed(&mut chain, &mut disk, &blocks);
         let last = blocks.last().expect("many").header.point();
         assert_eq!(chain.state_at(&last, &disk), None);
@@ -312,7 +321,7 @@ mod tests {
         let builder = builder();
         let (mut disk, genesis) = (Disk::default(), *builder.chain(&Disk::default()).tip());
         let mut chain = builder.chain(&disk);
-        let blocks = builder.line(&genesis, 3, 1, BLOCKS_READ_MAX + 20);
+        let blocks = builder.line(&genesis, 3, 1, BLOCKS_READ_PER_CALL_MAX + 20);
         feed(&mut chain, &mut disk, &blocks);
         let last = &blocks.last().expect("many").header;
         let round = last.header.round;

@@ -48,16 +48,17 @@ use crate::types::key::PublicKey;
 
 /// Blocks of one juror for one slot that we take without a voucher. Two prove that it has signed
 /// twice.
-const EVIDENCE_BLOCKS: usize = 2;
+const UNVOUCHED_PER_SLOT_MAX: usize = 2;
 /// Surplus headers that one old voucher lets in. So old vouchers bring at most eight blocks for
 /// each slot, beside its first two.
 const SURPLUS_PER_OLD_VOUCHER: usize = 4;
 /// Surplus headers in a row through which we follow a chain. They wait in memory, and then enter
 /// the tree together. A hostile third of the members gets 150 slots a day on the main network, so
 /// it needs two weeks without a seal to go beyond that.
-const SURPLUS_RUN_MAX: usize = INCOMPLETE_MAX / 2;
+const SURPLUS_HEADERS_IN_ROW_MAX: usize = INCOMPLETE_MAX / 2;
 /// The most headers that wait outside the tree: the longest surplus run and its old vouchers.
-const UNVOUCHED_MAX: usize = SURPLUS_RUN_MAX + SURPLUS_RUN_MAX / SURPLUS_PER_OLD_VOUCHER;
+const UNVOUCHED_HEADERS_MAX: usize =
+    SURPLUS_HEADERS_IN_ROW_MAX + SURPLUS_HEADERS_IN_ROW_MAX / SURPLUS_PER_OLD_VOUCHER;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors.
 /// Further blocks (§19) count by their heights.
@@ -66,7 +67,7 @@ type ForgedSlot = (Round, Slot, PublicKey, Option<Height>);
 /// The first two valid headers that we have taken for each slot and juror, from the last sealed
 /// round on.
 #[derive(Default)]
-pub(crate) struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
+pub(crate) struct FirstHeadersPerSlot(BTreeMap<ForgedSlot, Vec<BlockHash>>);
 
 /// The last headers of a peer's chain, from a new surplus one on, while there are too few vouchers
 /// among them.
@@ -77,11 +78,11 @@ pub struct Unvouched {
     without_voucher: usize,
 }
 
-impl FirstHeaders {
+impl FirstHeadersPerSlot {
     /// Notes a valid header, unless its slot has two already.
     pub(crate) fn note(&mut self, slot: ForgedSlot, hash: BlockHash) {
         let first = self.0.entry(slot).or_default();
-        if first.len() < EVIDENCE_BLOCKS && !first.contains(&hash) {
+        if first.len() < UNVOUCHED_PER_SLOT_MAX && !first.contains(&hash) {
             first.push(hash);
         }
     }
@@ -101,13 +102,20 @@ impl Chain {
     /// The slot that a header occupies. A juror may sign only one header for each.
     pub(super) fn forged_slot(&self, header: &Header) -> ForgedSlot {
         let (round, slot, height) = header.signing_position();
-        (round, slot, header.forger, height.filter(|_| self.rule_set().has_further_blocks()))
+        (
+            round,
+            slot,
+            header.forger,
+            height.filter(|_| self.rule_set().allows_many_blocks_per_slot()),
+        )
     }
 
     /// Whether we have taken two other headers of the same juror for the same slot before this one.
     pub fn is_surplus(&self, header: &SignedHeader) -> bool {
         let first = self.first_headers.0.get(&self.forged_slot(&header.header));
-        first.is_some_and(|first| first.len() == EVIDENCE_BLOCKS && !first.contains(&header.hash()))
+        first.is_some_and(|first| {
+            first.len() == UNVOUCHED_PER_SLOT_MAX && !first.contains(&header.hash())
+        })
     }
 
     /// Like `add_header`, for the headers of a peer's chain. The caller sees to it that each is the
@@ -134,7 +142,7 @@ impl Chain {
         if *without_voucher == 0 {
             return Some(self.add_all_or_none(now, waiting.drain(..).chain([header]), db));
         }
-        if waiting.len() == UNVOUCHED_MAX {
+        if waiting.len() == UNVOUCHED_HEADERS_MAX {
             return Some(HeaderVerdict::Surplus);
         }
         // Slots must rise along a chain. If we checked that only later, one slot would be enough to

@@ -10,8 +10,8 @@
 //! blocks are **incomplete**.
 //!
 //! Anybody can make headers, so their number is bounded in two ways. `trim` drops the tips of the
-//! lightest chains when there are too many. `evict` forgets blocks that are old and full: those can
-//! be read back at any time.
+//! lightest chains when there are too many. `evict_old_blocks` forgets blocks that are old and
+//! full: those can be read back at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -54,7 +54,7 @@ pub struct Entry {
 }
 
 /// The blocks in memory, and indices to find them. Genesis is always there and is no entry.
-pub(crate) struct Tree {
+pub(crate) struct BlockTree {
     genesis: ChainTip,
     entries: BTreeMap<BlockHash, Entry>,
     /// Children by their parent, which need not be in memory itself.
@@ -64,8 +64,8 @@ pub(crate) struct Tree {
     incomplete: BTreeSet<BlockHash>,
     /// Entries without children.
     tips: BTreeSet<BlockHash>,
-    /// Whether `trim` has dropped a full block since `take_trimmed` was last called.
-    has_trimmed: bool,
+    /// Whether `trim` has dropped a full block since `take_trimmed_flag` was last called.
+    has_trimmed_full_block: bool,
 }
 
 impl Entry {
@@ -87,16 +87,16 @@ impl Entry {
     }
 }
 
-impl Tree {
-    pub(crate) fn new(genesis: ChainTip) -> Tree {
-        Tree {
+impl BlockTree {
+    pub(crate) fn new(genesis: ChainTip) -> BlockTree {
+        BlockTree {
             genesis,
             entries: BTreeMap::new(),
             children: BTreeMap::new(),
             slots: BTreeMap::new(),
             incomplete: BTreeSet::new(),
             tips: BTreeSet::new(),
-            has_trimmed: false,
+            has_trimmed_full_block: false,
         }
     }
 
@@ -135,7 +135,11 @@ impl Tree {
 
     /// Marks a block as stored. It may be the one for which blocks above it have waited: returns
     /// all that are full now, parents first.
-    pub(crate) fn store(&mut self, hash: &BlockHash, parent_is_full: bool) -> Vec<Entry> {
+    pub(crate) fn mark_body_stored(
+        &mut self,
+        hash: &BlockHash,
+        parent_is_full: bool,
+    ) -> Vec<Entry> {
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.stored = true;
         }
@@ -161,7 +165,7 @@ impl Tree {
         entry.full
     }
 
-    pub(crate) fn full_points(&self) -> Vec<Point> {
+    pub(crate) fn full_block_points(&self) -> Vec<Point> {
         self.entries.values().filter(|entry| entry.full).map(|entry| entry.point).collect()
     }
 
@@ -236,19 +240,19 @@ impl Tree {
                 None => break,
             }
         }
-        self.has_trimmed |= gone.iter().any(|entry| entry.full);
+        self.has_trimmed_full_block |= gone.iter().any(|entry| entry.full);
         gone
     }
 
     /// Whether `trim` has dropped a full block since the last call. Such a block is still in the
     /// database.
-    pub(crate) fn take_trimmed(&mut self) -> bool {
-        std::mem::take(&mut self.has_trimmed)
+    pub(crate) fn take_trimmed_flag(&mut self) -> bool {
+        std::mem::take(&mut self.has_trimmed_full_block)
     }
 
     /// Forgets blocks older than the last two rounds that can be read back from the database. Tips
     /// stay, and so do blocks that are not full or have a child that is not.
-    pub(crate) fn evict(&mut self, tip: &ChainTip) {
+    pub(crate) fn evict_old_blocks(&mut self, tip: &ChainTip) {
         let Some((round, _)) = tip.at else { return };
         let old = Round(round.0.saturating_sub(1));
         let first = self.slots.keys().next().copied();

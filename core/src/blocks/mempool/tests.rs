@@ -115,11 +115,11 @@ fn full_mempool_refuses_new_messages_and_makes_room_for_those_of_blocks() {
     assert_eq!(test.accept(&late, test.start_of(6)), Err(Refusal::PoolFull));
     for number in most..most + 10 {
         test.mempool.joined(&vec![unchecked(number, 5)].into());
-        assert_eq!(test.mempool.held.len(), limits.messages);
+        assert_eq!(test.mempool.txs.len(), limits.messages);
     }
     assert_eq!(test.mempool.status().messages, most, "those in the chain leave first");
     test.mempool.remove(&unchecked(0, 5).id());
-    test.mempool.others.bytes = limits.message_bytes;
+    test.mempool.waiting_others.bytes = limits.message_bytes;
     assert_eq!(test.accept(&late, test.start_of(6)), Err(Refusal::PoolFull), "bytes count too");
 }
 
@@ -144,7 +144,7 @@ fn heartbeats_take_the_place_of_other_messages_and_come_first_in_a_block() {
         let ids: BTreeSet<TxId> = ids.collect();
         let first = test.mempool.waiting().take(ids.len());
         assert_eq!(first.collect::<BTreeSet<TxId>>(), ids);
-        assert!(test.mempool.held.len() <= limits.messages);
+        assert!(test.mempool.txs.len() <= limits.messages);
         assert!(test.mempool.bytes <= limits.message_bytes);
     }
 }
@@ -299,7 +299,7 @@ fn messages_that_the_chain_holds_make_room_for_new_ones() {
             assert_eq!(test.accept(&tx, test.start_of(5)), Ok(()));
             assert!(test.mempool.contains(&tx.id()));
         }
-        assert!(test.mempool.held.len() <= limits.messages);
+        assert!(test.mempool.txs.len() <= limits.messages);
         assert!(test.mempool.bytes <= limits.message_bytes);
     }
 }

@@ -10,14 +10,14 @@ use crate::types::key::PublicKey;
 
 #[derive(Debug, Default)]
 pub(crate) struct WaitingRecords {
-    senders: BTreeMap<PublicKey, Queue>,
+    senders: BTreeMap<PublicKey, SenderQueue>,
     /// The records of these writers stay here, but are offered to no block of ours.
     pub refused: BTreeSet<Refused>,
 }
 
 /// The waiting records of one sender, by their numbers.
 #[derive(Debug, Default)]
-struct Queue {
+struct SenderQueue {
     records: BTreeMap<u64, (Round, TxId)>,
     bytes: usize,
 }
@@ -48,16 +48,16 @@ impl WaitingRecords {
 
     /// Whether no record waits, apart from those of refused writers.
     pub(crate) fn is_empty(&self) -> bool {
-        self.offered().next().is_none()
+        self.unrefused_queues().next().is_none()
     }
 
-    fn offered(&self) -> impl Iterator<Item = &Queue> {
-        let is_refused = |sender| self.refused.iter().any(|it| it.covers(sender));
+    fn unrefused_queues(&self) -> impl Iterator<Item = &SenderQueue> {
+        let is_refused = |sender| self.refused.iter().any(|it| it.applies_to_writer(sender));
         self.senders.iter().filter(move |(sender, _)| !is_refused(sender)).map(|(_, queue)| queue)
     }
 
     /// Number and bytes of all waiting records.
-    pub(crate) fn size(&self) -> (usize, usize) {
+    pub(crate) fn count_and_bytes(&self) -> (usize, usize) {
         let queues = self.senders.values();
         queues.fold((0, 0), |(count, bytes), it| (count + it.records.len(), bytes + it.bytes))
     }
@@ -66,7 +66,7 @@ impl WaitingRecords {
         self.senders.get(sender).map_or(0, |queue| queue.bytes)
     }
 
-    pub(crate) fn anybody_has_more(&self, bytes: usize) -> bool {
+    pub(crate) fn any_sender_exceeds(&self, bytes: usize) -> bool {
         self.senders.values().any(|queue| queue.bytes > bytes)
     }
 
@@ -79,7 +79,7 @@ impl WaitingRecords {
     /// The ids in the order for a block: each sender's first record, then each one's second, ...
     pub(crate) fn round_robin(&self) -> Vec<TxId> {
         let mut turns: Vec<(usize, TxId)> = self
-            .offered()
+            .unrefused_queues()
             .flat_map(|queue| queue.records.values().map(|(_, id)| *id).enumerate())
             .collect();
         turns.sort_by_key(|(turn, _)| *turn);

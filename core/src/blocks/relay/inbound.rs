@@ -17,12 +17,12 @@
 //!    soon. Its announcements are dropped, and new ones are not stored, until it answers.
 //!
 //! This module does not look into messages. The node checks them when they come, and then calls
-//! [`Inbound::forget`].
+//! [`TxFetcher::forget`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{ANNOUNCEMENTS_MAX, UNANSWERED_MAX, WANT_IDS_MAX};
+use super::{ANNOUNCEMENTS_MAX, OPEN_REQUESTS_PER_PEER_MAX, TX_IDS_PER_REQUEST_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
@@ -32,13 +32,13 @@ use crate::types::message::Message;
 
 /// Which peer has announced which message, and whom we have asked.
 #[derive(Default)]
-pub(crate) struct Inbound {
+pub(crate) struct TxFetcher {
     /// How long a peer may take to answer before another one is asked.
-    answer_ms: u64,
+    answer_timeout_ms: u64,
     messages: BTreeMap<TxId, MissingMessage>,
-    sources: BTreeMap<PeerId, Source>,
+    announcing_peers: BTreeMap<PeerId, AnnouncingPeer>,
     /// The sum of `announced.len()` over all sources. At most `ANNOUNCEMENTS_MAX`.
-    announcements: usize,
+    announcement_count: usize,
     /// Messages for which the next `tick` asks a peer.
     to_retry: Vec<TxId>,
     /// When `tick` has something to do.
@@ -57,33 +57,33 @@ struct MissingMessage {
 
 /// A peer that has announced something.
 #[derive(Debug, Default)]
-struct Source {
+struct AnnouncingPeer {
     announced: BTreeSet<TxId>,
     /// Unanswered requests, oldest first: answers come in the same order.
-    requests: VecDeque<Request>,
+    requests: VecDeque<TxRequest>,
     /// How many valid messages the peer has delivered since its last failure.
-    delivered: u32,
+    delivered_since_failure: u32,
 }
 
 /// Messages that we have asked a peer for at once.
 #[derive(Debug)]
-struct Request {
+struct TxRequest {
     ids: Vec<TxId>,
     late_at: Monotonic,
     is_late: bool,
 }
 
-impl Source {
+impl AnnouncingPeer {
     /// Whether the peer is late and may not be asked for anything more until it answers.
     fn is_stalled(&self) -> bool {
         let is_late = self.requests.front().is_some_and(|request| request.is_late);
-        is_late && self.requests.len() >= UNANSWERED_MAX
+        is_late && self.requests.len() >= OPEN_REQUESTS_PER_PEER_MAX
     }
 }
 
-impl Inbound {
-    pub(crate) fn new(answer_ms: u64) -> Inbound {
-        Inbound { answer_ms, ..Inbound::default() }
+impl TxFetcher {
+    pub(crate) fn new(answer_timeout_ms: u64) -> TxFetcher {
+        TxFetcher { answer_timeout_ms, ..TxFetcher::default() }
     }
 
     /// When `tick` has something to do next.
@@ -106,7 +106,7 @@ impl Inbound {
         for id in ids {
             self.add_announcement(from, *id);
         }
-        self.ask(ctx, ids, peers);
+        self.request_txs(ctx, ids, peers);
     }
 
     /// A peer answers the oldest request with these messages. False when it was not asked for them:
@@ -118,7 +118,7 @@ impl Inbound {
         ids: &[TxId],
         peers: &mut Peers,
     ) -> bool {
-        let Some(source) = self.sources.get_mut(&from) else { return false };
+        let Some(source) = self.announcing_peers.get_mut(&from) else { return false };
         let Some(request) = source.requests.pop_front() else { return false };
         if ids.iter().any(|id| !request.ids.contains(id)) {
             return false;
@@ -130,12 +130,12 @@ impl Inbound {
         // for at the next `tick`.
         let messages = &self.messages;
         let waits = |id: &&TxId| messages.get(*id).is_some_and(|it| it.asked.is_none());
-        self.to_retry.extend(source.announced.iter().filter(waits).take(WANT_IDS_MAX));
+        self.to_retry.extend(source.announced.iter().filter(waits).take(TX_IDS_PER_REQUEST_MAX));
         let kept_back = request.ids.iter().copied().filter(|id| !ids.contains(id));
         let kept_back: Vec<TxId> = kept_back.collect();
         if !request.is_late {
             if !kept_back.is_empty() {
-                source.delivered = 0;
+                source.delivered_since_failure = 0;
             }
             for id in kept_back {
                 self.mark_undelivered(from, id);
@@ -149,9 +149,9 @@ impl Inbound {
 
     /// A peer has delivered a valid message. Only valid ones count in its favour, because anybody
     /// can make up others.
-    pub(crate) fn credit(&mut self, peer: PeerId) {
-        if let Some(source) = self.sources.get_mut(&peer) {
-            source.delivered = source.delivered.saturating_add(1);
+    pub(crate) fn credit_valid_delivery(&mut self, peer: PeerId) {
+        if let Some(source) = self.announcing_peers.get_mut(&peer) {
+            source.delivered_since_failure = source.delivered_since_failure.saturating_add(1);
         }
     }
 
@@ -169,15 +169,19 @@ impl Inbound {
     /// Stops tracking a message that has arrived or is no longer wanted.
     pub(crate) fn forget(&mut self, id: &TxId) {
         for peer in self.messages.remove(id).into_iter().flat_map(|missing| missing.announcers) {
-            if self.sources.get_mut(&peer).is_some_and(|source| source.announced.remove(id)) {
-                self.announcements -= 1;
+            if self
+                .announcing_peers
+                .get_mut(&peer)
+                .is_some_and(|source| source.announced.remove(id))
+            {
+                self.announcement_count -= 1;
             }
         }
     }
 
     /// A connection has ended. Other peers are asked for the messages that this one still owed us.
     pub(crate) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) {
-        let Some(source) = self.sources.get(&peer) else { return };
+        let Some(source) = self.announcing_peers.get(&peer) else { return };
         // Also go through the requests: an announcement may have been dropped for lack of room
         // after the peer was asked.
         let asked = source.requests.iter().flat_map(|request| &request.ids);
@@ -185,7 +189,7 @@ impl Inbound {
         for id in ids {
             self.mark_undelivered(peer, id);
         }
-        self.sources.remove(&peer);
+        self.announcing_peers.remove(&peer);
         if !self.to_retry.is_empty() {
             self.due = Some(now);
         }
@@ -197,11 +201,11 @@ impl Inbound {
             return;
         }
         let mut failed = Vec::new();
-        for (peer, source) in &mut self.sources {
-            let is_due = |it: &&mut Request| !it.is_late && ctx.now.mono >= it.late_at;
+        for (peer, source) in &mut self.announcing_peers {
+            let is_due = |it: &&mut TxRequest| !it.is_late && ctx.now.mono >= it.late_at;
             for request in source.requests.iter_mut().filter(is_due) {
                 request.is_late = true;
-                source.delivered = 0;
+                source.delivered_since_failure = 0;
                 failed.extend(request.ids.iter().map(|id| (*peer, *id)));
             }
             if source.is_stalled() {
@@ -211,26 +215,27 @@ impl Inbound {
         for (peer, id) in failed {
             self.mark_undelivered(peer, id);
         }
-        let requests = self.sources.values().flat_map(|source| &source.requests);
+        let requests = self.announcing_peers.values().flat_map(|source| &source.requests);
         self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
         let to_retry = std::mem::take(&mut self.to_retry);
-        self.ask(ctx, &to_retry, peers);
+        self.request_txs(ctx, &to_retry, peers);
     }
 
     /// Stores an announcement, unless this peer has failed to deliver the message before or owes us
     /// too many answers.
     fn add_announcement(&mut self, from: PeerId, id: TxId) {
-        debug_assert!(self.announcements <= ANNOUNCEMENTS_MAX);
-        let source = self.sources.entry(from).or_default();
+        debug_assert!(self.announcement_count <= ANNOUNCEMENTS_MAX);
+        let source = self.announcing_peers.entry(from).or_default();
         let has_failed = self.messages.get(&id).is_some_and(|it| it.failed.contains(&from));
         if has_failed || source.is_stalled() || !source.announced.insert(id) {
             return;
         }
-        self.announcements += 1;
+        self.announcement_count += 1;
         self.messages.entry(id).or_default().announcers.push(from);
-        if self.announcements > ANNOUNCEMENTS_MAX {
+        if self.announcement_count > ANNOUNCEMENTS_MAX {
             // Of several peers with equally many announcements the newest connection loses one.
-            let most = self.sources.iter().max_by_key(|(peer, it)| (it.announced.len(), **peer));
+            let most =
+                self.announcing_peers.iter().max_by_key(|(peer, it)| (it.announced.len(), **peer));
             let surplus = most.and_then(|(peer, it)| Some((*peer, *it.announced.last()?)));
             if let Some((peer, id)) = surplus {
                 self.drop_announcement(peer, &id);
@@ -249,10 +254,10 @@ impl Inbound {
     }
 
     fn drop_announcement(&mut self, peer: PeerId, id: &TxId) {
-        if !self.sources.get_mut(&peer).is_some_and(|source| source.announced.remove(id)) {
+        if !self.announcing_peers.get_mut(&peer).is_some_and(|source| source.announced.remove(id)) {
             return;
         }
-        self.announcements -= 1;
+        self.announcement_count -= 1;
         if let Some(missing) = self.messages.get_mut(id) {
             missing.announcers.retain(|announcer| *announcer != peer);
             if missing.announcers.is_empty() {
@@ -263,30 +268,31 @@ impl Inbound {
 
     /// Asks for those of these messages for which no peer is asked yet. If all peers that have a
     /// message owe us too many answers already, it waits until one of them answers.
-    fn ask(&mut self, ctx: &mut EventContext, ids: &[TxId], peers: &mut Peers) {
+    fn request_txs(&mut self, ctx: &mut EventContext, ids: &[TxId], peers: &mut Peers) {
         let mut requests: BTreeMap<PeerId, Vec<TxId>> = BTreeMap::new();
         for id in ids {
             let Some(missing) = self.messages.get_mut(id).filter(|it| it.asked.is_none()) else {
                 continue;
             };
-            let sources = &self.sources;
+            let sources = &self.announcing_peers;
             let candidates = missing.announcers.iter().filter_map(|peer| {
                 let source = sources.get(peer).filter(|_| peers.get(*peer).is_some())?;
                 let with_this = requests.get(peer).map_or(0, Vec::len) + 1;
-                let owed = source.requests.len() + with_this.div_ceil(WANT_IDS_MAX);
-                (owed <= UNANSWERED_MAX).then_some((source.delivered, Reverse(*peer)))
+                let owed = source.requests.len() + with_this.div_ceil(TX_IDS_PER_REQUEST_MAX);
+                (owed <= OPEN_REQUESTS_PER_PEER_MAX)
+                    .then_some((source.delivered_since_failure, Reverse(*peer)))
             });
             if let Some((_, Reverse(peer))) = candidates.max() {
                 missing.asked = Some(peer);
                 requests.entry(peer).or_default().push(*id);
             }
         }
-        let late_at = ctx.now.mono.plus(self.answer_ms);
+        let late_at = ctx.now.mono.plus(self.answer_timeout_ms);
         for (peer, ids) in requests {
-            let Some(source) = self.sources.get_mut(&peer) else { continue };
-            for ids in ids.chunks(WANT_IDS_MAX).map(<[TxId]>::to_vec) {
+            let Some(source) = self.announcing_peers.get_mut(&peer) else { continue };
+            for ids in ids.chunks(TX_IDS_PER_REQUEST_MAX).map(<[TxId]>::to_vec) {
                 ctx.out.send(peer, Message::Want(ids.clone()));
-                source.requests.push_back(Request { ids, late_at, is_late: false });
+                source.requests.push_back(TxRequest { ids, late_at, is_late: false });
             }
             if let Some(peer) = peers.peer_mut(peer) {
                 peer.unanswered = count_as_u32(source.requests.len());
@@ -297,9 +303,9 @@ impl Inbound {
 
     /// The number of messages wanted, and the number of announcements.
     #[cfg(test)]
-    pub(crate) fn len(&self) -> (usize, usize) {
-        let announced = self.sources.values().map(|source| source.announced.len()).sum();
-        assert_eq!(self.announcements, announced, "counted right");
+    pub(crate) fn tx_and_announcement_counts(&self) -> (usize, usize) {
+        let announced = self.announcing_peers.values().map(|source| source.announced.len()).sum();
+        assert_eq!(self.announcement_count, announced, "counted right");
         let announcers: usize =
             self.messages.values().map(|missing| missing.announcers.len()).sum();
         assert_eq!(announcers, announced, "both sides of the table agree");

@@ -1,7 +1,9 @@
 //! Each message is asked from one peer at a time, and no peer can keep us from getting the messages
 //! of others.
 
-use super::{ANNOUNCEMENTS_MAX, REFUSED_MAX, Relay, UNANSWERED_MAX, WANT_IDS_MAX};
+use super::{
+    ANNOUNCEMENTS_MAX, OPEN_REQUESTS_PER_PEER_MAX, REFUSED_TXS_MAX, Relay, TX_IDS_PER_REQUEST_MAX,
+};
 use crate::blocks::mempool::Mempool;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
@@ -116,7 +118,7 @@ fn message_is_asked_from_one_peer_at_a_time_until_nobody_is_left() {
     assert_eq!(test.tick(ANSWER_MS), [want(3, &[id(1)])]);
     assert_eq!(test.tick(2 * ANSWER_MS), [want(4, &[id(1)])]);
     assert_eq!(test.tick(3 * ANSWER_MS), []);
-    assert_eq!(test.relay.inbound.len(), (0, 0));
+    assert_eq!(test.relay.tx_fetcher.tx_and_announcement_counts(), (0, 0));
     assert_eq!(test.relay.due(), None, "nothing is left to wait for");
 }
 
@@ -156,15 +158,15 @@ fn peer_is_asked_for_more_as_it_answers() {
     for part in all.chunks(IDS_MAX) {
         asked.extend(test.have(0, 2, part));
     }
-    assert_eq!(asked.len(), UNANSWERED_MAX, "it owes no more answers at once");
+    assert_eq!(asked.len(), OPEN_REQUESTS_PER_PEER_MAX, "it owes no more answers at once");
     let mut delivered = 0;
     while let Some((2, Message::Want(ids))) = (!asked.is_empty()).then(|| asked.remove(0)) {
-        assert!(ids.len() <= WANT_IDS_MAX);
+        assert!(ids.len() <= TX_IDS_PER_REQUEST_MAX);
         delivered += ids.len();
         asked.extend(test.answer(1, 2, &ids).expect("it was asked"));
     }
     assert_eq!(delivered, all.len(), "without waiting for any timer");
-    assert_eq!(test.relay.inbound.len(), (0, 0));
+    assert_eq!(test.relay.tx_fetcher.tx_and_announcement_counts(), (0, 0));
 }
 
 #[test]
@@ -188,17 +190,21 @@ fn made_up_announcements_displace_only_those_of_their_sender() {
             test.have(0, flooder, part);
         }
     }
-    assert_eq!(test.relay.inbound.len().1, ANNOUNCEMENTS_MAX);
+    assert_eq!(test.relay.tx_fetcher.tx_and_announcement_counts().1, ANNOUNCEMENTS_MAX);
     let honest: Vec<TxId> = (1..=64).map(|number| id(count + number)).collect();
     let asked = test.have(1, 4, &honest);
-    assert_eq!(asked.len(), honest.len() / WANT_IDS_MAX);
-    assert_eq!(test.relay.inbound.len().1, ANNOUNCEMENTS_MAX);
+    assert_eq!(asked.len(), honest.len() / TX_IDS_PER_REQUEST_MAX);
+    assert_eq!(test.relay.tx_fetcher.tx_and_announcement_counts().1, ANNOUNCEMENTS_MAX);
     // They are late: what they announced is forgotten, and nothing more of them is stored until
     // they answer.
     test.tick(ANSWER_MS);
-    assert_eq!(test.relay.inbound.len(), (64, 64), "those of the honest one have a moment left");
+    assert_eq!(
+        test.relay.tx_fetcher.tx_and_announcement_counts(),
+        (64, 64),
+        "those of the honest one have a moment left"
+    );
     assert_eq!(test.have(ANSWER_MS, 2, &[id(0)]), []);
-    assert_eq!(test.relay.inbound.len(), (64, 64));
+    assert_eq!(test.relay.tx_fetcher.tx_and_announcement_counts(), (64, 64));
     assert_eq!(test.answer(ANSWER_MS, 2, &[]), Some(vec![]));
     assert_eq!(test.have(ANSWER_MS, 2, &[id(0)]), [want(2, &[id(0)])]);
 }
@@ -241,10 +247,10 @@ fn refused_message_is_not_asked_for_again_unless_it_may_become_valid() {
     test.relay.on_refused(&id(1), Refusal::KeyHeld);
     test.relay.on_refused(&id(2), Refusal::PoolFull);
     assert_eq!(test.have(1, 3, &[id(1), id(2)]), [want(3, &[id(2)])]);
-    for number in 0..2 * u32::try_from(REFUSED_MAX).expect("small") {
+    for number in 0..2 * u32::try_from(REFUSED_TXS_MAX).expect("small") {
         test.relay.on_refused(&id(number / 2), Refusal::Expired);
     }
-    assert_eq!(test.relay.refused.len(), REFUSED_MAX);
+    assert_eq!(test.relay.refused.len(), REFUSED_TXS_MAX);
 }
 
 #[test]
@@ -265,7 +271,7 @@ fn announcements_are_sent_together_and_not_to_peers_that_have_the_message() {
     ];
     assert_eq!(told, expected);
     let answered = test.at(30, |relay, ctx, mempool, _| {
-        relay.answer(ctx, PeerId(4), &[one.id(), id(7)], mempool);
+        relay.serve_txs(ctx, PeerId(4), &[one.id(), id(7)], mempool);
     });
     assert_eq!(answered, [(4, Message::Messages(vec![one.clone()]))], "what it holds of it");
 }
@@ -295,12 +301,12 @@ fn announced_block_is_completed_from_the_mempool_or_left_to_sync() {
     assert_eq!(test.relay.take_completed(&test.mempool), []);
     test.take(100, &two, Some(2));
     assert_eq!(test.relay.take_completed(&test.mempool), [(point, vec![one, two.clone()])]);
-    assert!(!test.relay.has_pending());
+    assert!(!test.relay.has_pending_blocks());
     test.mempool.remove(&two.id());
     // The mempool holds another message of the same sender for the same key, and the block has this
     // one all the same.
     announce(&mut test, 200, ids.clone());
-    test.relay.keep_for_blocks(two.id(), &two);
+    test.relay.keep_for_pending_blocks(two.id(), &two);
     test.relay.on_refused(&two.id(), Refusal::KeyHeld);
     assert_eq!(test.relay.take_completed(&test.mempool).len(), 1);
     announce(&mut test, 1_000, ids);

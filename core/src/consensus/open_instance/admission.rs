@@ -12,7 +12,7 @@ use crate::types::network::Network;
 use crate::types::seal::{Proposal, Step, Vote};
 
 /// The most proposals that an instance stores for the current view and later ones.
-pub(super) const PROPOSALS_MAX: usize = 4;
+pub(super) const STORED_PROPOSALS_MAX: usize = 4;
 /// How often per base time-out a voter may move on to another view that is ahead of ours.
 const FUTURE_VIEWS_PER_TIMEOUT: u64 = 2;
 
@@ -58,8 +58,8 @@ impl OpenInstance {
             && proposal.prepared.as_ref().is_none_or(|quorum| {
                 quorum.checkpoint == proposal.checkpoint && quorum.view < vote.view
             });
-        let room =
-            self.proposals.len() < PROPOSALS_MAX || self.proposals.keys().last() > Some(&vote.view);
+        let room = self.proposals.len() < STORED_PROPOSALS_MAX
+            || self.proposals.keys().last() > Some(&vote.view);
         let Some(indexed) = IndexedVote::of(vote, &self.electorate) else { return false };
         let room = room && !self.instance.is_full(&indexed);
         in_time && whole && room && self.is_new_proposal(proposal) && {

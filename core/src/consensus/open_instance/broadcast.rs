@@ -1,6 +1,6 @@
 //! Signs our votes, writes them to disk, sends them, and resends them while the voting is stalled.
 
-use super::{OpenInstance, Outcome, VoterInputs};
+use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::Input;
 use crate::consensus::outgoing_votes::UnsignedVote;
 use crate::consensus::proposals::Verdict;
@@ -18,16 +18,16 @@ use crate::types::sign::{SignRecord, SignState, VoteRecord};
 impl OpenInstance {
     /// Signs the next of our votes. It is written to disk first, then sent, and then counted like
     /// everybody's.
-    pub(crate) fn sign_one(
+    pub(crate) fn sign_and_send_next_vote(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
         key: &SecretKey,
         verifier: &Verifier,
         signed: &mut SignState,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ConsensusOutcome>,
     ) {
-        let Some(UnsignedVote { record, prepared }) = self.outgoing.next() else { return };
+        let Some(UnsignedVote { record, prepared }) = self.outgoing.pop_unsigned() else { return };
         // The view has moved on while this vote waited to be signed, so it is useless now.
         if self.instance.view().is_some_and(|now| record.view < now) {
             return;
@@ -54,7 +54,10 @@ impl OpenInstance {
         // one event the sign state is written first, so the quorum is written in this event and the
         // vote is signed in the next. When we do not have the quorum, since it was lost with an old
         // database, the lock binds us all the same, and others may still hold the quorum.
-        let held = self.prepared.as_ref().filter(|it| Some(it.view) >= needed && needed > kept);
+        let held = self
+            .highest_prepare_quorum
+            .as_ref()
+            .filter(|it| Some(it.view) >= needed && needed > kept);
         if let Some(held) = held {
             ctx.db.put(Table::Prepared, tables::index_key(self.index), held);
             self.outgoing.put_back(UnsignedVote { record, prepared });
@@ -80,7 +83,7 @@ impl OpenInstance {
             // After a restart our candidate has to be computed again. When it is another one now,
             // the proposal is lost.
             let ours = self.candidate(ctx, inputs);
-            let both = ours.iter().flat_map(|ours| [Some(ours.present), ours.renewed]);
+            let both = ours.iter().flat_map(|ours| [Some(ours.present), ours.with_new_registry]);
             both.flatten().for_each(|checkpoint| self.remember_checkpoint(checkpoint));
             let checkpoint = record.value.and_then(|value| self.checkpoint(&value));
             let Some(checkpoint) = checkpoint else { return };
@@ -91,17 +94,21 @@ impl OpenInstance {
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, record.view, has_quorum);
             ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
             let Some(indexed) = indexed else { return };
-            self.input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
+            self.feed_input(
+                ctx.now,
+                Input::Proposal { vote: indexed, prepared, verdict },
+                outcomes,
+            );
         } else {
             self.outgoing.record_vote(vote);
-            self.gossip.record_vote(
+            self.gossip.schedule_vote_requests(
                 ctx.now.mono,
                 self.base_timeout_ms(),
                 peers.len() + 1 < self.electorate.voters().len(),
             );
             ctx.out.broadcast(peers, Message::Vote(vote));
             if let Some(indexed) = indexed {
-                self.input(ctx.now, Input::Vote(indexed), outcomes);
+                self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
             }
         }
     }
@@ -136,7 +143,7 @@ impl OpenInstance {
         for vote in votes {
             ctx.out.broadcast(peers.clone(), Message::Vote(*vote));
         }
-        if let Some(quorum) = &self.prepared {
+        if let Some(quorum) = &self.highest_prepare_quorum {
             ctx.out.broadcast(peers, Message::Prepared(Box::new(quorum.clone())));
         }
     }

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use super::{CHECKPOINTS_MAX, OpenInstance};
+use super::{CACHED_CHECKPOINTS_MAX, OpenInstance};
 use crate::consensus::VoterInputs;
 use crate::consensus::instance::Input;
 use crate::consensus::proposals::Verdict;
@@ -36,14 +36,14 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     let (checkpoint, voter) =
         (fixture::checkpoint(1, 7), open.proposer(&network, 0).expect("voters"));
     open.remember_checkpoint(checkpoint);
-    open.input(now, Input::Start, &mut outcomes);
+    open.feed_input(now, Input::Start, &mut outcomes);
     let (value, signature) = (checkpoint.id(), Signature([1; 64]));
     let indexed =
         IndexedVote { view: 0, step: Step::Propose, value: Some(value), voter, signature };
     let proposal = Input::Proposal { vote: indexed, prepared: None, verdict: Verdict::Acceptable };
-    open.input(now, proposal, &mut outcomes);
-    assert!(open.outgoing.is_waiting());
-    open.input(now, Input::Judged { value, verdict }, &mut outcomes);
+    open.feed_input(now, proposal, &mut outcomes);
+    assert!(open.outgoing.has_unsigned());
+    open.feed_input(now, Input::Judged { value, verdict }, &mut outcomes);
 
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let inputs = VoterInputs {
@@ -57,7 +57,7 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     };
     let mut signed =
         SignState { protection: ProtectionState::Proven, vote: before, ..SignState::default() };
-    open.sign_one(&mut ctx, &inputs, &key, &verifier, &mut signed, &mut outcomes);
+    open.sign_and_send_next_vote(&mut ctx, &inputs, &key, &verifier, &mut signed, &mut outcomes);
     let record = signed.vote.expect("it has signed");
     let (_, sent) = open.outgoing.sent();
     let sent: Vec<_> = sent.iter().map(|vote| (vote.view, vote.step, vote.value)).collect();
@@ -104,7 +104,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
         is_away: &|_| false,
     };
     let mut outcomes = Vec::new();
-    open.input(now, Input::Start, &mut outcomes);
+    open.feed_input(now, Input::Start, &mut outcomes);
     for byte in 0..=u8::MAX {
         open.remember_checkpoint(fixture::checkpoint(1, byte));
     }
@@ -123,7 +123,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
         open.handle_proposal(&mut ctx, &inputs, PeerId(1), proposal, &mut outcomes);
     }
     open.advance(&mut ctx, &inputs, &mut outcomes);
-    assert_eq!(open.checkpoints.len(), CHECKPOINTS_MAX);
+    assert_eq!(open.checkpoints.len(), CACHED_CHECKPOINTS_MAX);
     // Two proposals of a view are kept, and take the places of the two oldest.
     let is_known = |byte| open.checkpoint(&fixture::checkpoint(1, byte).id()).is_some();
     assert_eq!([1, 2, 255].map(is_known), [false, true, true]);

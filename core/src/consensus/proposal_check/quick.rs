@@ -7,7 +7,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::{CacheKey, Candidate, CheckInputs, ProposalCheck};
+use super::{ProposalCheck, ProposalCheckInputs, SealCandidate, VerdictCacheKey};
 use crate::blocks::chain::Chain;
 use crate::consensus::proposals::Verdict;
 use crate::contract::tables::Reader;
@@ -20,53 +20,54 @@ impl ProposalCheck {
     /// What we propose in a late view: the next block, or else the end of the final block's round.
     pub(super) fn late_view_candidate(
         &mut self,
-        cache_key: &CacheKey,
-        inputs: CheckInputs,
-    ) -> Option<Candidate> {
-        let CheckInputs { chain, db, .. } = inputs;
-        let quick =
-            chain.first_unsealed(db).and_then(|next| chain.quick_seal(&next.point, None, db));
-        let quick = quick.map(|present| Candidate { present, renewed: None });
+        cache_key: &VerdictCacheKey,
+        inputs: ProposalCheckInputs,
+    ) -> Option<SealCandidate> {
+        let ProposalCheckInputs { chain, db, .. } = inputs;
+        let quick = chain
+            .first_unsealed(db)
+            .and_then(|next| chain.quick_seal_checkpoint(&next.point, None, db));
+        let quick = quick.map(|present| SealCandidate { present, with_new_registry: None });
         quick.or_else(|| self.round_end_candidate(cache_key, inputs))
     }
 
     /// The round seal of the final block, if it has only a quick seal and its round is finished.
     pub(super) fn round_end_candidate(
         &mut self,
-        cache_key: &CacheKey,
-        inputs: CheckInputs,
-    ) -> Option<Candidate> {
-        let last = Some(inputs.chain.adopted())
-            .filter(|it| it.is_quick() && Some(it.round) <= cache_key.finished)?;
+        cache_key: &VerdictCacheKey,
+        inputs: ProposalCheckInputs,
+    ) -> Option<SealCandidate> {
+        let last = Some(inputs.chain.newest_adopted_seal())
+            .filter(|it| it.is_quick() && Some(it.round) <= cache_key.last_finished_round)?;
         self.round_seal_candidate(last.round, last.point(), inputs)
     }
 
     /// What we think of a quick seal whose block is here. We prepare it only if we have computed
     /// every field ourselves.
-    pub(super) fn quick_verdict(
+    pub(super) fn quick_seal_verdict(
         &mut self,
         seal: &Checkpoint,
-        cache_key: &CacheKey,
-        inputs: CheckInputs,
+        cache_key: &VerdictCacheKey,
+        inputs: ProposalCheckInputs,
     ) -> Verdict {
-        let CheckInputs { now, chain, db, .. } = inputs;
+        let ProposalCheckInputs { now, chain, db, .. } = inputs;
         let point = seal.point();
         let Some(forged) = chain.timestamp_of(&point, db) else { return Verdict::Unknown };
         let slot_ms = chain.network().clock.slot_ms;
         if forged > now.wall.plus(CLOCK_SKEW_MS_MAX + slot_ms) {
             return Verdict::Unknown;
         }
-        let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late;
+        let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late_view;
         let time = Some(forged).filter(|it| is_vouched && is_within(slot_ms, *it, now));
-        let is_right = chain.quick_seal(&point, time, db) == Some(*seal);
-        let is_ours = match cache_key.is_late {
+        let is_right = chain.quick_seal_checkpoint(&point, time, db) == Some(*seal);
+        let is_ours = match cache_key.is_late_view {
             true => {
                 is_right
-                    && point.height == chain.adopted().height.next()
+                    && point.height == chain.newest_adopted_seal().height.next()
                     && !chain.is_declined(&point)
                     && self.is_valid(point, chain, db)
             }
-            false => is_right && chain.is_paced() && chain.is_main(&point, db),
+            false => is_right && chain.uses_quick_seals() && chain.is_main(&point, db),
         };
         match is_ours {
             true => Verdict::Acceptable,
@@ -78,20 +79,26 @@ impl ProposalCheck {
 
     fn is_valid(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
         let known = self.last_validated.filter(|(of, _)| *of == child);
-        self.last_validated = known.or_else(|| Some((child, chain.is_valid_child(&child, db)?)));
+        self.last_validated =
+            known.or_else(|| Some((child, chain.is_valid_child_of_final(&child, db)?)));
         self.last_validated.is_some_and(|(_, is_valid)| is_valid)
     }
 }
 
 /// The quick seal that we would propose in an early view. It omits the block's time if that is more
 /// than half a slot from now, because the voters might refuse to vouch for it.
-pub(super) fn candidate(cache_key: &CacheKey, inputs: CheckInputs) -> Option<Candidate> {
-    let CheckInputs { now, chain, db, .. } = inputs;
-    let point =
-        chain.is_paced().then(|| chain.quick_seal_candidate(cache_key.record_waits, db))??;
+pub(super) fn early_view_candidate(
+    cache_key: &VerdictCacheKey,
+    inputs: ProposalCheckInputs,
+) -> Option<SealCandidate> {
+    let ProposalCheckInputs { now, chain, db, .. } = inputs;
+    let point = chain
+        .uses_quick_seals()
+        .then(|| chain.quick_seal_candidate(cache_key.has_record_awaiting_seal, db))??;
     let is_fresh = |it: &Timestamp| is_within(chain.network().clock.slot_ms / 2, *it, now);
-    let present = chain.quick_seal(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
-    Some(Candidate { present, renewed: None })
+    let present =
+        chain.quick_seal_checkpoint(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
+    Some(SealCandidate { present, with_new_registry: None })
 }
 
 fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
-use crate::consensus::{Consensus, Outcome, VoterInputs};
+use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
@@ -51,7 +51,7 @@ impl Fixture {
     }
 
     /// Runs one event.
-    fn tick(&mut self) -> Vec<Outcome> {
+    fn tick(&mut self) -> Vec<ConsensusOutcome> {
         let disk = Disk::default();
         let mut ctx = fixture::event_context(&self.network, self.ms, &disk);
         let (chain, peers, certificates) = (&self.chain, &self.peers, &self.certificates);
@@ -111,7 +111,7 @@ impl Fixture {
         let votes = [2, 3].map(|founder| self.vote(founder, view, Step::Prepare, 1));
         self.push(&votes);
         let outcomes = self.tick();
-        let entered = |it: &Outcome| matches!(it, Outcome::Entered { view: of, .. } if *of == view);
+        let entered = |it: &ConsensusOutcome| matches!(it, ConsensusOutcome::Entered { view: of, .. } if *of == view);
         assert!(outcomes.iter().any(entered), "{outcomes:?}");
     }
 }
@@ -173,7 +173,7 @@ fn equivocation_of_a_voter_is_reported_once() {
     let votes: Vec<Vote> = (2..=100).map(|byte| test.vote(2, 5, Step::Prepare, byte)).collect();
     assert_eq!(test.push(&votes), 99);
     let equivocations =
-        test.tick().into_iter().filter(|it| matches!(it, Outcome::Equivocation(..)));
+        test.tick().into_iter().filter(|it| matches!(it, ConsensusOutcome::Equivocation(..)));
     assert_eq!(
         (equivocations.count(), test.verified(&votes), test.consensus.verification_queue.len()),
         (1, 1, 0)
@@ -188,7 +188,7 @@ fn peer_with_a_forged_vote_is_banned_and_its_other_votes_are_dropped() {
     let mut votes: Vec<Vote> = (1..=4).map(|it| test.vote(it, 1, Step::Prepare, 1)).collect();
     votes[0].signature.0[5] ^= 1;
     test.push(&votes);
-    assert!(matches!(test.tick()[..], [Outcome::Ban(PeerId(1))]));
+    assert!(matches!(test.tick()[..], [ConsensusOutcome::Ban(PeerId(1))]));
     assert_eq!((test.consensus.verification_queue.len(), test.verified(&votes)), (0, 0));
 }
 
@@ -213,7 +213,7 @@ fn proposer_of_a_later_view_is_computed_only_after_the_signature_is_verified() {
     let mut forged = test.proposal(wrong, later, 1);
     forged.vote.signature.0[5] ^= 1;
     assert_eq!(test.propose(&forged), 1);
-    assert!(matches!(test.tick()[..], [Outcome::Ban(PeerId(1))]));
+    assert!(matches!(test.tick()[..], [ConsensusOutcome::Ban(PeerId(1))]));
     assert_eq!(test.propose(&test.proposal(wrong, later, 1)), 1);
     assert!(test.tick().is_empty(), "a voter may sign what it likes");
     assert_eq!(test.propose(&test.proposal(wrong, later + 1, 1)), 0, "but not all at once");

@@ -19,24 +19,27 @@ fn peer_gets_the_votes_that_its_bitmaps_lack() {
     let whose = |votes: Vec<IndexedVote>| -> Vec<(u32, u16)> {
         votes.iter().map(|vote| (vote.view, vote.voter)).collect()
     };
-    votes.enter(0);
+    votes.enter_view(0);
     add(&mut votes, 0, Step::Prepare, "A", &[0, 3, 9]);
     add(&mut votes, 0, Step::Commit, "A", &[3, 4, 5]);
     assert_eq!(votes.bitmap(Step::Prepare), [0b1001, 0b10]);
     assert_eq!(votes.bitmap(Step::Commit), [0b11_1000]);
-    assert_eq!(whose(votes.lacking(0, &[0b1000], &[0xff])), [(0, 0), (0, 9)]);
-    assert_eq!(votes.lacking(1, &[], &[]), []);
+    assert_eq!(whose(votes.votes_peer_lacks(0, &[0b1000], &[0xff])), [(0, 0), (0, 9)]);
+    assert_eq!(votes.votes_peer_lacks(1, &[], &[]), []);
     let all = [(0, 0), (0, 3), (0, 3), (0, 4), (0, 5), (0, 9)];
-    assert_eq!(whose(votes.lacking(0, &[], &[])), all, "voter 3 has done both steps");
+    assert_eq!(whose(votes.votes_peer_lacks(0, &[], &[])), all, "voter 3 has done both steps");
     assert_eq!(votes.turnout().missing, [1, 2, 6, 7, 8]);
     assert_eq!(votes.turnout().percent, 50);
     // In the next view, commits of the last one are still sent if more than a third agree on a
     // block.
-    votes.enter(1);
+    votes.enter_view(1);
     add(&mut votes, 1, Step::Prepare, "nil", &[1]);
-    assert_eq!(whose(votes.lacking(0, &[0xff], &[0xff])), [(1, 1)]);
+    assert_eq!(whose(votes.votes_peer_lacks(0, &[0xff], &[0xff])), [(1, 1)]);
     add(&mut votes, 0, Step::Commit, "A", &[1]);
-    assert_eq!(whose(votes.lacking(1, &[], &[])), [(1, 1), (0, 1), (0, 3), (0, 4), (0, 5)]);
+    assert_eq!(
+        whose(votes.votes_peer_lacks(1, &[], &[])),
+        [(1, 1), (0, 1), (0, 3), (0, 4), (0, 5)]
+    );
     assert_eq!(votes.add(&vote(0, Step::Prepare, "A", 8)), Added::Ignored);
     assert_eq!(votes.turnout().percent, 70);
 }
@@ -44,7 +47,7 @@ fn peer_gets_the_votes_that_its_bitmaps_lack() {
 #[test]
 fn votes_of_present_view_and_latest_view_and_last_commit_are_kept() {
     let mut votes = Votes::new(electorate(&[1; 4]));
-    votes.enter(2);
+    votes.enter_view(2);
     let commit = |view, of| vote(view, Step::Commit, of, 1);
     for (vote, added) in [
         (commit(1, "A"), Added::New),
@@ -60,10 +63,10 @@ fn votes_of_present_view_and_latest_view_and_last_commit_are_kept() {
         assert_eq!(votes.add(&vote), added, "{vote:?}");
     }
     assert_eq!(votes.collect(5, Step::Commit, value("C").unwrap()).len(), 1);
-    votes.enter(5);
-    assert_eq!(votes.lacking(5, &[], &[]), [commit(5, "C")]);
-    votes.enter(6);
-    assert_eq!(votes.lacking(6, &[], &[]), [vote(6, Step::Prepare, "nil", 1)]);
+    votes.enter_view(5);
+    assert_eq!(votes.votes_peer_lacks(5, &[], &[]), [commit(5, "C")]);
+    votes.enter_view(6);
+    assert_eq!(votes.votes_peer_lacks(6, &[], &[]), [vote(6, Step::Prepare, "nil", 1)]);
     assert_eq!(votes.collect(5, Step::Commit, value("C").unwrap()).len(), 1);
 }
 

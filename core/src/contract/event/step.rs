@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{Effect, Event, PeerId};
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::Extension;
+use crate::types::extension::ExtensionMessage;
 use crate::types::extension::relay::Ticket;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 
 /// How long a ticket is good after [`Output::OpenRelay`].
-pub const TICKET_MS: u64 = 10_000;
+pub const RELAY_TICKET_LIFETIME_MS: u64 = 10_000;
 
 /// Something that has happened, which the driver passes to `Node::step`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub enum Input {
     Event(Event),
     /// A peer has sent an extension; `bytes` is the length of its frame.
     #[serde(skip)]
-    Received { peer: PeerId, message: Rc<Extension>, bytes: u32 },
+    Received { peer: PeerId, message: Rc<ExtensionMessage>, bytes: u32 },
     /// [`Output::DialRelay`] has led to an encrypted connection with the other holder of the
     /// ticket. `channel` is the hash of its handshake. From now on it is a connection like any
     /// other.
@@ -62,7 +62,7 @@ pub enum Output {
     /// An output of a kind that release 0.2.0 already had.
     Effect(Effect),
     /// Queue an extension for these peers.
-    Send { peers: Vec<PeerId>, message: Rc<Extension> },
+    Send { peers: Vec<PeerId>, message: Rc<ExtensionMessage> },
     /// Like [`Effect::Dial`], but if nothing answers at once, also dial from the port on which we
     /// listen. Our router then lets that endpoint's packets in for a while, so two nodes with
     /// closed ports get through when both do this (hole punching).
@@ -74,9 +74,9 @@ pub enum Output {
     /// Like [`Output::DialMember`], but from the port number of this endpoint in place of our
     /// listening port. The node there dials us in the same way at this moment.
     Punch { endpoint: Endpoint },
-    /// If two connections show this ticket at our port within [`TICKET_MS`], pass the bytes of each
-    /// on to the other until one ends. The core hears nothing of them. They replace the earlier
-    /// connections of this pair of members, and use its budget.
+    /// If two connections show this ticket at our port within [`RELAY_TICKET_LIFETIME_MS`], pass
+    /// the bytes of each on to the other until one ends. The core hears nothing of them. They
+    /// replace the earlier connections of this pair of members, and use its budget.
     OpenRelay { ticket: Ticket, pair: [PublicKey; 2] },
     /// Dial a relay, show it this ticket, and do the handshake with the other holder of the ticket,
     /// as the dialler or as the acceptor. [`Input::Relayed`] follows if that works, and nothing if

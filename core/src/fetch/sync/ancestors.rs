@@ -22,7 +22,7 @@
 
 use std::rc::Rc;
 
-use super::bodies::Purpose;
+use super::bodies::BodyRequestPurpose;
 use super::segments::linked_points;
 use super::{RELAY_GRACE_MS, Sync, WINDOW_MAX};
 use crate::blocks::chain::{Chain, Entry, HeaderVerdict, previous_of};
@@ -40,7 +40,7 @@ use crate::types::point::Point;
 pub(crate) struct AncestorSearch {
     /// The prepared block, followed by ever lower ancestors of it that we lack. The last one is
     /// asked for next.
-    points: Vec<Point>,
+    missing_blocks: Vec<Point>,
     /// The peer that was asked for the last of these points, and the number of the request.
     request: Option<(PeerId, u32)>,
     /// When the next peer is asked, unless a useful answer comes before.
@@ -60,8 +60,9 @@ impl Sync {
     /// Wakes sync for a new wanted block, and restarts the search at its proposer if one is given.
     pub(crate) fn on_wanted_block(&mut self, block: Option<Point>, proposer: Option<PublicKey>) {
         if proposer.is_some() {
-            let points = block.into_iter().collect();
-            self.ancestors = AncestorSearch { points, proposer, ..AncestorSearch::default() };
+            let missing_blocks = block.into_iter().collect();
+            self.ancestors =
+                AncestorSearch { missing_blocks, proposer, ..AncestorSearch::default() };
         }
         self.wake();
     }
@@ -77,13 +78,15 @@ impl Sync {
     ) {
         let now = ctx.now.mono;
         let prepared = chain.wanted();
-        if self.ancestors.points.first() != prepared.as_ref() {
-            let points = prepared.into_iter().collect();
-            self.ancestors = AncestorSearch { points, ..AncestorSearch::default() };
+        if self.ancestors.missing_blocks.first() != prepared.as_ref() {
+            let missing_blocks = prepared.into_iter().collect();
+            self.ancestors = AncestorSearch { missing_blocks, ..AncestorSearch::default() };
         }
         // On the way up, the last points are those that we have fetched since we noted them.
         let is_missing = |point: &Point| !chain.knows(point, &ctx.db);
-        let Some(lowest) = self.ancestors.points.iter().rposition(is_missing) else { return };
+        let Some(lowest) = self.ancestors.missing_blocks.iter().rposition(is_missing) else {
+            return;
+        };
         if now < self.ancestors.ask_at {
             self.due = self.due.min(self.ancestors.ask_at);
             return;
@@ -102,11 +105,14 @@ impl Sync {
         let peer = proposer.unwrap_or_else(|| members[peers.draw_evenly(members.len())]);
         let number = self.next_request_number();
         let search = &mut self.ancestors;
-        search.points.truncate(lowest + 1);
+        search.missing_blocks.truncate(lowest + 1);
         search.request = Some((peer, number));
-        search.ask_at = now.plus(self.answer_ms);
+        search.ask_at = now.plus(self.answer_timeout_ms);
         self.due = self.due.min(search.ask_at);
-        ctx.out.send(peer, Message::WantAncestors { request: number, of: search.points[lowest] });
+        ctx.out.send(
+            peer,
+            Message::WantAncestors { request: number, of: search.missing_blocks[lowest] },
+        );
     }
 
     /// Takes the answer to our request for ancestors. An error is the peer's fault.
@@ -120,12 +126,12 @@ impl Sync {
         let search = &mut self.ancestors;
         let parent = headers.first().and_then(|first| previous_of(&first.header));
         let points = parent.and_then(|parent| linked_points(&parent, headers)).unwrap_or_default();
-        if headers.len() > ANCESTORS_MAX || points.last() != search.points.last() {
+        if headers.len() > ANCESTORS_MAX || points.last() != search.missing_blocks.last() {
             return Err(ByeReason::Invalid);
         }
         let highest_known = points.iter().rposition(|point| chain.knows(point, &ctx.db));
         if highest_known.is_none() && !parent.is_some_and(|it| chain.knows(&it, &ctx.db)) {
-            search.points.extend(parent);
+            search.missing_blocks.extend(parent);
         } else {
             for header in &headers[highest_known.map_or(0, |at| at + 1)..] {
                 ctx.budget.spend(1);
@@ -140,11 +146,12 @@ impl Sync {
         }
         search.ask_at = ctx.now.mono;
         let is_step = |it: &&Entry| {
-            chain.rule_set().has_late_views() && it.point.height == chain.adopted().height.next()
+            chain.rule_set().late_views_seal_one_block()
+                && it.point.height == chain.newest_adopted_seal().height.next()
         };
         let step = chain.wanted_entry().filter(is_step).filter(|it| !it.stored);
         if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {
-            self.request_bodies(ctx, from, vec![step.point], Purpose::OtherChain);
+            self.request_bodies(ctx, from, vec![step.point], BodyRequestPurpose::OtherChain);
         }
         self.wake();
         Ok(())
@@ -152,7 +159,7 @@ impl Sync {
 
     /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case
     /// that nobody has it.
-    pub(super) fn on_ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
+    pub(super) fn on_ancestors_not_found(&mut self, now: Monotonic, from: PeerId, number: u32) {
         if self.ancestors.end_request(from, number) {
             self.ancestors.ask_at = now.plus(RELAY_GRACE_MS);
             self.wake();

@@ -40,11 +40,11 @@ use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// Bodies asked from one peer at once: few enough that a slow peer holds up little.
-pub(crate) const RANGE_MAX: usize = 64;
+pub(crate) const BODIES_PER_REQUEST_MAX: usize = 64;
 /// How long a stalled chain comes after all others.
-const STALLED_MS: u64 = 120_000;
+const STALLED_CHAIN_PENALTY_MS: u64 = 120_000;
 /// Stalled chains that are remembered: as many as the tree may have tips.
-const STALLED_MAX: usize = 64;
+const STALLED_CHAINS_MAX: usize = 64;
 
 /// A request for bodies that a peer has not answered yet.
 #[derive(Debug)]
@@ -52,12 +52,12 @@ pub(crate) struct BodyRequest {
     pub sent: Monotonic,
     pub number: u32,
     points: Vec<Point>,
-    purpose: Purpose,
+    purpose: BodyRequestPurpose,
 }
 
 /// Why bodies were requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum BodyRequestPurpose {
     /// The bodies lead to this sync target, which may have been replaced since.
     Target(Option<BlockHash>),
     /// The bodies are on another chain than the sync target's.
@@ -65,31 +65,32 @@ pub(crate) enum Purpose {
 }
 
 impl Sync {
-    /// Asks idle peers for the next bodies: all that may have them, up to `asked_max` at once.
+    /// Asks idle peers for the next bodies: all that may have them, up to
+    /// `parallel_body_requests_max` at once.
     pub(super) fn ask_bodies(
         &mut self,
         ctx: &mut EventContext,
         inputs: &SyncInputs,
         peers: &mut Peers,
     ) {
-        self.plan_queue(ctx, inputs);
-        self.ask_for_other_chain(ctx, inputs, peers);
-        let Some(lowest) = self.queue.front().copied() else { return };
+        self.plan_body_requests(ctx, inputs);
+        self.ask_bodies_of_other_chain(ctx, inputs, peers);
+        let Some(lowest) = self.bodies_to_request.front().copied() else { return };
         for (peer, height) in self.peers_in_asking_order(&lowest, peers) {
-            if self.bodies.len() >= self.asked_max {
+            if self.bodies.len() >= self.parallel_body_requests_max {
                 break;
             }
             let count = self
-                .queue
+                .bodies_to_request
                 .iter()
-                .take(RANGE_MAX)
+                .take(BODIES_PER_REQUEST_MAX)
                 .take_while(|point| point.height.0 <= height)
                 .count();
             if count == 0 {
                 continue;
             }
-            let points = self.queue.drain(..count).collect();
-            self.request_bodies(ctx, peer, points, Purpose::Target(self.target));
+            let points = self.bodies_to_request.drain(..count).collect();
+            self.request_bodies(ctx, peer, points, BodyRequestPurpose::Target(self.target));
         }
     }
 
@@ -99,7 +100,7 @@ impl Sync {
         ctx: &mut EventContext,
         peer: PeerId,
         points: Vec<Point>,
-        purpose: Purpose,
+        purpose: BodyRequestPurpose,
     ) {
         debug_assert!(!self.bodies.contains_key(&peer), "one request for bodies per peer");
         let number = self.next_request_number();
@@ -108,7 +109,7 @@ impl Sync {
     }
 
     /// Whether a peer can be asked for bodies now: it owes us none, and has not just failed us.
-    fn is_idle(&self, peer: &Peer) -> bool {
+    fn can_ask_for_bodies(&self, peer: &Peer) -> bool {
         !self.bodies.contains_key(&peer.id) && !self.backoff.contains(peer.id)
     }
 
@@ -126,8 +127,8 @@ impl Sync {
     fn peers_in_asking_order(&mut self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
         let mut idle: Vec<(&Peer, u64)> = peers
             .ready()
-            .filter(|peer| self.is_idle(peer))
-            .filter(|peer| self.lacks_bodies_for.get(&peer.id) != Some(&self.target))
+            .filter(|peer| self.can_ask_for_bodies(peer))
+            .filter(|peer| self.target_lacked_by_peer.get(&peer.id) != Some(&self.target))
             .filter_map(|peer| Some((peer, peer.tip?.point.height.0)))
             .filter(|(_, height)| *height >= lowest.height.0)
             .collect();
@@ -157,9 +158,9 @@ impl Sync {
         // peer has been asked by now.
         let Some(mut request) = self.take_body_request(from, number) else { return Ok(false) };
         self.wake();
-        self.is_refused = false;
-        if request.purpose != Purpose::OtherChain {
-            self.progress_at = ctx.now.mono;
+        self.was_refused_by_peer = false;
+        if request.purpose != BodyRequestPurpose::OtherChain {
+            self.last_progress_at = ctx.now.mono;
         }
         let took_ms = ctx.now.mono.since(request.sent);
         for (point, messages) in request.points.iter().zip(bodies) {
@@ -179,7 +180,7 @@ impl Sync {
             // There was room for more in the answer, so the peer does not have the rest.
             self.note_missing_bodies(ctx.now.mono, from, request.purpose);
         }
-        peers.rate(from, whole, took_ms, self.answer_ms);
+        peers.rate(from, whole, took_ms, self.answer_timeout_ms);
         request.points.drain(..bodies.len().min(request.points.len()));
         self.requeue(request);
         Ok(true)
@@ -188,7 +189,7 @@ impl Sync {
     /// The peer answers that it does not have these bodies, or not any more. That may be no fault.
     /// But a peer that always says so, and shows a new tip each time, would be asked again and
     /// again for the lowest bodies, for which all others wait. So it counts as a failure.
-    pub(super) fn on_bodies_gone(
+    pub(super) fn on_bodies_not_found(
         &mut self,
         now: Monotonic,
         peers: &mut Peers,
@@ -209,50 +210,56 @@ impl Sync {
 
     /// Notes that a peer does not have what we asked for, so that it is not asked for the same
     /// again at once.
-    fn note_missing_bodies(&mut self, now: Monotonic, peer: PeerId, purpose: Purpose) {
+    fn note_missing_bodies(&mut self, now: Monotonic, peer: PeerId, purpose: BodyRequestPurpose) {
         match purpose {
             // Only towards this target: the peer may be on another fork, and have all bodies there.
-            Purpose::Target(target) => _ = self.lacks_bodies_for.insert(peer, target),
-            Purpose::OtherChain => self.backoff.pass_over(peer, now, self.answer_ms),
+            BodyRequestPurpose::Target(target) => {
+                _ = self.target_lacked_by_peer.insert(peer, target)
+            }
+            BodyRequestPurpose::OtherChain => {
+                self.backoff.back_off(peer, now, self.answer_timeout_ms)
+            }
         }
     }
 
     /// Puts what a peer has not delivered back into the queue.
     pub(super) fn requeue(&mut self, request: BodyRequest) {
         self.had_undelivered_bodies |= !request.points.is_empty();
-        if request.purpose != Purpose::Target(self.target) {
-            // The target has changed. If it needs these bodies too, `plan_queue` finds them.
+        if request.purpose != BodyRequestPurpose::Target(self.target) {
+            // The target has changed. If it needs these bodies too, `plan_body_requests` finds
+            // them.
             return;
         }
         for point in request.points.into_iter().rev() {
-            self.queue.push_front(point);
+            self.bodies_to_request.push_front(point);
         }
-        self.queue.make_contiguous().sort_unstable_by_key(|point| point.height);
+        self.bodies_to_request.make_contiguous().sort_unstable_by_key(|point| point.height);
     }
 
     /// Chooses the target, and fills the queue with the bodies that are missing on the way there.
-    fn plan_queue(&mut self, ctx: &EventContext, inputs: &SyncInputs) {
+    fn plan_body_requests(&mut self, ctx: &EventContext, inputs: &SyncInputs) {
         let now = ctx.now.mono;
         let stalled_at = |point: &Point| self.stalled.get(&point.hash).copied();
         let Some(tip) = inputs.chain.sync_target(stalled_at, &ctx.db) else {
-            self.queue.clear();
+            self.bodies_to_request.clear();
             self.target = None;
             return;
         };
-        if self.target == Some(tip.point.hash) && !self.queue.is_empty() {
+        if self.target == Some(tip.point.hash) && !self.bodies_to_request.is_empty() {
             return;
         }
         let lacking = self.bodies_to_fetch(now, tip, inputs);
         let asked: BTreeSet<Point> =
             self.bodies.values().flat_map(|request| request.points.iter().copied()).collect();
-        self.queue = lacking.into_iter().filter(|point| !asked.contains(point)).collect();
+        self.bodies_to_request =
+            lacking.into_iter().filter(|point| !asked.contains(point)).collect();
         if self.target != Some(tip.point.hash) {
-            let before = self.lowest_missing(inputs.chain);
+            let before = self.lowest_missing_body(inputs.chain);
             self.target = Some(tip.point.hash);
             // One more header on the same chain is no progress. Otherwise a forger could keep us
             // waiting with a header now and then.
-            if self.lowest_missing(inputs.chain) != before {
-                self.progress_at = now;
+            if self.lowest_missing_body(inputs.chain) != before {
+                self.last_progress_at = now;
             }
         }
     }
@@ -273,47 +280,47 @@ impl Sync {
     }
 
     /// The lowest block on the way to the target whose body is missing.
-    fn lowest_missing(&self, chain: &Chain) -> Option<Point> {
+    fn lowest_missing_body(&self, chain: &Chain) -> Option<Point> {
         chain.lacking(chain.entry(&self.target?)?).first().copied()
     }
 
     /// When the target counts as stalled, unless a body comes before.
     pub(super) fn stalls_at(&self) -> Option<Monotonic> {
-        self.target.map(|_| self.progress_at.plus(2 * self.answer_ms))
+        self.target.map(|_| self.last_progress_at.plus(2 * self.answer_timeout_ms))
     }
 
     /// If no body has come for a while, the lowest one that is missing counts as stalled, and other
     /// chains come first.
     pub(super) fn check_stall(&mut self, now: Monotonic, inputs: &SyncInputs) {
-        self.stalled.retain(|_, at| now.since(*at) < STALLED_MS);
+        self.stalled.retain(|_, at| now.since(*at) < STALLED_CHAIN_PENALTY_MS);
         if self.stalls_at().is_none_or(|at| now < at) {
             return;
         }
-        self.progress_at = now;
-        if let Some(point) = self.lowest_missing(inputs.chain) {
-            if self.stalled.len() >= STALLED_MAX {
+        self.last_progress_at = now;
+        if let Some(point) = self.lowest_missing_body(inputs.chain) {
+            if self.stalled.len() >= STALLED_CHAINS_MAX {
                 self.stalled.pop_first();
             }
             self.stalled.insert(point.hash, now);
-            self.queue.clear();
+            self.bodies_to_request.clear();
         }
     }
 
     /// Asks a member for the lowest bodies that we lack of its own chain, unless such a request is
     /// open already.
-    fn ask_for_other_chain(
+    fn ask_bodies_of_other_chain(
         &mut self,
         ctx: &mut EventContext,
         inputs: &SyncInputs,
         peers: &mut Peers,
     ) {
         let chain = inputs.chain;
-        let is_open = self.bodies.values().any(|it| it.purpose == Purpose::OtherChain);
+        let is_open = self.bodies.values().any(|it| it.purpose == BodyRequestPurpose::OtherChain);
         // While a sealed block is missing, no other chain matters.
-        if is_open || self.bodies.len() >= self.asked_max || chain.awaits_seal() {
+        if is_open || self.bodies.len() >= self.parallel_body_requests_max || chain.awaits_seal() {
             return;
         }
-        let members = peers.ready().filter(|peer| peer.masternode && self.is_idle(peer));
+        let members = peers.ready().filter(|peer| peer.masternode && self.can_ask_for_bodies(peer));
         let offers: Vec<_> = members
             .filter_map(|peer| Some((peer.id, self.tip_to_fetch(peer, chain, &ctx.db)?)))
             .collect();
@@ -332,8 +339,8 @@ impl Sync {
         }
         if !others.is_empty() {
             let (peer, mut points) = others.swap_remove(peers.draw_evenly(others.len()));
-            points.truncate(RANGE_MAX);
-            self.request_bodies(ctx, peer, points, Purpose::OtherChain);
+            points.truncate(BODIES_PER_REQUEST_MAX);
+            self.request_bodies(ctx, peer, points, BodyRequestPurpose::OtherChain);
         }
     }
 

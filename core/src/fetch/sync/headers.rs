@@ -1,8 +1,8 @@
 //! Fetching headers: which blocks does a peer have that we lack?
 //!
-//! One peer is asked at a time, and the request goes through these states ([`Stage`]): `Find`,
-//! where does your chain leave ours? `Above`, which headers follow from there? `Checking`, the
-//! answer is here, and some of it is checked in each event. Then `Above` again for the next
+//! One peer is asked at a time, and the request goes through these states ([`HeaderRequestStage`]):
+//! `Find`, where does your chain leave ours? `Above`, which headers follow from there? `Checking`,
+//! the answer is here, and some of it is checked in each event. Then `Above` again for the next
 //! headers, until the peer has no more. When too many headers are ahead of our chain, the request
 //! is `WindowFull`: it waits until their bodies have come, but only for a while.
 //!
@@ -19,10 +19,10 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::{BODY_WAIT_TIMEOUTS, Sync, SyncInputs, WINDOW_MAX};
+use super::{BODY_WAIT_TIMEOUT_FACTOR, Sync, SyncInputs, WINDOW_MAX};
 use crate::blocks::chain::{Chain, HeaderVerdict, Unvouched};
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::p2p::peers::Peers;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::header::SignedHeader;
@@ -39,12 +39,12 @@ pub(crate) struct HeaderRequest {
     /// How long the answer took that is being checked.
     pub took_ms: u64,
     pub number: u32,
-    pub stage: Stage,
+    pub stage: HeaderRequestStage,
     /// The tip that made us ask: the peer has promised this chain.
-    pub promised: Tip,
+    pub announced_tip: Tip,
     /// Only for headers up to a certified block: the last header of each answer that has come and
     /// is not proven yet.
-    pub batch_ends: Option<Vec<Point>>,
+    pub unproven_batch_ends: Option<Vec<Point>>,
     /// The last headers that have come, if they are too many for their slots and wait for vouchers
     /// (`chain/surplus.rs`).
     pub unvouched: Unvouched,
@@ -52,7 +52,7 @@ pub(crate) struct HeaderRequest {
 
 /// The stage of a header request: first `Find` the common block, then fetch the headers `Above` it.
 #[derive(Debug)]
-pub(crate) enum Stage {
+pub(crate) enum HeaderRequestStage {
     Find(Vec<Point>),
     Above(Point),
     /// The answer is here: the last header checked, those left, and whether the peer may have more.
@@ -74,24 +74,35 @@ impl HeaderRequest {
         peer: PeerId,
         number: u32,
         sent: Monotonic,
-        stage: Stage,
-        promised: Tip,
+        stage: HeaderRequestStage,
+        announced_tip: Tip,
     ) -> Self {
-        let (batch_ends, unvouched) = (None, Unvouched::default());
-        HeaderRequest { peer, sent, took_ms: 0, number, stage, promised, batch_ends, unvouched }
+        let (unproven_batch_ends, unvouched) = (None, Unvouched::default());
+        HeaderRequest {
+            peer,
+            sent,
+            took_ms: 0,
+            number,
+            stage,
+            announced_tip,
+            unproven_batch_ends,
+            unvouched,
+        }
     }
 
     /// The last header that has come, if we wait for bodies before we ask for more.
     pub(crate) fn paused_at(&self) -> Option<Point> {
         match self.stage {
-            Stage::WindowFull(last) | Stage::Ended(last) => Some(last),
-            Stage::Find(_) | Stage::Above(_) | Stage::Checking { .. } => None,
+            HeaderRequestStage::WindowFull(last) | HeaderRequestStage::Ended(last) => Some(last),
+            HeaderRequestStage::Find(_)
+            | HeaderRequestStage::Above(_)
+            | HeaderRequestStage::Checking { .. } => None,
         }
     }
 
     /// Whether the peer owes an answer.
-    pub(crate) fn is_open(&self) -> bool {
-        matches!(self.stage, Stage::Find(_) | Stage::Above(_))
+    pub(crate) fn awaits_answer(&self) -> bool {
+        matches!(self.stage, HeaderRequestStage::Find(_) | HeaderRequestStage::Above(_))
     }
 }
 
@@ -104,24 +115,28 @@ impl Sync {
         peers: &mut Peers,
     ) {
         match self.headers.as_ref().map(|request| &request.stage) {
-            Some(&Stage::WindowFull(above)) if inputs.chain.ahead(&above) <= WINDOW_MAX / 2 => {
-                return self.ask_above(ctx, above);
+            Some(&HeaderRequestStage::WindowFull(above))
+                if inputs.chain.ahead(&above) <= WINDOW_MAX / 2 =>
+            {
+                return self.ask_headers_above(ctx, above);
             }
-            Some(Stage::Ended(end)) if !may_be_trimmed(end, inputs.chain) => self.headers = None,
+            Some(HeaderRequestStage::Ended(end)) if !may_be_trimmed(end, inputs.chain) => {
+                self.headers = None
+            }
             Some(_) => return,
             None => {}
         }
         if inputs.chain.awaits_seal() {
-            self.ask_segment(ctx, inputs, peers);
+            self.ask_headers_up_to_seal(ctx, inputs, peers);
             return;
         }
         let mut better: Vec<PeerId> = Vec::new();
         for peer in peers.ready() {
             let Some(tip) = peer.tip else { continue };
             let asked = self.asked_tips.get(&peer.id).filter(|(hash, _)| *hash == tip.point.hash);
-            if let Some(again_at) =
-                asked.map(|(_, asked_at)| asked_at.plus(super::REASK_TIMEOUTS * self.answer_ms))
-            {
+            if let Some(again_at) = asked.map(|(_, asked_at)| {
+                asked_at.plus(super::ASK_AGAIN_TIMEOUT_FACTOR * self.answer_timeout_ms)
+            }) {
                 if again_at > ctx.now.mono {
                     self.due = self.due.min(again_at);
                     continue;
@@ -134,24 +149,24 @@ impl Sync {
                 better.push(peer.id);
             }
         }
-        let drawn = self.lottery.draw(ctx.now.mono, &better, peers);
+        let drawn = self.peer_lottery.draw(ctx.now.mono, &better, peers);
         if let Some((peer, promised)) = drawn.and_then(|id| Some((id, peers.get(id)?.tip?))) {
             let locator = inputs.chain.locator(&ctx.db);
             let number = self.next_request_number();
             self.asked_tips.insert(peer, (promised.point.hash, ctx.now.mono));
             ctx.out.send(peer, Message::Find { request: number, locator: locator.clone() });
-            let asked = Stage::Find(locator);
+            let asked = HeaderRequestStage::Find(locator);
             let sent = ctx.now.mono;
             self.headers = Some(HeaderRequest::new(peer, number, sent, asked, promised));
         }
     }
 
-    fn ask_above(&mut self, ctx: &mut EventContext, above: Point) {
+    fn ask_headers_above(&mut self, ctx: &mut EventContext, above: Point) {
         let number = self.next_request_number();
         if let Some(request) = &mut self.headers {
             request.number = number;
             request.sent = ctx.now.mono;
-            request.stage = Stage::Above(above);
+            request.stage = HeaderRequestStage::Above(above);
             ctx.out.send(request.peer, Message::WantHeaders { request: number, above });
         }
     }
@@ -166,21 +181,21 @@ impl Sync {
         chain: &Chain,
     ) -> Option<ByeReason> {
         let request = self.request_of(from, number)?;
-        let Stage::Find(locator) = &request.stage else {
+        let HeaderRequestStage::Find(locator) = &request.stage else {
             return Some(ByeReason::Protocol);
         };
         if !locator.contains(&point) {
             self.headers = None;
             return Some(ByeReason::Protocol);
         }
-        self.continue_or_pause(ctx, point, chain.ahead(&point));
+        self.ask_more_headers_or_pause(ctx, point, chain.ahead(&point));
         self.wake();
         None
     }
 
     /// A peer sends headers above the point that we asked about: they are kept for `check_headers`.
     /// Returns whether they were asked for.
-    pub(super) fn keep_headers(
+    pub(super) fn queue_received_headers(
         &mut self,
         now: Monotonic,
         from: PeerId,
@@ -189,16 +204,18 @@ impl Sync {
     ) -> bool {
         let asked = self.headers.as_mut().filter(|it| it.peer == from && it.number == number);
         let Some(request) = asked else { return false };
-        let Stage::Above(above) = request.stage else { return false };
+        let HeaderRequestStage::Above(above) = request.stage else { return false };
         let full = headers.len() == HEADERS_MAX;
         request.took_ms = now.since(request.sent);
-        request.stage = Stage::Checking { above, left: headers.to_vec().into(), full };
+        request.stage = HeaderRequestStage::Checking { above, left: headers.to_vec().into(), full };
         true
     }
 
     /// Whether `check_headers` has something to do.
     pub(crate) fn has_unchecked_headers(&self) -> bool {
-        self.headers.as_ref().is_some_and(|it| matches!(it.stage, Stage::Checking { .. }))
+        self.headers
+            .as_ref()
+            .is_some_and(|it| matches!(it.stage, HeaderRequestStage::Checking { .. }))
     }
 
     /// Checks as many of the headers received as one event may. When all are checked, asks for the
@@ -209,17 +226,20 @@ impl Sync {
         peers: &mut Peers,
         chain: &mut Chain,
     ) -> Option<(PeerId, ByeReason)> {
-        let mut request = self.headers.take_if(|it| matches!(it.stage, Stage::Checking { .. }))?;
+        let mut request =
+            self.headers.take_if(|it| matches!(it.stage, HeaderRequestStage::Checking { .. }))?;
         self.wake();
-        if request.batch_ends.is_some() {
+        if request.unproven_batch_ends.is_some() {
             return self.check_segment(ctx, peers, chain, request);
         }
         let member_tips = peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.tip);
         chain.set_member_tips(member_tips.map(|tip| tip.point.hash).collect());
         let from = request.peer;
-        let Stage::Checking { above, left, full } = &mut request.stage else { return None };
+        let HeaderRequestStage::Checking { above, left, full } = &mut request.stage else {
+            return None;
+        };
         let empty = left.is_empty();
-        while ctx.budget.left_for(Consumer::Headers) > 0 {
+        while ctx.budget.left_for(SignatureConsumer::Headers) > 0 {
             let Some(header) = left.pop_front().map(Rc::new) else { break };
             ctx.budget.spend(1);
             let next = header.point();
@@ -251,28 +271,28 @@ impl Sync {
             }
         }
         let (above, full, more) = (*above, *full, !left.is_empty());
-        let (promised, took_ms) = (request.promised, request.took_ms);
+        let (promised, took_ms) = (request.announced_tip, request.took_ms);
         self.headers = Some(request);
         if more {
             return None;
         }
         let delivered = above == promised.point || above.height >= promised.point.height;
-        peers.rate(from, full || delivered, took_ms, self.answer_ms);
+        peers.rate(from, full || delivered, took_ms, self.answer_timeout_ms);
         if full {
-            self.continue_or_pause(ctx, above, chain.ahead(&above));
+            self.ask_more_headers_or_pause(ctx, above, chain.ahead(&above));
             return None;
         }
         // The answer was not full, so these were the last headers of the peer's chain.
         let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
         if is_member && may_be_trimmed(&above, chain) {
-            self.pause(ctx.now.mono, Stage::Ended(above));
+            self.pause_header_request(ctx.now.mono, HeaderRequestStage::Ended(above));
         } else {
             self.headers = None;
         }
         if empty {
             // Otherwise a peer that shows a new tip each time, and never a header, would keep us
             // from asking the others.
-            self.backoff.pass_over(from, ctx.now.mono, self.answer_ms);
+            self.backoff.back_off(from, ctx.now.mono, self.answer_timeout_ms);
         }
         let latest = peers.get(from).and_then(|peer| peer.tip);
         let moved = latest.is_none_or(|tip| tip.point != promised.point);
@@ -281,23 +301,28 @@ impl Sync {
 
     /// The peer answers that the point we asked about is not on its chain, or not any more. That
     /// breaks no promise.
-    pub(super) fn on_headers_gone(&mut self, now: Now, from: PeerId, number: u32) {
+    pub(super) fn on_headers_not_found(&mut self, now: Now, from: PeerId, number: u32) {
         if self.request_of(from, number).is_some() {
             self.abandon_headers(from, now.mono);
             self.wake();
         }
     }
 
-    pub(super) fn continue_or_pause(&mut self, ctx: &mut EventContext, above: Point, ahead: usize) {
+    pub(super) fn ask_more_headers_or_pause(
+        &mut self,
+        ctx: &mut EventContext,
+        above: Point,
+        ahead: usize,
+    ) {
         if ahead < WINDOW_MAX {
-            self.ask_above(ctx, above);
+            self.ask_headers_above(ctx, above);
         } else {
-            self.pause(ctx.now.mono, Stage::WindowFull(above));
+            self.pause_header_request(ctx.now.mono, HeaderRequestStage::WindowFull(above));
         }
     }
 
     /// Lets the request wait for bodies from now on. `state` says why.
-    fn pause(&mut self, now: Monotonic, state: Stage) {
+    fn pause_header_request(&mut self, now: Monotonic, state: HeaderRequestStage) {
         if let Some(request) = &mut self.headers {
             request.sent = now;
             request.stage = state;
@@ -308,7 +333,7 @@ impl Sync {
     pub(super) fn abandon_headers(&mut self, peer: PeerId, now: Monotonic) {
         self.headers = None;
         self.asked_tips.remove(&peer);
-        self.backoff.pass_over(peer, now, self.answer_ms);
+        self.backoff.back_off(peer, now, self.answer_timeout_ms);
     }
 
     fn request_of(&self, from: PeerId, number: u32) -> Option<&HeaderRequest> {
@@ -320,11 +345,13 @@ impl Sync {
     pub(super) fn headers_deadline(&self) -> Option<Monotonic> {
         let request = self.headers.as_ref()?;
         match request.stage {
-            Stage::Find(_) | Stage::Above(_) => Some(request.sent.plus(self.answer_ms)),
-            Stage::WindowFull(_) | Stage::Ended(_) => {
-                Some(request.sent.plus(BODY_WAIT_TIMEOUTS * self.answer_ms))
+            HeaderRequestStage::Find(_) | HeaderRequestStage::Above(_) => {
+                Some(request.sent.plus(self.answer_timeout_ms))
             }
-            Stage::Checking { .. } => None,
+            HeaderRequestStage::WindowFull(_) | HeaderRequestStage::Ended(_) => {
+                Some(request.sent.plus(BODY_WAIT_TIMEOUT_FACTOR * self.answer_timeout_ms))
+            }
+            HeaderRequestStage::Checking { .. } => None,
         }
     }
 }

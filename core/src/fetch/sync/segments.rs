@@ -17,7 +17,7 @@
 //! 3. The second time each batch is proven by its point in the skeleton, and is taken at once. Now
 //!    each batch may come from another peer.
 
-use super::headers::{HeaderRequest, Stage};
+use super::headers::{HeaderRequest, HeaderRequestStage};
 use super::{Sync, SyncInputs, WINDOW_MAX};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
@@ -31,7 +31,7 @@ use crate::types::point::Point;
 
 /// Batches in one segment. Together they are two million headers, those of twelve years without a
 /// seal on the main network.
-const SKELETON_MAX: usize = 4_096;
+const BATCHES_PER_SEGMENT_MAX: usize = 4_096;
 
 /// How far a batch of headers is proven.
 enum BatchProof {
@@ -46,7 +46,7 @@ enum BatchProof {
 impl Sync {
     /// Asks for the headers up to the next certified block that we lack. The peer is drawn among
     /// all that may have them.
-    pub(super) fn ask_segment(
+    pub(super) fn ask_headers_up_to_seal(
         &mut self,
         ctx: &mut EventContext,
         inputs: &SyncInputs,
@@ -60,23 +60,26 @@ impl Sync {
             return;
         }
         let holds = |peer: &&Peer| {
-            let shown = peer.tip.is_some_and(|tip| leads_to(&tip, &next, inputs.chain));
-            let is_pruned = peer.floor.is_some_and(|floor| pruned::is_above(floor, above.height));
+            let shown =
+                peer.tip.is_some_and(|tip| may_have_headers_up_to(&tip, &next, inputs.chain));
+            let is_pruned = peer
+                .has_blocks_from
+                .is_some_and(|floor| pruned::may_lack_block(floor, above.height));
             shown && !is_pruned && !self.backoff.contains(peer.id)
         };
         let holders: Vec<PeerId> = peers.ready().filter(holds).map(|peer| peer.id).collect();
-        let Some(peer) = self.lottery.draw(ctx.now.mono, &holders, peers) else { return };
+        let Some(peer) = self.peer_lottery.draw(ctx.now.mono, &holders, peers) else { return };
         let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
         let number = self.next_request_number();
         ctx.out.send(peer, Message::WantHeaders { request: number, above });
-        let (asked, sent) = (Stage::Above(above), ctx.now.mono);
+        let (asked, sent) = (HeaderRequestStage::Above(above), ctx.now.mono);
         let request = HeaderRequest::new(peer, number, sent, asked, promised);
-        self.headers = Some(HeaderRequest { batch_ends: Some(Vec::new()), ..request });
+        self.headers = Some(HeaderRequest { unproven_batch_ends: Some(Vec::new()), ..request });
     }
 
     /// Checks a batch of a segment. When it is proven, the next batch is asked from a peer that is
-    /// drawn anew (`ask_segment`), so that a peer which is just fast enough cannot hold us up for
-    /// long. Until then the same peer has to go on. Returns who is to blame, if anybody.
+    /// drawn anew (`ask_headers_up_to_seal`), so that a peer which is just fast enough cannot hold
+    /// us up for long. Until then the same peer has to go on. Returns who is to blame, if anybody.
     pub(super) fn check_segment(
         &mut self,
         ctx: &mut EventContext,
@@ -85,9 +88,11 @@ impl Sync {
         mut request: HeaderRequest,
     ) -> Option<(PeerId, ByeReason)> {
         let from = request.peer;
-        let Stage::Checking { above, left, full } = &mut request.stage else { return None };
+        let HeaderRequestStage::Checking { above, left, full } = &mut request.stage else {
+            return None;
+        };
         let (above, full) = (*above, *full);
-        let (promised, took_ms) = (request.promised, request.took_ms);
+        let (promised, took_ms) = (request.announced_tip, request.took_ms);
         let mut headers: Vec<SignedHeader> = std::mem::take(left).into();
         let Some(points) = linked_points(&above, &headers) else {
             return Some((from, ByeReason::Invalid));
@@ -95,7 +100,7 @@ impl Sync {
         // If no certified block is missing any more, what we asked for has come in another way.
         chain.unproven(&ctx.db)?;
         let end = points.last().copied().unwrap_or(above);
-        let batch_ends = request.batch_ends.get_or_insert_with(Vec::new);
+        let batch_ends = request.unproven_batch_ends.get_or_insert_with(Vec::new);
         match self.prove_batch(&above, &points, chain, ctx) {
             BatchProof::Prefix(_) if !batch_ends.is_empty() => {
                 // The points of all batches are proven. Now the headers are fetched for the second
@@ -106,16 +111,16 @@ impl Sync {
                 headers.truncate(count);
                 chain.add_proven(ctx.now.mono, headers, &ctx.db);
                 let whole = full || end.height >= promised.point.height;
-                peers.rate(from, whole, took_ms, self.answer_ms);
+                peers.rate(from, whole, took_ms, self.answer_timeout_ms);
             }
-            BatchProof::Unproven if full && batch_ends.len() < SKELETON_MAX => {
+            BatchProof::Unproven if full && batch_ends.len() < BATCHES_PER_SEGMENT_MAX => {
                 batch_ends.push(end);
                 self.headers = Some(request);
-                self.continue_or_pause(ctx, end, chain.ahead(&end));
+                self.ask_more_headers_or_pause(ctx, end, chain.ahead(&end));
             }
             BatchProof::Unproven | BatchProof::Conflict => {
                 peers.failed(from);
-                self.backoff.pass_over(from, ctx.now.mono, self.answer_ms);
+                self.backoff.back_off(from, ctx.now.mono, self.answer_timeout_ms);
                 // The peer has shown the seal, and a tip above the sealed block. If it still does,
                 // it has promised a chain that it does not have. If its tip has changed since, it
                 // broke no promise.
@@ -165,7 +170,7 @@ impl Sync {
 
 /// Whether a peer with this tip may have the headers up to a certified or listed block. For a
 /// listed one the peer need not show the seal, because perhaps nobody has a certificate for it.
-fn leads_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
+fn may_have_headers_up_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
     tip.point.height >= next.height
         && (tip.seal.index >= next.index || chain.network().listed(next.index).is_some())
 }

@@ -181,7 +181,7 @@ impl Fixture {
                 }
             }
             Message::Gone { request } => {
-                test.sync.on_gone(ctx.now, from, *request, &mut test.peers);
+                test.sync.on_not_found(ctx.now, from, *request, &mut test.peers);
             }
             Message::Hello(_)
             | Message::Ping { .. }

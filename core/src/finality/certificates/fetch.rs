@@ -18,9 +18,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{AddSealResult, Certificates, Conflict, SealClass};
+use super::{AddSealResult, Certificates, Conflict, SealRelation};
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::pruned;
 use crate::contract::tables::{self, Table};
 use crate::finality::backoff::Backoff;
@@ -32,49 +32,49 @@ use crate::types::seal::{Seal, Step};
 
 /// Seals checked in one event, however few signatures they have: each costs a hash over the
 /// registry and voters it brings.
-const SEALS_CHECKED_MAX: usize = 16;
+const SEALS_PER_EVENT_MAX: usize = 16;
 
 /// The state of fetching seals: the open request, the page being verified, and notes on peers.
 pub(crate) struct SealFetcher {
     /// How long an answer may take.
-    answer_ms: u64,
-    last_request: u32,
-    request: Option<Request>,
-    page: Option<Page>,
-    lottery: Lottery,
+    answer_timeout_ms: u64,
+    last_request_number: u32,
+    request: Option<SealRequest>,
+    page: Option<SealPage>,
+    peer_lottery: Lottery,
     backoff: Backoff,
     /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them,
     /// or lacked none when they came.
-    asked_for_listed: BTreeSet<PeerId>,
+    asked_for_missing_certificate: BTreeSet<PeerId>,
     /// How many seals that we already hold are requested again from each peer. The default is 1.
-    overlaps: BTreeMap<PeerId, u64>,
+    seal_overlap_by_peer: BTreeMap<PeerId, u64>,
     /// Who sent our last seal. If that is discarded, others are asked first.
-    source: Option<PeerId>,
+    last_seal_sender: Option<PeerId>,
     /// When `tick` has something to do next.
     due: Monotonic,
 }
 
 /// A request for seals that the peer has not answered yet.
 #[derive(Debug)]
-struct Request {
+struct SealRequest {
     peer: PeerId,
     number: u32,
     /// The seals after this index were asked for.
-    after: u64,
+    after_index: u64,
     sent: Monotonic,
     /// The newest seal that the peer showed. `None` if we ask for a certificate that it need not
     /// have.
-    promised: Option<u64>,
+    announced_seal_index: Option<u64>,
 }
 
 /// The seals of one answer, while they are being verified.
 #[derive(Debug)]
-struct Page {
+struct SealPage {
     from: PeerId,
     /// The seals not checked yet.
-    left: VecDeque<Seal>,
+    unverified: VecDeque<Seal>,
     /// How many signatures of the first seal in `left` are verified.
-    checked: usize,
+    verified_signatures: usize,
     /// Whether the peer and we have had a seal in common before these: from there on a wrong one is
     /// the peer's fault.
     has_common_seal: bool,
@@ -82,7 +82,7 @@ struct Page {
     has_new_seal: bool,
     /// Whether the page held as many seals as fit, or all that the peer had announced.
     is_complete: bool,
-    took_ms: u64,
+    response_time_ms: u64,
 }
 
 /// What `verify_page` has found out about a page.
@@ -93,17 +93,17 @@ pub struct Checked {
 }
 
 impl SealFetcher {
-    pub(crate) fn new(slot_ms: u64, last_request: u32) -> SealFetcher {
+    pub(crate) fn new(slot_ms: u64, last_request_number: u32) -> SealFetcher {
         SealFetcher {
-            answer_ms: answer_ms(slot_ms),
-            last_request,
+            answer_timeout_ms: answer_ms(slot_ms),
+            last_request_number,
             request: None,
             page: None,
-            lottery: Lottery::new(answer_ms(slot_ms)),
+            peer_lottery: Lottery::new(answer_ms(slot_ms)),
             backoff: Backoff::default(),
-            asked_for_listed: BTreeSet::new(),
-            overlaps: BTreeMap::new(),
-            source: None,
+            asked_for_missing_certificate: BTreeSet::new(),
+            seal_overlap_by_peer: BTreeMap::new(),
+            last_seal_sender: None,
             due: Monotonic(0),
         }
     }
@@ -113,22 +113,34 @@ impl SealFetcher {
     }
 
     /// Asks a peer for the seals after an index.
-    fn send(&mut self, ctx: &mut EventContext, peer: PeerId, after: u64, promised: Option<u64>) {
-        self.last_request = self.last_request.wrapping_add(1);
-        let number = self.last_request;
+    fn send_request(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: PeerId,
+        after: u64,
+        announced_seal_index: Option<u64>,
+    ) {
+        self.last_request_number = self.last_request_number.wrapping_add(1);
+        let number = self.last_request_number;
         ctx.out.send(peer, Message::WantSeals { request: number, after });
-        self.request = Some(Request { peer, number, after, sent: ctx.now.mono, promised });
+        self.request = Some(SealRequest {
+            peer,
+            number,
+            after_index: after,
+            sent: ctx.now.mono,
+            announced_seal_index,
+        });
     }
 
     /// Counts a failure against a peer, and stops asking it for a while.
-    fn pass_over(&mut self, peers: &mut Peers, peer: PeerId, now: Monotonic) {
+    fn penalize_and_back_off(&mut self, peers: &mut Peers, peer: PeerId, now: Monotonic) {
         peers.failed(peer);
         self.back_off(peer, now);
     }
 
     /// Stops asking a peer for a while, without counting a failure.
     fn back_off(&mut self, peer: PeerId, now: Monotonic) {
-        self.backoff.pass_over(peer, now, self.answer_ms);
+        self.backoff.back_off(peer, now, self.answer_timeout_ms);
         self.wake();
     }
 }
@@ -142,8 +154,8 @@ impl Certificates {
     /// Forgets a disconnected peer. Returns whether it owed us an answer.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.fetch.backoff.remove(peer);
-        self.fetch.asked_for_listed.remove(&peer);
-        self.fetch.overlaps.remove(&peer);
+        self.fetch.asked_for_missing_certificate.remove(&peer);
+        self.fetch.seal_overlap_by_peer.remove(&peer);
         self.fetch.wake();
         self.fetch.request.take_if(|request| request.peer == peer).is_some()
     }
@@ -154,30 +166,30 @@ impl Certificates {
     }
 
     /// Whether `verify_page` has something to do.
-    pub(crate) fn has_work(&self) -> bool {
+    pub(crate) fn has_seals_to_verify(&self) -> bool {
         self.fetch.page.is_some()
     }
 
     /// Asks for newer seals, and takes the listed checkpoint that is next.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let now = ctx.now.mono;
-        if now < self.fetch.due || self.has_work() {
+        if now < self.fetch.due || self.has_seals_to_verify() {
             return;
         }
-        let answer_ms = self.fetch.answer_ms;
+        let answer_ms = self.fetch.answer_timeout_ms;
         self.fetch.due = now.plus(60_000);
         self.fetch.backoff.expire(now);
         if let Some(late) = self.fetch.request.take_if(|it| now.since(it.sent) >= answer_ms) {
-            self.fetch.pass_over(peers, late.peer, now);
+            self.fetch.penalize_and_back_off(peers, late.peer, now);
         }
-        let brings = self.listed_next().is_some_and(|listed| listed.voters.is_some());
-        let asked = self.fetch.request.is_some() || !brings && self.ask(ctx, peers);
-        if !asked && self.listed_next().is_some() {
+        let brings = self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
+        let asked = self.fetch.request.is_some() || !brings && self.ask_for_newer_seals(ctx, peers);
+        if !asked && self.next_listed_checkpoint().is_some() {
             // No peer can supply a certificate. A checkpoint that replaces the voters has none.
-            self.store_listed(&mut ctx.db);
-            self.fetch.asked_for_listed.clear();
+            self.store_listed_checkpoint(&mut ctx.db);
+            self.fetch.asked_for_missing_certificate.clear();
         } else if !asked {
-            self.ask_for_listed(ctx, peers);
+            self.ask_for_missing_certificate(ctx, peers);
         }
         let deadline = self.fetch.request.as_ref().map(|request| request.sent.plus(answer_ms));
         let retries = self.fetch.backoff.next_expiry();
@@ -188,36 +200,39 @@ impl Certificates {
 
     /// Asks a peer that shows a newer seal, or another one for the index of ours. False when there
     /// is no such peer.
-    fn ask(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> bool {
+    fn ask_for_newer_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> bool {
         let (fetch, ours, height) = (&mut self.fetch, self.last.seal(), self.last.height);
         let useful = peers.ready().filter_map(|peer| {
             let seal = peer.tip?.seal;
             let differs = seal.index == ours.index && seal.index > 0 && seal != ours;
-            let is_pruned = peer.floor.is_some_and(|floor| pruned::is_above(floor, height));
+            let is_pruned =
+                peer.has_blocks_from.is_some_and(|floor| pruned::may_lack_block(floor, height));
             let of_use = seal.index > ours.index && !is_pruned || differs;
             let willing = of_use && !fetch.backoff.contains(peer.id);
             willing.then_some(peer.id)
         });
         let useful: Vec<PeerId> = useful.collect();
-        let Some(peer) = fetch.lottery.draw(ctx.now.mono, &useful, peers) else { return false };
+        let Some(peer) = fetch.peer_lottery.draw(ctx.now.mono, &useful, peers) else {
+            return false;
+        };
         let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal.index);
-        let overlap = fetch.overlaps.get(&peer).copied().unwrap_or(1);
+        let overlap = fetch.seal_overlap_by_peer.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either,
         // and cannot send it again.
-        let overlap = if self.is_certified { overlap } else { 0 };
+        let overlap = if self.is_last_certified { overlap } else { 0 };
         let after = self.last.index.saturating_sub(overlap);
-        fetch.send(ctx, peer, after, Some(promised));
+        fetch.send_request(ctx, peer, after, Some(promised));
         true
     }
 
     /// Asks each member once for the certificate of a listed checkpoint that we have taken without
     /// one.
-    fn ask_for_listed(&mut self, ctx: &mut EventContext, peers: &Peers) {
+    fn ask_for_missing_certificate(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
             let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.last.index);
-            if is_up_to_date && self.fetch.asked_for_listed.insert(peer.id) {
-                if let Some(index) = self.lacking_certificate(&ctx.db) {
-                    return self.fetch.send(ctx, peer.id, index - 1, None);
+            if is_up_to_date && self.fetch.asked_for_missing_certificate.insert(peer.id) {
+                if let Some(index) = self.newest_uncertified_index(&ctx.db) {
+                    return self.fetch.send_request(ctx, peer.id, index - 1, None);
                 }
             }
         }
@@ -234,43 +249,42 @@ impl Certificates {
         seals: &[Seal],
     ) -> Result<bool, ByeReason> {
         // An answer may come after we have given up waiting for it: that is no fault.
-        let asked = |it: &mut Request| it.peer == from && it.number == number;
+        let asked = |it: &mut SealRequest| it.peer == from && it.number == number;
         let Some(request) = self.fetch.request.take_if(asked) else { return Ok(false) };
         self.fetch.wake();
         let indices = seals.iter().map(|seal| seal.certificate.checkpoint.index);
-        if !indices.eq((1..=seals.len() as u64).map(|it| request.after.saturating_add(it))) {
+        if !indices.eq((1..=seals.len() as u64).map(|it| request.after_index.saturating_add(it))) {
             return Err(ByeReason::Invalid);
         }
         if seals.is_empty() {
             // No reason to blame it: its newest seal may be a listed checkpoint, for which there is
             // no certificate.
-            if request.promised.is_some() {
-                self.fetch.pass_over(peers, from, ctx.now.mono);
+            if request.announced_seal_index.is_some() {
+                self.fetch.penalize_and_back_off(peers, from, ctx.now.mono);
             }
             return Ok(true);
         }
-        let is_complete = seals
-            .last()
-            .is_some_and(|it| Some(it.certificate.checkpoint.index) >= request.promised)
-            || seals.len() == SEALS_MAX
+        let is_complete = seals.last().is_some_and(|it| {
+            Some(it.certificate.checkpoint.index) >= request.announced_seal_index
+        }) || seals.len() == SEALS_MAX
             || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
-        let took_ms = ctx.now.mono.since(request.sent);
-        let (left, has_common_seal) = (seals.to_vec().into(), request.after == 0);
-        self.fetch.page = Some(Page {
+        let response_time_ms = ctx.now.mono.since(request.sent);
+        let (unverified, has_common_seal) = (seals.to_vec().into(), request.after_index == 0);
+        self.fetch.page = Some(SealPage {
             from,
-            left,
-            checked: 0,
+            unverified,
+            verified_signatures: 0,
             has_common_seal,
             has_new_seal: false,
             is_complete,
-            took_ms,
+            response_time_ms,
         });
         Ok(true)
     }
 
     /// Deletes the seals from an index on, because they lose against a listed checkpoint. Returns
     /// the peer that sent the last of them, which is not asked for a while.
-    pub(crate) fn discard(
+    pub(crate) fn discard_seals_from(
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
@@ -279,11 +293,11 @@ impl Certificates {
         for index in index..=self.last.index {
             ctx.db.delete(Table::Seals, tables::index_key(index));
         }
-        let source = self.fetch.source.take();
+        let source = self.fetch.last_seal_sender.take();
         self.fetch.backoff = Backoff::default();
         (self.fetch.page, self.fetch.request) = (None, None);
         if let Some(peer) = source {
-            self.fetch.pass_over(peers, peer, ctx.now.mono);
+            self.fetch.penalize_and_back_off(peers, peer, ctx.now.mono);
         }
         self.reload(&ctx.db);
         source
@@ -292,11 +306,11 @@ impl Certificates {
     /// Checks as much of the last answer as one event may.
     pub(crate) fn verify_page(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Checked {
         let mut checked = Checked::default();
-        let most = ctx.budget.left_for(Consumer::Certificates);
+        let most = ctx.budget.left_for(SignatureConsumer::Certificates);
         let mut signatures = most;
-        for _ in 0..SEALS_CHECKED_MAX {
+        for _ in 0..SEALS_PER_EVENT_MAX {
             let Some(mut page) = self.fetch.page.take() else { break };
-            let Some(seal) = page.left.pop_front() else {
+            let Some(seal) = page.unverified.pop_front() else {
                 self.end_page(ctx, peers, &page);
                 break;
             };
@@ -308,22 +322,22 @@ impl Certificates {
                 }
             };
             let electorate = match &class {
-                SealClass::Next => self.electorate.clone(),
-                SealClass::Conflict(_, electorate) | SealClass::Uncertified(electorate) => {
+                SealRelation::Next => self.electorate.clone(),
+                SealRelation::Conflict(_, electorate) | SealRelation::Uncertified(electorate) => {
                     electorate.clone()
                 }
-                SealClass::Known => {
+                SealRelation::Known => {
                     page.has_common_seal = true;
                     self.fetch.page = Some(page);
                     continue;
                 }
-                SealClass::Gap => {
-                    self.fetch.pass_over(peers, page.from, ctx.now.mono);
+                SealRelation::Gap => {
+                    self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
                     break;
                 }
             };
             let (certificate, (done, left)) =
-                (&seal.certificate, (&mut page.checked, &mut signatures));
+                (&seal.certificate, (&mut page.verified_signatures, &mut signatures));
             let (network, verifier) = (&self.network, &self.verifier);
             match electorate.verify_within_budget(
                 certificate,
@@ -333,9 +347,9 @@ impl Certificates {
                 network,
                 verifier,
             ) {
-                Ok(true) => page.checked = 0,
+                Ok(true) => page.verified_signatures = 0,
                 Ok(false) => {
-                    page.left.push_front(seal);
+                    page.unverified.push_front(seal);
                     self.fetch.page = Some(page);
                     break;
                 }
@@ -346,19 +360,19 @@ impl Certificates {
             }
             match self.accept_verified(&mut ctx.db, class, seal) {
                 AddSealResult::Added => {
-                    self.fetch.source = Some(page.from);
+                    self.fetch.last_seal_sender = Some(page.from);
                     (page.has_new_seal, page.has_common_seal) = (true, true);
                     self.fetch.page = Some(page);
                 }
                 AddSealResult::Conflict(conflict) => {
                     checked.conflict = Some(conflict);
-                    self.fetch.pass_over(peers, page.from, ctx.now.mono);
+                    self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
                     break;
                 }
                 // It was the certificate that we lacked. The rest of the page was not needed, but
                 // we may lack an older one.
                 AddSealResult::Known => {
-                    self.fetch.asked_for_listed.clear();
+                    self.fetch.asked_for_missing_certificate.clear();
                     self.fetch.wake();
                 }
                 AddSealResult::Gap | AddSealResult::Refused(_) => {}
@@ -369,9 +383,14 @@ impl Certificates {
     }
 
     /// All seals of a page are checked: the peer is rated by its answer.
-    fn end_page(&mut self, ctx: &EventContext, peers: &mut Peers, page: &Page) {
+    fn end_page(&mut self, ctx: &EventContext, peers: &mut Peers, page: &SealPage) {
         if page.has_new_seal || !page.is_complete {
-            peers.rate(page.from, page.is_complete, page.took_ms, self.fetch.answer_ms);
+            peers.rate(
+                page.from,
+                page.is_complete,
+                page.response_time_ms,
+                self.fetch.answer_timeout_ms,
+            );
         }
         if !page.has_new_seal {
             // Otherwise we might ask the same again and again. It is no fault: others may have sent
@@ -388,13 +407,13 @@ impl Certificates {
         &mut self,
         ctx: &EventContext,
         peers: &mut Peers,
-        page: &Page,
+        page: &SealPage,
     ) -> Option<(PeerId, ByeReason)> {
-        self.fetch.pass_over(peers, page.from, ctx.now.mono);
+        self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
         if page.has_common_seal {
             return Some((page.from, ByeReason::Invalid));
         }
-        let overlap = self.fetch.overlaps.entry(page.from).or_insert(1);
+        let overlap = self.fetch.seal_overlap_by_peer.entry(page.from).or_insert(1);
         *overlap = overlap.saturating_mul(2);
         None
     }

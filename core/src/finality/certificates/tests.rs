@@ -172,7 +172,7 @@ impl Fixture {
             return (0, Checked { blamed: Some((from, reason)), conflict: None });
         }
         let mut events = 0;
-        while self.certificates.has_work() {
+        while self.certificates.has_seals_to_verify() {
             events += 1;
             let (checked, _) =
                 self.event(|test, ctx| test.certificates.verify_page(ctx, &mut test.peers));
@@ -285,7 +285,7 @@ fn newcomer_fetches_all_seals_page_by_page() {
     test.join_with(2, line.last.seal());
     let mut pages = 0;
     while let Some((peer, number, after)) = test.question.take() {
-        let (_, sent) = server.event(|_, ctx| serve::seals(ctx, peer, number, after));
+        let (_, sent) = server.event(|_, ctx| serve::send_seals(ctx, peer, number, after));
         let [(_, Message::Seals { request, seals })] = &sent[..] else { panic!("{sent:?}") };
         let (events, checked) = test.answer(peer, *request, seals);
         assert_eq!(checked, Checked::default());
@@ -447,7 +447,7 @@ fn sealed_state_is_served_in_parts() {
     let whole: Vec<u8> = (0..=255).cycle().take(STATE_PART_BYTES + 10).collect();
     test.disk.entries.insert((Table::States, index_key(7)), whole.clone());
     let mut part = |index, part| {
-        let (_, sent) = test.event(|_, ctx| serve::state(ctx, PeerId(2), 1, index, part));
+        let (_, sent) = test.event(|_, ctx| serve::send_state_part(ctx, PeerId(2), 1, index, part));
         sent.into_iter().next().expect("an answer").1
     };
     let mut got = Vec::new();

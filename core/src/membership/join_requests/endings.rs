@@ -14,11 +14,11 @@ use crate::types::codec;
 use crate::types::key::PublicKey;
 
 /// The most endings that are kept. The oldest is evicted for a new one.
-const ENDINGS_MAX: usize = 64;
+const ENDED_REQUESTS_MAX: usize = 64;
 
 /// Why a request to join has ended without an admission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Ending {
+pub(crate) enum JoinEndReason {
     /// Our operator has declined the request. The other members can still grant it.
     Declined,
     /// The member who had invited has revoked the invitation.
@@ -28,19 +28,19 @@ pub(crate) enum Ending {
 }
 
 /// The last ending of each applicant, and when its invitation ran out.
-pub(super) struct Endings(BTreeMap<PublicKey, (Ending, Timestamp)>);
+pub(super) struct EndedJoinRequests(BTreeMap<PublicKey, (JoinEndReason, Timestamp)>);
 
-impl Endings {
-    pub(crate) fn open(db: &dyn Reader) -> Endings {
+impl EndedJoinRequests {
+    pub(crate) fn open(db: &dyn Reader) -> EndedJoinRequests {
         let read = |(key, until): (Vec<u8>, Timestamp)| {
             let (applicant, ending) = codec::decode(&key, key.len()).ok()?;
             Some((applicant, (ending, until)))
         };
-        Endings(pruned::rows(db, RowKind::EndedRequest, &[]).filter_map(read).collect())
+        EndedJoinRequests(pruned::rows(db, RowKind::EndedRequest, &[]).filter_map(read).collect())
     }
 
     /// How the last request of an applicant ended.
-    pub(crate) fn get(&self, applicant: &PublicKey) -> Option<Ending> {
+    pub(crate) fn get(&self, applicant: &PublicKey) -> Option<JoinEndReason> {
         self.0.get(applicant).map(|(ending, _)| *ending)
     }
 
@@ -49,12 +49,12 @@ impl Endings {
         &mut self,
         db: &mut Overlay,
         applicant: PublicKey,
-        ending: Ending,
+        ending: JoinEndReason,
         until: Timestamp,
     ) {
         self.remove(db, &applicant);
         let oldest = self.0.iter().min_by_key(|(_, (_, until))| *until).map(|(key, _)| *key);
-        if let Some(oldest) = oldest.filter(|_| self.0.len() >= ENDINGS_MAX) {
+        if let Some(oldest) = oldest.filter(|_| self.0.len() >= ENDED_REQUESTS_MAX) {
             self.remove(db, &oldest);
         }
         pruned::put(db, RowKind::EndedRequest, &codec::encode(&(applicant, ending)), &until);
@@ -87,19 +87,19 @@ mod tests {
     #[test]
     fn newest_endings_outlast_a_restart_in_rows_that_older_versions_read() {
         let (mut disk, empty) = (Disk::default(), Disk::default());
-        let (mut db, mut endings) = (Overlay::new(&empty), Endings::open(&empty));
-        let revoked = Ending::Revoked { by: PublicKey([200; 32]) };
-        for number in 0..=u8::try_from(ENDINGS_MAX).unwrap() {
+        let (mut db, mut endings) = (Overlay::new(&empty), EndedJoinRequests::open(&empty));
+        let revoked = JoinEndReason::Revoked { by: PublicKey([200; 32]) };
+        for number in 0..=u8::try_from(ENDED_REQUESTS_MAX).unwrap() {
             let (applicant, until) = (PublicKey([number; 32]), Timestamp(number.into()));
-            endings.add(&mut db, applicant, Ending::Declined, until);
+            endings.add(&mut db, applicant, JoinEndReason::Declined, until);
             endings.add(&mut db, applicant, revoked, until);
         }
         let batch = db.into_batch();
         let mut rows = batch.0.iter().filter_map(|((_, key), value)| Some((key, value.as_ref()?)));
         assert!(rows.all(|(key, value)| pruned::is_readable(key, value)));
         disk.write(batch);
-        let endings = Endings::open(&disk);
-        assert_eq!(endings.0.len(), ENDINGS_MAX);
+        let endings = EndedJoinRequests::open(&disk);
+        assert_eq!(endings.0.len(), ENDED_REQUESTS_MAX);
         assert_eq!([0, 1].map(|it| endings.get(&PublicKey([it; 32]))), [None, Some(revoked)]);
     }
 }

@@ -11,7 +11,7 @@ use super::*;
 
 const CONTROLLER: PowAddress = PowAddress([0xcc; 28]);
 const BLOCK_MS: u64 = 600_000;
-const JOURNAL: u64 = JOURNAL_MAX as u64;
+const JOURNAL: u64 = UNDO_JOURNAL_BLOCKS_MAX as u64;
 
 /// The main network with depth 2, step 3 and `CONTROLLER`.
 fn network() -> Rc<Network> {
@@ -221,11 +221,11 @@ fn follower_after(height: u64) -> LedgerFollower {
 fn rollback_undoes_registrations_and_the_new_branch_brings_its_own() {
     let mut follower = following(blocks(8));
     assert_eq!(owners(&follower, 2), Some(vec![1]));
-    assert_eq!(follower.take_undone(), None);
+    assert_eq!(follower.take_undone_block_count(), None);
     let revision = follower.revision();
     roll_back(&mut follower, 6);
     assert_eq!(owners(&follower, 2), None, "what comes is not read yet");
-    assert_eq!(follower.take_undone(), None);
+    assert_eq!(follower.take_undone_block_count(), None);
     assert_eq!(follower.revision(), revision + 6);
     assert_eq!(follower.registry(), following(blocks(2)).registry());
     let branch = |height| match height {
@@ -237,7 +237,10 @@ fn rollback_undoes_registrations_and_the_new_branch_brings_its_own() {
     assert_eq!(owners(&follower, 2), Some(vec![2]));
     let whole: Vec<PowBlock> = blocks(2).into_iter().chain(branch).collect();
     assert_eq!(follower.registry(), following(whole).registry());
-    assert_eq!((follower.take_undone(), follower.take_undone()), (Some(6), None));
+    assert_eq!(
+        (follower.take_undone_block_count(), follower.take_undone_block_count()),
+        (Some(6), None)
+    );
     // Nothing is left to take back: it reads from the start.
     roll_back(&mut follower, 8);
     assert_eq!(follower.tip(), None);

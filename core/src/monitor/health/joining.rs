@@ -5,7 +5,7 @@
 
 use super::{Health, Reason, Verdict};
 use crate::contract::status::{Standing, Status};
-use crate::membership::admission::{Admission, join_names};
+use crate::membership::admission::{AdmissionProgress, join_names};
 use crate::types::clock::Timestamp;
 use crate::types::extension::join::JoinStage;
 
@@ -13,7 +13,7 @@ const ASK_AGAIN: &str = "ask a member for a new invitation, and run `hypernode j
 
 impl Verdict {
     /// Adds where the admission of a node stands. `status` is the one that was judged.
-    pub fn with_admission(self, status: &Status, admission: Option<&Admission>) -> Verdict {
+    pub fn with_admission(self, status: &Status, admission: Option<&AdmissionProgress>) -> Verdict {
         let Some(admission) = admission else { return self };
         let Some(reason) = admission_reason(status, admission) else { return self };
         let mut reasons = self.reasons;
@@ -33,7 +33,7 @@ impl Verdict {
 
 /// Describes how far this node's admission has come. `None` if it may be an observer on purpose, or
 /// if it has been dropped and has not asked again.
-fn admission_reason(status: &Status, admission: &Admission) -> Option<Reason> {
+fn admission_reason(status: &Status, admission: &AdmissionProgress) -> Option<Reason> {
     // On a network that anybody may read, a node that is no member still does the work of an
     // observer.
     let is_refused = status.sync.refused;
@@ -45,7 +45,7 @@ fn admission_reason(status: &Status, admission: &Admission) -> Option<Reason> {
     let (code, health, text) = match admission.stage {
         JoinStage::Unknown | JoinStage::NotAsked if is_former => return None,
         JoinStage::NotAsked if !is_refused => return None,
-        JoinStage::Unknown => ("join_unknown", waiting, unknown_text(status)),
+        JoinStage::Unknown => ("join_unknown", waiting, admission_unknown_text(status)),
         JoinStage::NotAsked => (
             "join_not_asked",
             waiting,
@@ -93,7 +93,7 @@ fn admission_reason(status: &Status, admission: &Admission) -> Option<Reason> {
     Some(Reason::new(code, health, text))
 }
 
-fn unknown_text(status: &Status) -> String {
+fn admission_unknown_text(status: &Status) -> String {
     let why = match status.peers.dialled + status.peers.accepted {
         0 => "no member is connected",
         _ => "no member has answered, and those of version 0.2.0 never do",
@@ -103,9 +103,9 @@ fn unknown_text(status: &Status) -> String {
     )
 }
 
-fn accepted_text(admission: &Admission, now: Timestamp) -> String {
+fn accepted_text(admission: &AdmissionProgress, now: Timestamp) -> String {
     let yes = join_names(&admission.yes);
-    match admission.time_in_words(now) {
+    match admission.expected_time_in_words(now) {
         Some(time) => format!("{yes} said yes, you are in {time}"),
         None => format!(
             "{yes} said yes, but no seal can admit you at present: `hypernode status` on a member's node says why"

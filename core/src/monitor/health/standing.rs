@@ -34,8 +34,8 @@ pub(crate) fn lost_membership(status: &Status) -> Option<Reason> {
 }
 
 /// Whether the node was a member of a private network, and is refused blocks now.
-pub(super) fn is_shut_out(status: &Status) -> bool {
-    status.standing.is_some_and(|it| it.is_shut_out(status.sync.refused))
+pub(super) fn is_dropped_and_refused(status: &Status) -> bool {
+    status.standing.is_some_and(|it| it.is_dropped_and_refused(status.sync.refused))
 }
 
 /// A hint for the remaining members that seals still depend on voters who have left.

@@ -10,13 +10,13 @@ use crate::types::clock::Timestamp;
 const MERGE_GAP_MS: u64 = 10 * 60_000;
 /// An outage counts as confirmed if no more than this of it rests on a single witness, because
 /// another one was restarting.
-const ONE_WITNESS_MAX_MS: u64 = 2 * 60_000;
+const SINGLE_WITNESS_TOLERANCE_MS: u64 = 2 * 60_000;
 
 /// Why a member was offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub enum Cause {
+pub enum OutageCause {
     /// The member lost power or crashed: it started again without having stopped cleanly.
     Off,
     /// The member was shut down cleanly.
@@ -35,7 +35,7 @@ pub struct Outage {
     pub from: Timestamp,
     /// When the outage ended. `None` while it lasts.
     pub to: Option<Timestamp>,
-    pub cause: Cause,
+    pub cause: OutageCause,
     /// False if nobody saw the outage begin, so that `from` is only a bound.
     pub from_known: bool,
     /// False if nobody saw the outage end, so that it may have lasted beyond `to`.
@@ -48,7 +48,7 @@ pub struct Outage {
 /// that of the only member that it was connected with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Undecided {
+pub struct UnattributedOutage {
     pub other: Address,
     pub from: Timestamp,
     /// When the period ended. `None` while it lasts.
@@ -70,23 +70,23 @@ pub struct Tally {
 /// When one member was online and offline.
 #[derive(Debug, Clone)]
 pub struct History {
-    pub(super) states: Timeline<State>,
+    pub(super) states: Timeline<OnlineState>,
     pub(super) now: Timestamp,
 }
 
 /// Whether a member was online at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum OnlineState {
     Unknown,
     Present,
-    Out(Cause, Source),
+    Out(OutageCause, OutageReporter),
     /// The member reached nobody, and either it or this other member was at fault.
     Undecided(Address),
 }
 
 /// Who says that a member was offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum OutageReporter {
     OwnLog,
     /// The member reports the outage itself, but nobody knows when in this span it began.
     OwnLogUndated,
@@ -96,14 +96,14 @@ pub(super) enum Source {
     OneWitness,
 }
 
-impl Cause {
+impl OutageCause {
     /// The name of this cause in JSON and CSV.
     pub fn name(self) -> &'static str {
         match self {
-            Cause::Off => "off",
-            Cause::Stopped => "stopped",
-            Cause::CutOff => "cut_off",
-            Cause::Unknown => "unknown",
+            OutageCause::Off => "off",
+            OutageCause::Stopped => "stopped",
+            OutageCause::CutOff => "cut_off",
+            OutageCause::Unknown => "unknown",
         }
     }
 }
@@ -111,7 +111,7 @@ impl Cause {
 impl Tally {
     /// The member's uptime in thousandths of the known time. It is 1000 only if there was no outage
     /// at all.
-    pub fn per_mille(&self) -> Option<u16> {
+    pub fn uptime_per_mille(&self) -> Option<u16> {
         let part = (self.present_ms * 1000).checked_div(self.present_ms + self.out_ms)?;
         u16::try_from(part.min(if self.has_outage { 999 } else { 1000 })).ok()
     }
@@ -120,7 +120,7 @@ impl Tally {
 impl History {
     /// The first moment of which anything is known.
     pub fn known_since(&self) -> Option<Timestamp> {
-        self.states.changes().find(|at| self.states.at(*at) != State::Unknown)
+        self.states.change_times().find(|at| self.states.at(*at) != OnlineState::Unknown)
     }
 
     /// Adds up for how long the member was online and offline between two times.
@@ -129,14 +129,16 @@ impl History {
         let from = from.max(self.known_since().unwrap_or(self.now));
         for span in self.states.spans(from, to.min(self.now)) {
             let (sum, is_outage) = match span.value {
-                State::Present => (&mut tally.present_ms, false),
-                State::Out(_, Source::OwnLog | Source::Witnesses) => (&mut tally.out_ms, true),
-                State::Out(_, Source::OwnLogUndated) => (&mut tally.unknown_ms, true),
-                State::Out(_, Source::OneWitness) | State::Undecided(_) | State::Unknown => {
-                    (&mut tally.unknown_ms, false)
+                OnlineState::Present => (&mut tally.present_ms, false),
+                OnlineState::Out(_, OutageReporter::OwnLog | OutageReporter::Witnesses) => {
+                    (&mut tally.out_ms, true)
                 }
+                OnlineState::Out(_, OutageReporter::OwnLogUndated) => (&mut tally.unknown_ms, true),
+                OnlineState::Out(_, OutageReporter::OneWitness)
+                | OnlineState::Undecided(_)
+                | OnlineState::Unknown => (&mut tally.unknown_ms, false),
             };
-            *sum += span.ms();
+            *sum += span.duration_ms();
             tally.has_outage |= is_outage;
         }
         tally
@@ -145,8 +147,11 @@ impl History {
     /// The member's outages, oldest first.
     pub fn outages(&self) -> Vec<Outage> {
         let spans = self.states.spans(Timestamp(0), self.now);
-        let is_seen = |it: &Span<State>| {
-            matches!(it.value, State::Out(_, Source::Witnesses | Source::OneWitness))
+        let is_seen = |it: &Span<OnlineState>| {
+            matches!(
+                it.value,
+                OnlineState::Out(_, OutageReporter::Witnesses | OutageReporter::OneWitness)
+            )
         };
         let mut outages = Vec::new();
         let mut rest = &spans[..];
@@ -162,7 +167,7 @@ impl History {
                     _ => break,
                 };
             }
-            outages.extend(self.outage(&rest[..count]));
+            outages.extend(self.merge_into_outage(&rest[..count]));
             rest = &rest[count..];
         }
         outages
@@ -170,47 +175,52 @@ impl History {
 
     /// The periods in which the member reached nobody and it is unclear whose fault that was,
     /// oldest first.
-    pub fn undecided(&self) -> Vec<Undecided> {
+    pub fn unattributed_outages(&self) -> Vec<UnattributedOutage> {
         let spans = self.states.spans(Timestamp(0), self.now).into_iter();
         let undecided = spans.filter_map(|Span { from, to, value }| match value {
-            State::Undecided(other) => Some(Undecided { other, from, to: self.unless_now(to) }),
-            State::Unknown | State::Present | State::Out(..) => None,
+            OnlineState::Undecided(other) => {
+                Some(UnattributedOutage { other, from, to: self.time_if_past(to) })
+            }
+            OnlineState::Unknown | OnlineState::Present | OnlineState::Out(..) => None,
         });
         undecided.collect()
     }
 
     /// Merges consecutive spans into one outage. `None` if the member was not offline in the first.
-    fn outage(&self, spans: &[Span<State>]) -> Option<Outage> {
+    fn merge_into_outage(&self, spans: &[Span<OnlineState>]) -> Option<Outage> {
         let (first, last) = (spans.first()?, spans.last()?);
-        let State::Out(cause, source) = first.value else { return None };
-        let ms_from = |source: Source| -> u64 {
-            let is_from = |it: &&Span<State>| matches!(it.value, State::Out(_, it) if it == source);
-            spans.iter().filter(is_from).map(Span::ms).sum()
+        let OnlineState::Out(cause, source) = first.value else { return None };
+        let ms_from = |source: OutageReporter| -> u64 {
+            let is_from = |it: &&Span<OnlineState>| matches!(it.value, OnlineState::Out(_, it) if it == source);
+            spans.iter().filter(is_from).map(Span::duration_ms).sum()
         };
-        let is_known = |state: State| matches!(state, State::Present | State::Out(..));
-        let is_own_word = matches!(source, Source::OwnLog | Source::OwnLogUndated);
-        let to = self.unless_now(last.to);
+        let is_known =
+            |state: OnlineState| matches!(state, OnlineState::Present | OnlineState::Out(..));
+        let is_own_word = matches!(source, OutageReporter::OwnLog | OutageReporter::OwnLogUndated);
+        let to = self.time_if_past(last.to);
         Some(Outage {
             from: first.from,
             to,
             cause,
             from_known: match source {
-                Source::OwnLog => true,
-                Source::OwnLogUndated => false,
-                Source::Witnesses | Source::OneWitness => is_known(self.states.before(first.from)),
+                OutageReporter::OwnLog => true,
+                OutageReporter::OwnLogUndated => false,
+                OutageReporter::Witnesses | OutageReporter::OneWitness => {
+                    is_known(self.states.before(first.from))
+                }
             },
             to_known: is_own_word || to.is_none_or(|to| is_known(self.states.at(to))),
             confirmed: is_own_word
-                || ms_from(Source::Witnesses) > 0
-                    && ms_from(Source::OneWitness) <= ONE_WITNESS_MAX_MS,
+                || ms_from(OutageReporter::Witnesses) > 0
+                    && ms_from(OutageReporter::OneWitness) <= SINGLE_WITNESS_TOLERANCE_MS,
         })
     }
 
-    fn unless_now(&self, time: Timestamp) -> Option<Timestamp> {
+    fn time_if_past(&self, time: Timestamp) -> Option<Timestamp> {
         (time < self.now).then_some(time)
     }
 }
 
-fn is_short_gap(span: &Span<State>) -> bool {
-    span.value == State::Unknown && span.ms() <= MERGE_GAP_MS
+fn is_short_gap(span: &Span<OnlineState>) -> bool {
+    span.value == OnlineState::Unknown && span.duration_ms() <= MERGE_GAP_MS
 }

@@ -7,36 +7,38 @@ use std::collections::{BTreeMap, VecDeque};
 use super::retention_start;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
-use crate::types::extension::outage::{ENTRIES_MAX, Entry, Fact, LINKS_MAX, Log};
+use crate::types::extension::outage::{
+    Entry, LOG_ENTRIES_MAX, LOST_LINKS_MAX, Log, OutageObservation,
+};
 
 /// A node without connections is alone when it has heard no member for this long. Less is an
 /// ordinary reconnect.
-const ALONE_MS: u64 = 30_000;
+const ISOLATED_AFTER_MS: u64 = 30_000;
 /// Connections count as lost together if their last frames arrived within this time of each other.
-const SIMULTANEOUS_MS: u64 = 45_000;
+const SIMULTANEOUS_LOSS_WINDOW_MS: u64 = 45_000;
 /// A member that has said goodbye is recorded as missed after this time. Shorter stops appear only
 /// in its own log.
-const GOODBYE_MS: u64 = 5_000;
+const MISSED_AFTER_GOODBYE_MS: u64 = 5_000;
 /// If a missing member is neither found nor declared away within this time, we record that we are
 /// unsure.
-const UNSURE_MS: u64 = 2 * 60_000;
+const SEARCH_UNSURE_AFTER_MS: u64 = 2 * 60_000;
 /// A longer gap between two updates is logged as unrecorded time: the machine was suspended, or its
 /// clock was set or not trusted.
-const GAP_MS: u64 = 90_000;
+const UPDATE_GAP_MAX_MS: u64 = 90_000;
 /// Power cuts up to this length may be over before the member is declared away.
 const SHORT_POWER_CUT_MS: u64 = 2 * 60_000;
 /// Recording resumes if the node still runs this long after it was told to stop. That happens when
 /// the driver has failed to replace it.
-const STOPPING_MS: u64 = 10_000;
+const RESUME_AFTER_STOP_MS: u64 = 10_000;
 /// How many ended connections are remembered.
-const LOSSES_MAX: usize = 64;
+const LOST_CONNECTIONS_MAX: usize = 64;
 
 /// The current observation of each other member.
-pub(crate) type Observations = BTreeMap<Address, Observation>;
+pub(crate) type Observations = BTreeMap<Address, PresenceObservation>;
 
 /// Whether a member is online now, according to `Presence`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Observation {
+pub(crate) enum PresenceObservation {
     Online,
     /// The member should be connected and is not. `is_away` means that the search for it has failed
     /// too.
@@ -59,23 +61,23 @@ pub(crate) struct LostConnection {
     /// When the last frame arrived on the connection.
     pub heard_at: Timestamp,
     /// Whether the connection was direct, and was not closed to make room for another.
-    pub was_link: bool,
+    pub was_direct_and_not_evicted: bool,
 }
 
 /// Writes our own log of outages, and holds the observations that may become entries.
-pub(super) struct Recorder {
+pub(super) struct OutageRecorder {
     /// At most one entry about each member is open, and at most one about ourselves.
     log: Log,
-    phase: Phase,
-    members: BTreeMap<Address, Member>,
-    /// Recently lost connections, oldest first. There are at most [`LOSSES_MAX`].
+    phase: RecorderPhase,
+    members: BTreeMap<Address, ObservedMember>,
+    /// Recently lost connections, oldest first. There are at most [`LOST_CONNECTIONS_MAX`].
     losses: VecDeque<LostConnection>,
     /// When we were last connected with a member.
-    connected_at: Timestamp,
+    last_connected_at: Timestamp,
     due: Option<Monotonic>,
 }
 
-enum Phase {
+enum RecorderPhase {
     /// No update has run yet, perhaps because the clock is not set. `ran_until` is the last time at
     /// which the node is known to have run, if it had a log.
     Opened {
@@ -92,7 +94,7 @@ enum Phase {
 
 /// What we know about a member since our start.
 #[derive(Debug, Default)]
-struct Member {
+struct ObservedMember {
     was_online: bool,
     /// Since when the member has been missing.
     missing_since: Option<Timestamp>,
@@ -100,16 +102,16 @@ struct Member {
     searching_since: Option<Monotonic>,
 }
 
-impl Recorder {
+impl OutageRecorder {
     /// `stored` is our log, with the last time at which we are known to have run.
-    pub(crate) fn new(stored: Option<(Log, Timestamp)>, now: Monotonic) -> Recorder {
+    pub(crate) fn new(stored: Option<(Log, Timestamp)>, now: Monotonic) -> OutageRecorder {
         let (log, ran_until) = stored.unzip();
-        Recorder {
+        OutageRecorder {
             log: log.unwrap_or_default(),
-            phase: Phase::Opened { at: now, ran_until },
+            phase: RecorderPhase::Opened { at: now, ran_until },
             members: BTreeMap::new(),
             losses: VecDeque::new(),
-            connected_at: Timestamp(0),
+            last_connected_at: Timestamp(0),
             due: None,
         }
     }
@@ -119,16 +121,18 @@ impl Recorder {
     }
 
     /// Up to when the log is complete.
-    pub(crate) fn until(&self, now: Timestamp) -> Timestamp {
+    pub(crate) fn complete_until(&self, now: Timestamp) -> Timestamp {
         match self.phase {
-            Phase::Opened { ran_until, .. } => ran_until.unwrap_or_default().min(now),
-            Phase::Running { updated_at } if now.since(updated_at) > GAP_MS => updated_at,
-            Phase::Running { .. } | Phase::Stopped { .. } => now,
+            RecorderPhase::Opened { ran_until, .. } => ran_until.unwrap_or_default().min(now),
+            RecorderPhase::Running { updated_at } if now.since(updated_at) > UPDATE_GAP_MAX_MS => {
+                updated_at
+            }
+            RecorderPhase::Running { .. } | RecorderPhase::Stopped { .. } => now,
         }
     }
 
     /// Whether some member is missing, so that any event may change the log.
-    pub(crate) fn misses_somebody(&self) -> bool {
+    pub(crate) fn is_any_member_missing(&self) -> bool {
         self.members.values().any(|member| member.missing_since.is_some())
     }
 
@@ -138,7 +142,7 @@ impl Recorder {
     }
 
     pub(crate) fn on_connection_lost(&mut self, loss: LostConnection) {
-        if self.losses.len() == LOSSES_MAX {
+        if self.losses.len() == LOST_CONNECTIONS_MAX {
             self.losses.pop_front();
         }
         self.losses.push_back(loss);
@@ -147,29 +151,30 @@ impl Recorder {
     /// Brings the log up to date. `is_connected` says that some member is connected.
     pub(crate) fn update(&mut self, now: Now, sights: &Observations, is_connected: bool) {
         let updated_at = match self.phase {
-            Phase::Opened { at, ran_until } => {
+            RecorderPhase::Opened { at, ran_until } => {
                 let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(at)));
                 self.record_downtime(started, ran_until);
                 started
             }
-            Phase::Running { updated_at } => updated_at,
-            Phase::Stopped { at } if now.wall.since(at) < STOPPING_MS => return,
-            Phase::Stopped { at } => {
-                self.close(None, at);
+            RecorderPhase::Running { updated_at } => updated_at,
+            RecorderPhase::Stopped { at } if now.wall.since(at) < RESUME_AFTER_STOP_MS => return,
+            RecorderPhase::Stopped { at } => {
+                self.close_entry(None, at);
                 at
             }
         };
-        (self.phase, self.due) = (Phase::Running { updated_at: now.wall }, None);
+        (self.phase, self.due) = (RecorderPhase::Running { updated_at: now.wall }, None);
         let before = self.log.entries.len();
-        if now.wall.since(updated_at) > GAP_MS {
-            self.add(updated_at, Some(now.wall), Fact::Unrecorded);
+        if now.wall.since(updated_at) > UPDATE_GAP_MAX_MS {
+            self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
         self.update_own_connection(now, is_connected || sights.is_empty());
         self.members.retain(|member, _| sights.contains_key(member));
         for (member, sight) in sights {
-            self.members
-                .entry(*member)
-                .or_insert_with(|| Member { missing_since: Some(updated_at), ..Member::default() });
+            self.members.entry(*member).or_insert_with(|| ObservedMember {
+                missing_since: Some(updated_at),
+                ..ObservedMember::default()
+            });
             self.update_member(now, *member, *sight, is_connected);
         }
         // Old entries go only when one is added, so that their age alone causes no write.
@@ -182,7 +187,11 @@ impl Recorder {
     /// If the member's log shows a power cut that was too short for presence, records when we last
     /// heard it. The member itself cannot know that time.
     pub(crate) fn record_short_power_cut(&mut self, member: &Address, log: &Log) {
-        let starts = log.entries.iter().filter(|it| it.fact == Fact::Off).filter_map(|it| it.to);
+        let starts = log
+            .entries
+            .iter()
+            .filter(|it| it.fact == OutageObservation::Off)
+            .filter_map(|it| it.to);
         let Some(started) = starts.max() else { return };
         let losses = self.losses.iter().filter(|loss| loss.member == *member);
         let last = losses.map(|loss| loss.heard_at).filter(|at| *at <= started).max();
@@ -190,25 +199,26 @@ impl Recorder {
             return;
         };
         let is_recorded = |entry: &Entry| {
-            matches!(entry.fact, Fact::Missed { member: it, .. } if it == *member)
+            matches!(entry.fact, OutageObservation::Missed { member: it, .. } if it == *member)
                 && entry.to.is_none_or(|to| to > heard_at)
         };
         if !self.log.entries.iter().any(is_recorded) {
-            let fact = Fact::Missed { member: *member, was_heard: true, said_goodbye: false };
+            let fact =
+                OutageObservation::Missed { member: *member, was_heard: true, said_goodbye: false };
             self.add(heard_at, Some(started.max(heard_at.plus(1))), fact);
             self.compact();
         }
     }
 
     /// Records that the node shuts down cleanly. Returns false if it is not recording.
-    pub(crate) fn stop(&mut self, now: Now) -> bool {
-        let Phase::Running { updated_at } = self.phase else { return false };
-        (self.phase, self.due) = (Phase::Stopped { at: now.wall }, None);
-        self.close(None, now.wall);
-        if now.wall.since(updated_at) > GAP_MS {
-            self.add(updated_at, Some(now.wall), Fact::Unrecorded);
+    pub(crate) fn record_shutdown(&mut self, now: Now) -> bool {
+        let RecorderPhase::Running { updated_at } = self.phase else { return false };
+        (self.phase, self.due) = (RecorderPhase::Stopped { at: now.wall }, None);
+        self.close_entry(None, now.wall);
+        if now.wall.since(updated_at) > UPDATE_GAP_MAX_MS {
+            self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
-        self.add(now.wall, None, Fact::Stopped);
+        self.add(now.wall, None, OutageObservation::Stopped);
         self.compact();
         true
     }
@@ -216,69 +226,74 @@ impl Recorder {
     /// Records the time since the last run. Entries about others stay open: those members may still
     /// be away.
     fn record_downtime(&mut self, started: Timestamp, ran_until: Option<Timestamp>) {
-        self.connected_at = started;
+        self.last_connected_at = started;
         let Some(ran_until) = ran_until.map(|at| at.min(started)) else {
             self.log.since = started;
             return;
         };
-        match self.open_entry(None).filter(|entry| entry.fact == Fact::Stopped) {
+        match self.ongoing_entry(None).filter(|entry| entry.fact == OutageObservation::Stopped) {
             Some(stop) => {
-                if ran_until.since(stop.from) > GAP_MS {
+                if ran_until.since(stop.from) > UPDATE_GAP_MAX_MS {
                     // Blocks came after the stop. So a release that keeps no log has run, or they
                     // were imported.
-                    stop.fact = Fact::Unrecorded;
+                    stop.fact = OutageObservation::Unrecorded;
                 }
-                self.close(None, started);
+                self.close_entry(None, started);
             }
             None => {
-                self.close(None, ran_until);
-                self.add(ran_until, Some(started), Fact::Off);
+                self.close_entry(None, ran_until);
+                self.add(ran_until, Some(started), OutageObservation::Off);
             }
         }
     }
 
     fn update_own_connection(&mut self, now: Now, is_connected: bool) {
         if is_connected {
-            self.connected_at = now.wall;
-            return self.close(None, now.wall);
+            self.last_connected_at = now.wall;
+            return self.close_entry(None, now.wall);
         }
-        if self.open_entry(None).is_some() {
+        if self.ongoing_entry(None).is_some() {
             return;
         }
         // A dead connection stays open until it times out, so the time of its last frame is more
         // exact than that of our last update.
         let heard_at = self.losses.iter().map(|loss| loss.heard_at).max();
-        let heard_at = heard_at.filter(|at| self.connected_at.since(*at) <= SIMULTANEOUS_MS);
-        let from = heard_at.unwrap_or(self.connected_at);
-        if let left @ 1.. = from.plus(ALONE_MS).since(now.wall) {
+        let heard_at =
+            heard_at.filter(|at| self.last_connected_at.since(*at) <= SIMULTANEOUS_LOSS_WINDOW_MS);
+        let from = heard_at.unwrap_or(self.last_connected_at);
+        if let left @ 1.. = from.plus(ISOLATED_AFTER_MS).since(now.wall) {
             return self.wake_at(now.mono.plus(left));
         }
-        let is_last =
-            |loss: &&LostConnection| loss.was_link && from.since(loss.heard_at) <= SIMULTANEOUS_MS;
+        let is_last = |loss: &&LostConnection| {
+            loss.was_direct_and_not_evicted
+                && from.since(loss.heard_at) <= SIMULTANEOUS_LOSS_WINDOW_MS
+        };
         let mut links: Vec<_> = self.losses.iter().filter(is_last).map(|it| it.member).collect();
         links.sort();
         links.dedup();
-        links.truncate(LINKS_MAX);
-        self.add(from, None, Fact::Alone { links });
+        links.truncate(LOST_LINKS_MAX);
+        self.add(from, None, OutageObservation::Alone { links });
     }
 
     fn update_member(
         &mut self,
         now: Now,
         address: Address,
-        sight: Observation,
+        sight: PresenceObservation,
         is_connected: bool,
     ) {
-        let has_entry = self.open_entry(Some(address)).map(|entry| entry.fact.clone());
+        let has_entry = self.ongoing_entry(Some(address)).map(|entry| entry.fact.clone());
         let Some(member) = self.members.get_mut(&address) else { return };
         let (since, said_goodbye, is_away) = match sight {
-            Observation::Online | Observation::NotMissed => {
-                let was_online = member.was_online || sight == Observation::Online;
-                *member = Member { was_online, ..Member::default() };
-                return self.close(Some(address), now.wall);
+            PresenceObservation::Online | PresenceObservation::NotMissed => {
+                let was_online = member.was_online || sight == PresenceObservation::Online;
+                *member = ObservedMember { was_online, ..ObservedMember::default() };
+                return self.close_entry(Some(address), now.wall);
             }
-            Observation::Unwatched => return,
-            Observation::Missing { since, said_goodbye, is_away } => (since, said_goodbye, is_away),
+            PresenceObservation::Unwatched => return,
+            PresenceObservation::Missing { since, said_goodbye, is_away } => {
+                (since, said_goodbye, is_away)
+            }
         };
         // Presence may have begun to miss the member before it learnt when the last frame came.
         let heard = self.losses.iter().filter(|loss| loss.member == address).map(|it| it.heard_at);
@@ -286,17 +301,21 @@ impl Recorder {
         if !is_connected && !said_goodbye {
             member.searching_since = None;
         }
-        let wait_ms = if said_goodbye { GOODBYE_MS } else { UNSURE_MS };
+        let wait_ms = if said_goodbye { MISSED_AFTER_GOODBYE_MS } else { SEARCH_UNSURE_AFTER_MS };
         let record_at = member.searching_since.get_or_insert(now.mono).plus(wait_ms);
         let fact = match is_away || said_goodbye {
-            true => Fact::Missed { member: address, was_heard: member.was_online, said_goodbye },
-            false => Fact::Unsure { member: address },
+            true => OutageObservation::Missed {
+                member: address,
+                was_heard: member.was_online,
+                said_goodbye,
+            },
+            false => OutageObservation::Unsure { member: address },
         };
         match has_entry {
             None if is_away || now.mono >= record_at => self.add(from, None, fact),
             None => self.wake_at(record_at),
-            Some(Fact::Unsure { .. }) => {
-                self.open_entry(Some(address)).into_iter().for_each(|it| it.fact = fact.clone());
+            Some(OutageObservation::Unsure { .. }) => {
+                self.ongoing_entry(Some(address)).into_iter().for_each(|it| it.fact = fact.clone());
             }
             Some(_) => {}
         }
@@ -307,11 +326,11 @@ impl Recorder {
         self.log.since = self.log.since.max(horizon);
         self.log.entries.retain(|entry| {
             entry.to.is_none_or(|to| to >= horizon)
-                && entry.fact.subject().is_none_or(|member| members.contains_key(&member))
+                && entry.fact.observed_member().is_none_or(|member| members.contains_key(&member))
         });
     }
 
-    /// Sorts the log, and shortens it to `ENTRIES_MAX`.
+    /// Sorts the log, and shortens it to `LOG_ENTRIES_MAX`.
     ///
     /// The member with the most entries loses its oldest, so one that keeps coming and going pushes
     /// out only its own past. Two of its entries become one that says "unknown", because no entry
@@ -320,17 +339,19 @@ impl Recorder {
         let entries = &mut self.log.entries;
         entries.sort();
         entries.dedup();
-        while entries.len() > ENTRIES_MAX {
+        while entries.len() > LOG_ENTRIES_MAX {
             let mut indexes: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
             for (index, entry) in entries.iter().enumerate().filter(|(_, it)| it.to.is_some()) {
-                indexes.entry(entry.fact.subject()).or_default().push(index);
+                indexes.entry(entry.fact.observed_member()).or_default().push(index);
             }
             match indexes.iter().max_by_key(|(_, indexes)| indexes.len()) {
                 Some((subject, indexes)) if indexes.len() >= 2 => {
                     let second = entries.remove(indexes[1]);
                     let first = &mut entries[indexes[0]];
                     first.to = first.to.max(second.to);
-                    first.fact = subject.map_or(Fact::Unrecorded, |member| Fact::Unsure { member });
+                    first.fact = subject.map_or(OutageObservation::Unrecorded, |member| {
+                        OutageObservation::Unsure { member }
+                    });
                 }
                 _ => {
                     let oldest = entries.remove(0);
@@ -341,17 +362,20 @@ impl Recorder {
         }
     }
 
-    fn add(&mut self, from: Timestamp, to: Option<Timestamp>, fact: Fact) {
+    fn add(&mut self, from: Timestamp, to: Option<Timestamp>, fact: OutageObservation) {
         self.log.entries.push(Entry { from, to, fact });
     }
 
     /// The entry about a member that still lasts, or with `None` the one about ourselves.
-    fn open_entry(&mut self, subject: Option<Address>) -> Option<&mut Entry> {
-        self.log.entries.iter_mut().find(|it| it.to.is_none() && it.fact.subject() == subject)
+    fn ongoing_entry(&mut self, subject: Option<Address>) -> Option<&mut Entry> {
+        self.log
+            .entries
+            .iter_mut()
+            .find(|it| it.to.is_none() && it.fact.observed_member() == subject)
     }
 
-    fn close(&mut self, subject: Option<Address>, at: Timestamp) {
-        if let Some(entry) = self.open_entry(subject) {
+    fn close_entry(&mut self, subject: Option<Address>, at: Timestamp) {
+        if let Some(entry) = self.ongoing_entry(subject) {
             entry.to = Some(at.max(entry.from));
         }
     }

@@ -11,28 +11,28 @@
 //!    member.
 //!
 //! A member that reached nobody is not always to blame: the only member that it was connected with
-//! may have failed. See [`Review::blame`].
+//! may have failed. See [`OutageLogReview::blame`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{Cause, History, Source, State};
+use super::history::{History, OnlineState, OutageCause, OutageReporter};
 use super::retention_start;
 use super::timeline::{Span, Timeline};
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
-use crate::types::extension::outage::{Entry, Fact, Log};
+use crate::types::extension::outage::{Entry, Log, OutageObservation};
 
 /// Two members date the same loss up to this far apart, because each has last heard the other at a
 /// different ping.
 const PING_SKEW_MS: u64 = 45_000;
 /// When a member is back, it takes up to this long until all connections are there again. That time
 /// is nobody's outage.
-const RECONNECT_MS: u64 = 2 * 60_000;
+const RECONNECT_GRACE_MS: u64 = 2 * 60_000;
 
 /// Computes each member's outages from all the logs that this node holds.
-pub(crate) struct Review<'a> {
-    own: Address,
-    writers: BTreeMap<Address, MemberLog<'a>>,
+pub(crate) struct OutageLogReview<'a> {
+    own_address: Address,
+    logs_by_writer: BTreeMap<Address, MemberLog<'a>>,
     now: Timestamp,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Review<'a> {
 struct MemberLog<'a> {
     log: &'a Log,
     /// The log is complete up to this time.
-    until: Timestamp,
+    complete_until: Timestamp,
     report: Timeline<SelfReport<'a>>,
 }
 
@@ -51,7 +51,7 @@ enum SelfReport<'a> {
     /// The member was running and connected with another member.
     Connected,
     /// The member was not running.
-    Down(Cause, Source),
+    Down(OutageCause, OutageReporter),
     /// The member was running without any connection. These are the members to which it had been
     /// connected directly.
     Alone(&'a [Address]),
@@ -62,26 +62,34 @@ enum SelfReport<'a> {
 enum Testimony {
     None,
     Online,
-    Missing(Cause),
+    Missing(OutageCause),
     /// The witness reached nobody. But the member had said goodbye, or was its only direct
     /// connection.
-    Lost(Cause),
+    Lost(OutageCause),
 }
 
-impl<'a> Review<'a> {
+impl<'a> OutageLogReview<'a> {
     /// Takes each log with its writer and the time up to which it is complete.
     pub(super) fn new(
-        own: Address,
+        own_address: Address,
         logs: impl Iterator<Item = (Address, &'a Log, Timestamp)>,
         now: Timestamp,
-    ) -> Review<'a> {
-        let writer =
-            |log, until| MemberLog { log, until, report: Timeline::new(SelfReport::Unknown) };
-        let writers = logs.map(|(member, log, until)| (member, writer(log, until))).collect();
-        let mut review = Review { own, writers, now };
-        let reports: Vec<_> =
-            review.writers.iter().map(|(member, it)| review.report(member, it)).collect();
-        for (writer, report) in review.writers.values_mut().zip(reports) {
+    ) -> OutageLogReview<'a> {
+        let writer = |log, complete_until| MemberLog {
+            log,
+            complete_until,
+            report: Timeline::new(SelfReport::Unknown),
+        };
+        let logs_by_writer = logs
+            .map(|(member, log, complete_until)| (member, writer(log, complete_until)))
+            .collect();
+        let mut review = OutageLogReview { own_address, logs_by_writer, now };
+        let reports: Vec<_> = review
+            .logs_by_writer
+            .iter()
+            .map(|(member, it)| review.self_report_timeline(member, it))
+            .collect();
+        for (writer, report) in review.logs_by_writer.values_mut().zip(reports) {
             writer.report = report;
         }
         review
@@ -90,24 +98,24 @@ impl<'a> Review<'a> {
     /// Computes when a member was online. It does not count as online before `joined`, although
     /// nobody missed it then.
     pub(crate) fn history(&self, member: &Address, joined: Timestamp) -> History {
-        let witnesses = self.writers.iter().filter(|(witness, _)| *witness != member);
+        let witnesses = self.logs_by_writer.iter().filter(|(witness, _)| *witness != member);
         let testimonies: Vec<_> =
             witnesses.map(|(it, writer)| (*it, writer.testimony_about(member))).collect();
         let nothing = Timeline::new(SelfReport::Unknown);
-        let report = self.writers.get(member).map_or(&nothing, |writer| &writer.report);
-        let changes = testimonies.iter().flat_map(|(_, it)| it.changes());
-        let changes = changes.chain(report.changes()).chain([joined]);
-        let mut states = Timeline::new(State::Unknown);
+        let report = self.logs_by_writer.get(member).map_or(&nothing, |writer| &writer.report);
+        let changes = testimonies.iter().flat_map(|(_, it)| it.change_times());
+        let changes = changes.chain(report.change_times()).chain([joined]);
+        let mut states = Timeline::new(OnlineState::Unknown);
         for (from, to) in split_at_times(changes, retention_start(self.now), self.now) {
             let state = match report.at(from) {
-                SelfReport::Down(cause, source) => State::Out(cause, source),
-                SelfReport::Alone(_) => State::Unknown,
+                SelfReport::Down(cause, source) => OnlineState::Out(cause, source),
+                SelfReport::Alone(_) => OnlineState::Unknown,
                 report => {
                     self.state_from_witnesses(report == SelfReport::Connected, &testimonies, from)
                 }
             };
-            let is_too_early = state == State::Present && from < joined;
-            states.set(from, to, if is_too_early { State::Unknown } else { state });
+            let is_too_early = state == OnlineState::Present && from < joined;
+            states.set(from, to, if is_too_early { OnlineState::Unknown } else { state });
         }
         for span in report.spans(retention_start(self.now), self.now) {
             if let SelfReport::Alone(links) = span.value {
@@ -119,31 +127,46 @@ impl<'a> Review<'a> {
     }
 
     /// What a log says about its writer.
-    fn report(&self, member: &Address, writer: &MemberLog<'a>) -> Timeline<SelfReport<'a>> {
+    fn self_report_timeline(
+        &self,
+        member: &Address,
+        writer: &MemberLog<'a>,
+    ) -> Timeline<SelfReport<'a>> {
         let mut report = Timeline::new(SelfReport::Unknown);
-        report.set(writer.log.since, writer.until, SelfReport::Connected);
+        report.set(writer.log.since, writer.complete_until, SelfReport::Connected);
         for (entry, to) in writer.entries() {
             match &entry.fact {
-                Fact::Stopped => {
-                    report.set(entry.from, to, SelfReport::Down(Cause::Stopped, Source::OwnLog));
+                OutageObservation::Stopped => {
+                    report.set(
+                        entry.from,
+                        to,
+                        SelfReport::Down(OutageCause::Stopped, OutageReporter::OwnLog),
+                    );
                 }
-                Fact::Alone { links } => report.set(entry.from, to, SelfReport::Alone(links)),
-                Fact::Off => {
+                OutageObservation::Alone { links } => {
+                    report.set(entry.from, to, SelfReport::Alone(links))
+                }
+                OutageObservation::Off => {
                     // Nobody heard the last moments of a member that was alone.
                     let was_alone = matches!(report.before(entry.from), SelfReport::Alone(_));
                     let heard_at = self.last_heard(member, entry.from, to).filter(|_| !was_alone);
-                    let source = heard_at.map_or(Source::OwnLogUndated, |_| Source::OwnLog);
+                    let source =
+                        heard_at.map_or(OutageReporter::OwnLogUndated, |_| OutageReporter::OwnLog);
                     let from = heard_at.unwrap_or(entry.from).max(entry.from);
                     // What the member saw between its last write and the power cut is lost.
                     report.set(entry.from, from, SelfReport::Unknown);
-                    report.set(from, to, SelfReport::Down(Cause::Off, source));
+                    report.set(from, to, SelfReport::Down(OutageCause::Off, source));
                 }
-                Fact::Unrecorded | Fact::Missed { .. } | Fact::Unsure { .. } => {}
+                OutageObservation::Unrecorded
+                | OutageObservation::Missed { .. }
+                | OutageObservation::Unsure { .. } => {}
             }
         }
         // A process that was frozen finds its connections dead, and must not blame its uplink for
         // that.
-        for (entry, to) in writer.entries().filter(|(it, _)| it.fact == Fact::Unrecorded) {
+        for (entry, to) in
+            writer.entries().filter(|(it, _)| it.fact == OutageObservation::Unrecorded)
+        {
             report.set(entry.from, to, SelfReport::Unknown);
         }
         report
@@ -157,9 +180,9 @@ impl<'a> Review<'a> {
         ran: Timestamp,
         started: Timestamp,
     ) -> Option<Timestamp> {
-        let entries = self.writers.values().flat_map(|witness| &witness.log.entries);
+        let entries = self.logs_by_writer.values().flat_map(|witness| &witness.log.entries);
         let fitting = entries.filter(|entry| {
-            matches!(entry.fact, Fact::Missed { member: it, was_heard: true, .. } if it == *member)
+            matches!(entry.fact, OutageObservation::Missed { member: it, was_heard: true, .. } if it == *member)
                 && (ran <= entry.from.plus(PING_SKEW_MS) && entry.from < started)
                 && entry.to.is_none_or(|to| started <= to.plus(PING_SKEW_MS))
         });
@@ -173,13 +196,13 @@ impl<'a> Review<'a> {
         denies: bool,
         testimonies: &[(Address, Timeline<Testimony>)],
         time: Timestamp,
-    ) -> State {
-        let own = testimonies.iter().find(|(witness, _)| *witness == self.own);
+    ) -> OnlineState {
+        let own = testimonies.iter().find(|(witness, _)| *witness == self.own_address);
         let own = own.map_or(Testimony::None, |(_, testimony)| testimony.at(time));
         match own {
-            Testimony::Online => return State::Present,
-            Testimony::Missing(cause) => return State::Out(cause, Source::Witnesses),
-            Testimony::None | Testimony::Lost(_) if denies => return State::Present,
+            Testimony::Online => return OnlineState::Present,
+            Testimony::Missing(cause) => return OnlineState::Out(cause, OutageReporter::Witnesses),
+            Testimony::None | Testimony::Lost(_) if denies => return OnlineState::Present,
             Testimony::None | Testimony::Lost(_) => {}
         }
         let (mut there, mut missing, mut lost, mut goodbyes) = (0, 0, 0, 0);
@@ -192,21 +215,21 @@ impl<'a> Review<'a> {
             }
             let is_goodbye = matches!(
                 testimony,
-                Testimony::Missing(Cause::Stopped) | Testimony::Lost(Cause::Stopped)
+                Testimony::Missing(OutageCause::Stopped) | Testimony::Lost(OutageCause::Stopped)
             );
             goodbyes += usize::from(is_goodbye);
         }
-        let cause = if goodbyes > 0 { Cause::Stopped } else { Cause::Unknown };
+        let cause = if goodbyes > 0 { OutageCause::Stopped } else { OutageCause::Unknown };
         if missing >= 2 && missing > there {
-            State::Out(cause, Source::Witnesses)
+            OnlineState::Out(cause, OutageReporter::Witnesses)
         } else if there > 0 {
-            State::Present
-        } else if lost >= 2 || own == Testimony::Lost(Cause::Stopped) {
-            State::Out(cause, Source::Witnesses)
+            OnlineState::Present
+        } else if lost >= 2 || own == Testimony::Lost(OutageCause::Stopped) {
+            OnlineState::Out(cause, OutageReporter::Witnesses)
         } else if missing == 1 {
-            State::Out(cause, Source::OneWitness)
+            OnlineState::Out(cause, OutageReporter::OneWitness)
         } else {
-            State::Unknown
+            OnlineState::Unknown
         }
     }
 
@@ -217,28 +240,28 @@ impl<'a> Review<'a> {
         links: &[Address],
         start: Timestamp,
         end: Timestamp,
-        states: &mut Timeline<State>,
+        states: &mut Timeline<OnlineState>,
     ) {
-        let mut blames = Timeline::new(State::Unknown);
-        let changes = self.writers.values().flat_map(|writer| writer.report.changes());
+        let mut blames = Timeline::new(OnlineState::Unknown);
+        let changes = self.logs_by_writer.values().flat_map(|writer| writer.report.change_times());
         for (from, to) in split_at_times(changes, start, end) {
-            blames.set(from, to, self.blame(member, links, from));
+            blames.set(from, to, self.attribute_isolation(member, links, from));
         }
         for span in blames.spans(start, end) {
             // The logs disagree about the edges of what has happened to another member. That must
             // not become an outage of this one.
             let is_substantial = match span.from == start && !links.is_empty() {
-                true => span.to == end || span.ms() >= PING_SKEW_MS,
-                false => span.ms() >= RECONNECT_MS,
+                true => span.to == end || span.duration_ms() >= PING_SKEW_MS,
+                false => span.duration_ms() >= RECONNECT_GRACE_MS,
             };
             match span.value {
                 // Once the member's own connection is known to be down, the outage lasts until it
                 // reaches somebody, whatever happens to the others.
-                State::Out(..) if is_substantial => {
+                OnlineState::Out(..) if is_substantial => {
                     return states.set(span.from, end, span.value);
                 }
                 state if is_substantial => states.set(span.from, span.to, state),
-                _ => states.set(span.from, span.to, State::Present),
+                _ => states.set(span.from, span.to, OnlineState::Present),
             }
         }
     }
@@ -249,19 +272,24 @@ impl<'a> Review<'a> {
     /// When the uplink of the only open port dies, all members say that they ran and reached
     /// nobody. The one that has lost several direct connections at once is to blame, and those that
     /// had only the one to it are not.
-    fn blame(&self, member: &Address, links: &[Address], time: Timestamp) -> State {
-        let cut_off = State::Out(Cause::CutOff, Source::OwnLog);
-        let running = self.running_links(member, links, time);
-        let others = || self.writers.iter().filter(|(other, _)| *other != member);
+    fn attribute_isolation(
+        &self,
+        member: &Address,
+        links: &[Address],
+        time: Timestamp,
+    ) -> OnlineState {
+        let cut_off = OnlineState::Out(OutageCause::CutOff, OutageReporter::OwnLog);
+        let running = self.neighbours_not_down(member, links, time);
+        let others = || self.logs_by_writer.iter().filter(|(other, _)| *other != member);
         let is_anybody_connected =
             || others().any(|(_, it)| it.report.at(time) == SelfReport::Connected);
         match running[..] {
-            [] if !links.is_empty() => State::Present,
-            [link] if self.is_failed_hub(&link, time) => State::Present,
+            [] if !links.is_empty() => OnlineState::Present,
+            [link] if self.is_failed_hub(&link, time) => OnlineState::Present,
             [_, _, ..] => cut_off,
             _ if is_anybody_connected() || self.is_failed_hub(member, time) => cut_off,
-            [link] => State::Undecided(link),
-            [] => State::Unknown,
+            [link] => OnlineState::Undecided(link),
+            [] => OnlineState::Unknown,
         }
     }
 
@@ -269,19 +297,27 @@ impl<'a> Review<'a> {
     /// and has none left, or it was the only connection of several other members.
     fn is_failed_hub(&self, hub: &Address, time: Timestamp) -> bool {
         let lost_by = |member: &Address| match self.report_at(member, time) {
-            SelfReport::Alone(links) => self.running_links(member, links, time),
+            SelfReport::Alone(links) => self.neighbours_not_down(member, links, time),
             SelfReport::Unknown | SelfReport::Connected | SelfReport::Down(..) => Vec::new(),
         };
-        let dependants = || self.writers.keys().filter(|it| lost_by(it) == [*hub]).count();
+        let dependants = || self.logs_by_writer.keys().filter(|it| lost_by(it) == [*hub]).count();
         self.report_at(hub, time) != SelfReport::Connected
             && (lost_by(hub).len() >= 2 || dependants() >= 2)
     }
 
     /// Those of a member's links that are not known to have been down at this time.
-    fn running_links(&self, member: &Address, links: &[Address], time: Timestamp) -> Vec<Address> {
+    fn neighbours_not_down(
+        &self,
+        member: &Address,
+        links: &[Address],
+        time: Timestamp,
+    ) -> Vec<Address> {
         let has_left = |link: &Address| {
-            let mut goodbyes =
-                self.writers.get(member).into_iter().flat_map(|it| it.goodbyes(link));
+            let mut goodbyes = self
+                .logs_by_writer
+                .get(member)
+                .into_iter()
+                .flat_map(|it| it.absences_after_goodbye(link));
             goodbyes.any(|(from, to)| from <= time.plus(PING_SKEW_MS) && time < to)
         };
         let is_running = |link: &&Address| match self.report_at(link, time) {
@@ -293,21 +329,24 @@ impl<'a> Review<'a> {
     }
 
     fn report_at(&self, member: &Address, time: Timestamp) -> SelfReport<'a> {
-        self.writers.get(member).map_or(SelfReport::Unknown, |writer| writer.report.at(time))
+        self.logs_by_writer.get(member).map_or(SelfReport::Unknown, |writer| writer.report.at(time))
     }
 }
 
 impl<'a> MemberLog<'a> {
     /// The entries, each with its end. None reaches beyond the time that the log covers.
     fn entries(&self) -> impl Iterator<Item = (&'a Entry, Timestamp)> + use<'a> {
-        let until = self.until;
+        let until = self.complete_until;
         self.log.entries.iter().map(move |entry| (entry, entry.to.unwrap_or(until).min(until)))
     }
 
     /// The spans in which a member was missed after its goodbye.
-    fn goodbyes(&self, member: &Address) -> impl Iterator<Item = (Timestamp, Timestamp)> {
+    fn absences_after_goodbye(
+        &self,
+        member: &Address,
+    ) -> impl Iterator<Item = (Timestamp, Timestamp)> {
         let goodbyes = self.entries().filter(move |(entry, _)| {
-            matches!(entry.fact, Fact::Missed { member: it, said_goodbye: true, .. } if it == *member)
+            matches!(entry.fact, OutageObservation::Missed { member: it, said_goodbye: true, .. } if it == *member)
         });
         goodbyes.map(|(entry, to)| (entry.from, to))
     }
@@ -315,36 +354,45 @@ impl<'a> MemberLog<'a> {
     /// What this writer says about another member.
     fn testimony_about(&self, member: &Address) -> Timeline<Testimony> {
         let mut said = Timeline::new(Testimony::None);
-        said.set(self.log.since, self.until, Testimony::Online);
-        for (entry, to) in self.entries().filter(|(it, _)| it.fact.subject() == Some(*member)) {
+        said.set(self.log.since, self.complete_until, Testimony::Online);
+        for (entry, to) in
+            self.entries().filter(|(it, _)| it.fact.observed_member() == Some(*member))
+        {
             let testimony = match entry.fact {
-                Fact::Missed { said_goodbye: true, .. } => Testimony::Missing(Cause::Stopped),
-                Fact::Missed { .. } => Testimony::Missing(Cause::Unknown),
+                OutageObservation::Missed { said_goodbye: true, .. } => {
+                    Testimony::Missing(OutageCause::Stopped)
+                }
+                OutageObservation::Missed { .. } => Testimony::Missing(OutageCause::Unknown),
                 _ => Testimony::None,
             };
             said.set(entry.from, to, testimony);
         }
-        for Span { from, to, value } in self.report.spans(Timestamp(0), self.until) {
+        for Span { from, to, value } in self.report.spans(Timestamp(0), self.complete_until) {
             match value {
                 SelfReport::Connected => {}
                 SelfReport::Unknown | SelfReport::Down(..) => said.set(from, to, Testimony::None),
                 SelfReport::Alone(links) => {
                     let is_only_link = links == [*member];
-                    let lost = Testimony::Lost(Cause::Unknown);
+                    let lost = Testimony::Lost(OutageCause::Unknown);
                     said.set(from, to, if is_only_link { lost } else { Testimony::None });
-                    for (left, back) in self.goodbyes(member) {
-                        said.set(left.max(from), back.min(to), Testimony::Lost(Cause::Stopped));
+                    for (left, back) in self.absences_after_goodbye(member) {
+                        said.set(
+                            left.max(from),
+                            back.min(to),
+                            Testimony::Lost(OutageCause::Stopped),
+                        );
                     }
                 }
             }
         }
         // A witness that goes or comes back loses and finds the others one after another. They are
         // not away in between.
-        for span in said.spans(Timestamp(0), self.until) {
-            let is_going = span.to < self.until && self.report.at(span.to) != SelfReport::Connected;
+        for span in said.spans(Timestamp(0), self.complete_until) {
+            let is_going =
+                span.to < self.complete_until && self.report.at(span.to) != SelfReport::Connected;
             let is_coming = self.report.before(span.from) != SelfReport::Connected;
-            let is_edge =
-                is_going && span.ms() < PING_SKEW_MS || is_coming && span.ms() < RECONNECT_MS;
+            let is_edge = is_going && span.duration_ms() < PING_SKEW_MS
+                || is_coming && span.duration_ms() < RECONNECT_GRACE_MS;
             if matches!(span.value, Testimony::Missing(_)) && is_edge {
                 said.set(span.from, span.to, Testimony::None);
             }
@@ -355,14 +403,21 @@ impl<'a> MemberLog<'a> {
 
 /// Removes the short outages that witnesses report just before and after one that the member
 /// reports itself. The member's own times are more exact.
-fn trim_outage_edges(states: &mut Timeline<State>, report: &Timeline<SelfReport>, now: Timestamp) {
+fn trim_outage_edges(
+    states: &mut Timeline<OnlineState>,
+    report: &Timeline<SelfReport>,
+    now: Timestamp,
+) {
     let admits = |report: SelfReport| matches!(report, SelfReport::Down(..) | SelfReport::Alone(_));
     for span in states.spans(Timestamp(0), now) {
-        let is_seen = matches!(span.value, State::Out(_, Source::Witnesses | Source::OneWitness));
-        let is_edge = admits(report.at(span.to)) && span.ms() < PING_SKEW_MS
-            || admits(report.before(span.from)) && span.ms() < RECONNECT_MS;
+        let is_seen = matches!(
+            span.value,
+            OnlineState::Out(_, OutageReporter::Witnesses | OutageReporter::OneWitness)
+        );
+        let is_edge = admits(report.at(span.to)) && span.duration_ms() < PING_SKEW_MS
+            || admits(report.before(span.from)) && span.duration_ms() < RECONNECT_GRACE_MS;
         if is_seen && is_edge {
-            states.set(span.from, span.to, State::Present);
+            states.set(span.from, span.to, OnlineState::Present);
         }
     }
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::PeerLog;
+use super::PeerOutageLog;
 use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::monitor::watchers::Watched;
 use crate::types::address::Address;
@@ -19,7 +19,7 @@ use crate::types::clock::Timestamp;
 use crate::types::codec;
 use crate::types::extension::outage::{Entry, Log};
 
-const PREFIX: &[u8] = b"outages";
+const OUTAGE_KEY_PREFIX: &[u8] = b"outages";
 
 #[derive(Serialize, Deserialize)]
 enum Row {
@@ -32,12 +32,14 @@ enum Row {
 }
 
 /// All stored logs, by their writers.
-pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerLog> {
-    let mut logs: BTreeMap<Address, PeerLog> = BTreeMap::new();
-    for (writer, row) in keys(db).filter_map(|key| tables::parse(&key[PREFIX.len()..])) {
+pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerOutageLog> {
+    let mut logs: BTreeMap<Address, PeerOutageLog> = BTreeMap::new();
+    for (writer, row) in
+        outage_row_keys(db).filter_map(|key| tables::parse(&key[OUTAGE_KEY_PREFIX.len()..]))
+    {
         let held = logs.entry(writer).or_default();
         match row {
-            Row::Span { since, until } => (held.log.since, held.until) = (since, until),
+            Row::Span { since, until } => (held.log.since, held.complete_until) = (since, until),
             Row::Entry(entry) => held.log.entries.push(entry),
         }
     }
@@ -55,9 +57,9 @@ pub(super) fn save<'a>(
     for (writer, log, until) in logs {
         let entries = log.entries.iter().cloned().map(Row::Entry);
         let rows = entries.chain([Row::Span { since: log.since, until }]);
-        wanted.extend(rows.map(|row| codec::encode_with_prefix(PREFIX, &(writer, row))));
+        wanted.extend(rows.map(|row| codec::encode_with_prefix(OUTAGE_KEY_PREFIX, &(writer, row))));
     }
-    let stored: BTreeSet<Vec<u8>> = keys(db).collect();
+    let stored: BTreeSet<Vec<u8>> = outage_row_keys(db).collect();
     for key in stored.difference(&wanted) {
         db.delete(Table::Watched, key.clone());
     }
@@ -66,8 +68,8 @@ pub(super) fn save<'a>(
     }
 }
 
-fn keys(db: &dyn Reader) -> impl Iterator<Item = Vec<u8>> {
-    let keys = tables::entries(db, Table::Watched, PREFIX.to_vec()).map(|(key, _)| key);
+fn outage_row_keys(db: &dyn Reader) -> impl Iterator<Item = Vec<u8>> {
+    let keys = tables::entries(db, Table::Watched, OUTAGE_KEY_PREFIX.to_vec()).map(|(key, _)| key);
     // The public key of a watched member may begin with the prefix, too.
-    keys.take_while(|key| key.starts_with(PREFIX)).filter(|key| key.len() != 32)
+    keys.take_while(|key| key.starts_with(OUTAGE_KEY_PREFIX)).filter(|key| key.len() != 32)
 }

@@ -8,7 +8,7 @@ use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{self, Overlay};
 use crate::fixture::Disk;
 use crate::monitor::watchers::Watched;
-use crate::types::extension::outage::{Entry, Fact};
+use crate::types::extension::outage::{Entry, OutageObservation};
 
 const START: u64 = 2_000_000_000;
 /// A connection on which nothing arrives ends after this time.
@@ -19,7 +19,7 @@ const AWAY: u64 = 90;
 const HUB: usize = 0;
 
 /// An outage as the tests compare it: the member, the start and end, and the cause.
-type Listed = (usize, u64, Option<u64>, Cause);
+type Listed = (usize, u64, Option<u64>, OutageCause);
 
 #[derive(Default)]
 struct Board {
@@ -58,7 +58,8 @@ fn time(second: u64) -> Timestamp {
 }
 
 fn missed(member: usize, from: u64, to: u64) -> Entry {
-    let fact = Fact::Missed { member: address(member), was_heard: true, said_goodbye: false };
+    let fact =
+        OutageObservation::Missed { member: address(member), was_heard: true, said_goodbye: false };
     Entry { from: time(from), to: Some(time(to)), fact }
 }
 
@@ -92,7 +93,7 @@ impl Homes {
     }
 
     fn stop(&mut self, member: usize) {
-        self.run_event(member, Outages::stop);
+        self.run_event(member, Outages::record_shutdown);
         self.cut_power(member);
         self.boards[member].has_said_goodbye = true;
         self.others(member).for_each(|other| self.disconnect(other, member));
@@ -108,12 +109,16 @@ impl Homes {
     }
 
     fn disconnect(&mut self, member: usize, other: usize) {
-        let was_link = !self.is_relayed || member == HUB || other == HUB;
+        let was_direct_and_not_evicted = !self.is_relayed || member == HUB || other == HUB;
         let board = &mut self.boards[member];
         let Some((heard, is_open @ true)) = board.heard.get_mut(&other) else { return };
         *is_open = false;
         board.changes += 1;
-        let loss = LostConnection { member: address(other), heard_at: time(*heard), was_link };
+        let loss = LostConnection {
+            member: address(other),
+            heard_at: time(*heard),
+            was_direct_and_not_evicted,
+        };
         board.outages.iter_mut().for_each(|it| it.on_disconnected(peer(other), Some(loss)));
     }
 
@@ -146,12 +151,15 @@ impl Homes {
             let said_goodbye = self.boards[other].has_said_goodbye;
             let is_away = heard + AWAY <= self.second;
             // Presence may give a time that is up to a minute too early.
-            let missing = Observation::Missing {
+            let missing = PresenceObservation::Missing {
                 since: time(heard.saturating_sub(50)),
                 said_goodbye,
                 is_away,
             };
-            sights.insert(address(other), if is_open { Observation::Online } else { missing });
+            sights.insert(
+                address(other),
+                if is_open { PresenceObservation::Online } else { missing },
+            );
             connected.extend(is_open.then_some((peer(other), address(other))));
         }
         let changes = board.changes;
@@ -174,7 +182,7 @@ impl Homes {
                 self.boards[member].disk.write(batch);
                 self.boards[member].writes += 1;
             } else if let Output::Send { peers, message } = output {
-                let Extension::Outage(message) = &*message else { panic!("{message:?}") };
+                let ExtensionMessage::Outage(message) = &*message else { panic!("{message:?}") };
                 for to in peers.iter().map(|it| usize::try_from(it.0).unwrap()) {
                     self.frames += 1;
                     self.deliver(member, to, message);
@@ -221,13 +229,13 @@ impl Homes {
             for history in (0..count).map(|member| self.history(node, member)) {
                 let is_sure = |it: &Outage| it.from_known && it.to_known && it.confirmed;
                 assert!(history.outages().iter().all(is_sure), "{:?}", history.outages());
-                assert_eq!(history.undecided(), [], "on node {node}");
+                assert_eq!(history.unattributed_outages(), [], "on node {node}");
             }
         }
     }
 
     fn per_mille(&self, node: usize, member: usize) -> Option<u16> {
-        self.history(node, member).tally(time(0), time(self.second)).per_mille()
+        self.history(node, member).tally(time(0), time(self.second)).uptime_per_mille()
     }
 
     fn off_until(&mut self, member: usize, end: u64) {
@@ -268,9 +276,9 @@ fn each_cause_is_listed_alike_on_all_nodes_whoever_is_hit() {
         homes.start(member);
         homes.run_until(4_000);
         homes.assert_all_list(&[
-            (member, 1_000, Some(1_360), Cause::Off),
-            (member, 2_000, Some(2_400), Cause::CutOff),
-            (member, 3_000, Some(3_240), Cause::Stopped),
+            (member, 1_000, Some(1_360), OutageCause::Off),
+            (member, 2_000, Some(2_400), OutageCause::CutOff),
+            (member, 3_000, Some(3_240), OutageCause::Stopped),
         ]);
         for node in 0..4 {
             assert_eq!([member, 1].map(|it| homes.per_mille(node, it)), [Some(750), Some(1000)]);
@@ -282,12 +290,12 @@ fn each_cause_is_listed_alike_on_all_nodes_whoever_is_hit() {
 fn power_cut_too_short_for_presence_is_dated_by_the_last_frame() {
     let mut homes = Homes::new(4, &[], false);
     homes.off_until(2, 1_020);
-    homes.assert_all_list(&[(2, 1_000, Some(1_020), Cause::Off)]);
+    homes.assert_all_list(&[(2, 1_000, Some(1_020), OutageCause::Off)]);
 }
 
 #[test]
 fn node_that_was_off_learns_what_happened_meanwhile() {
-    for (old, cause) in [(&[][..], Cause::Off), (&[2][..], Cause::Unknown)] {
+    for (old, cause) in [(&[][..], OutageCause::Off), (&[2][..], OutageCause::Unknown)] {
         let mut homes = Homes::new(4, old, false);
         homes.stop(3);
         homes.run_until(1_500);
@@ -297,7 +305,8 @@ fn node_that_was_off_learns_what_happened_meanwhile() {
         homes.run_until(3_010);
         // Without the member's word, the outage ends when it is connected again.
         let back = if old.is_empty() { 2_000 } else { 2_001 };
-        let expected = [(2, 1_500, Some(back), cause), (3, 1_000, Some(3_000), Cause::Stopped)];
+        let expected =
+            [(2, 1_500, Some(back), cause), (3, 1_000, Some(3_000), OutageCause::Stopped)];
         homes.assert_all_list(&expected);
     }
 }
@@ -311,8 +320,10 @@ fn restart_of_the_only_link_does_not_split_a_dead_line() {
     homes.run_until(1_303);
     homes.start(HUB);
     homes.line_dead_until(2, 1_360);
-    let expected =
-        [(HUB, 1_300, Some(1_303), Cause::Stopped), (2, 1_000, Some(1_360), Cause::CutOff)];
+    let expected = [
+        (HUB, 1_300, Some(1_303), OutageCause::Stopped),
+        (2, 1_000, Some(1_360), OutageCause::CutOff),
+    ];
     homes.assert_all_list(&expected);
 }
 
@@ -321,22 +332,22 @@ fn node_without_a_line_lists_itself_unless_it_had_only_one_link() {
     let mut homes = Homes::new(4, &[], false);
     homes.boards[2].is_line_dead = true;
     homes.run_until(1_300);
-    assert_eq!(homes.list(2), [(2, 1_000, None, Cause::CutOff)]);
-    assert_eq!(homes.list(1), [(2, 1_000, None, Cause::Unknown)]);
+    assert_eq!(homes.list(2), [(2, 1_000, None, OutageCause::CutOff)]);
+    assert_eq!(homes.list(1), [(2, 1_000, None, OutageCause::Unknown)]);
 
     let mut homes = Homes::new(4, &[], true);
     homes.cut_power(HUB);
     homes.run_until(1_300);
     assert_eq!(homes.list(2), []);
-    let undecided = Undecided { other: address(HUB), from: time(1_000), to: None };
-    assert_eq!(homes.history(2, 2).undecided(), [undecided]);
+    let undecided = UnattributedOutage { other: address(HUB), from: time(1_000), to: None };
+    assert_eq!(homes.history(2, 2).unattributed_outages(), [undecided]);
 }
 
 #[test]
 fn two_members_cannot_tell_whose_line_was_dead() {
     let mut homes = Homes::new(2, &[], false);
     homes.line_dead_until(1, 1_400);
-    assert_eq!((homes.list(0), homes.history(0, 1).undecided().len()), (Vec::new(), 1));
+    assert_eq!((homes.list(0), homes.history(0, 1).unattributed_outages().len()), (Vec::new(), 1));
     assert_eq!(homes.history(0, 1).tally(time(1), time(1_410)).unknown_ms, 400_000);
 }
 
@@ -344,7 +355,7 @@ fn two_members_cannot_tell_whose_line_was_dead() {
 fn those_behind_an_old_hub_agree_that_it_was_out() {
     let mut homes = Homes::new(4, &[HUB], true);
     homes.off_until(HUB, 1_400);
-    homes.assert_all_list(&[(HUB, 1_000, Some(1_401), Cause::Unknown)]);
+    homes.assert_all_list(&[(HUB, 1_000, Some(1_401), OutageCause::Unknown)]);
 }
 
 #[test]
@@ -357,7 +368,7 @@ fn power_cut_that_nobody_saw_has_no_known_beginning() {
     let [outage] = homes.history(0, 1).outages()[..] else { panic!("{:?}", homes.list(0)) };
     assert_eq!(
         (outage.from_known, outage.to, outage.cause),
-        (false, Some(time(2_000)), Cause::Off)
+        (false, Some(time(2_000)), OutageCause::Off)
     );
     assert_eq!(homes.per_mille(0, 1), Some(999));
 }
@@ -373,8 +384,10 @@ fn false_log_cannot_add_or_hide_an_outage_of_another_member() {
     homes.off_until(2, 3_400);
     homes.send_false_log(LIAR, vec![missed(1, 100, 2_900), missed(2, 100, 2_900)]);
     assert!(homes.boards[0].outages.as_ref().unwrap().peer_logs.contains_key(&address(LIAR)));
-    let expected =
-        [(0, 1_000, Some(2_000), Cause::Stopped), (2, 3_000, Some(3_401), Cause::Unknown)];
+    let expected = [
+        (0, 1_000, Some(2_000), OutageCause::Stopped),
+        (2, 3_000, Some(3_401), OutageCause::Unknown),
+    ];
     homes.assert_all_list(&expected);
 }
 
@@ -402,11 +415,14 @@ fn member_that_keeps_coming_and_going_fills_no_disk_and_pushes_out_only_its_own_
         homes.run_until(homes.second + 1);
         homes.send_false_log(3, (0..200).map(|it| missed(1, turn + it, turn + it + 1)).collect());
     }
-    let allowed = 2 * (WRITE_BURST + (homes.second - began) * 1000 / WRITE_MS + 1);
+    let allowed = 2 * (WRITE_BURST + (homes.second - began) * 1000 / WRITE_INTERVAL_MS + 1);
     assert!((homes.boards[0].writes - writes) as u64 <= allowed);
-    assert!(homes.boards[0].disk.entries.len() <= 3 * (ENTRIES_MAX + 1));
-    assert_eq!(homes.boards[0].outages.as_ref().unwrap().recorder.log().entries.len(), ENTRIES_MAX);
-    assert_eq!(homes.list(0)[0], (2, 1_000, Some(1_401), Cause::Unknown));
+    assert!(homes.boards[0].disk.entries.len() <= 3 * (LOG_ENTRIES_MAX + 1));
+    assert_eq!(
+        homes.boards[0].outages.as_ref().unwrap().recorder.log().entries.len(),
+        LOG_ENTRIES_MAX
+    );
+    assert_eq!(homes.list(0)[0], (2, 1_000, Some(1_401), OutageCause::Unknown));
 }
 
 #[test]
@@ -426,7 +442,7 @@ fn outages_survive_a_restart_in_rows_that_the_last_release_accepts() {
     (0..4).for_each(|member| homes.stop(member));
     homes.start(1);
     homes.run_until(1_420);
-    assert!(homes.list(1).contains(&(2, 1_000, Some(1_400), Cause::Off)));
+    assert!(homes.list(1).contains(&(2, 1_000, Some(1_400), OutageCause::Off)));
     for ((_, key), value) in &homes.boards[1].disk.entries {
         assert!(key.len() > 32 && tables::parse::<Watched>(value).is_some());
     }
@@ -436,7 +452,7 @@ fn outages_survive_a_restart_in_rows_that_the_last_release_accepts() {
 fn time_in_which_the_node_was_suspended_is_unknown_and_old_outages_are_forgotten() {
     let mut homes = Homes::new(4, &[], false);
     homes.off_until(2, 1_400);
-    homes.second += KEEP_MS / 1000;
+    homes.second += OUTAGE_RETENTION_MS / 1000;
     homes.run_until(homes.second + 10);
     homes.assert_all_list(&[]);
     assert!(homes.history(0, 1).tally(time(0), time(homes.second)).present_ms <= 20_000);

@@ -47,13 +47,13 @@ impl<T: Copy + PartialEq> Timeline<T> {
         debug_assert!(self.steps.is_sorted_by(|a, b| a.0 < b.0 && a.1 != b.1));
     }
 
-    pub(crate) fn changes(&self) -> impl Iterator<Item = Timestamp> {
+    pub(crate) fn change_times(&self) -> impl Iterator<Item = Timestamp> {
         self.steps.iter().map(|(time, _)| *time)
     }
 
     /// The spans between two times, oldest first. The first and the last are clipped to fit.
     pub(crate) fn spans(&self, from: Timestamp, to: Timestamp) -> Vec<Span<T>> {
-        let ends = self.changes().skip(1).chain([to]);
+        let ends = self.change_times().skip(1).chain([to]);
         let spans = self.steps.iter().zip(ends).map(|(&(start, value), end)| Span {
             from: start.max(from),
             to: end.min(to),
@@ -64,7 +64,7 @@ impl<T: Copy + PartialEq> Timeline<T> {
 }
 
 impl<T> Span<T> {
-    pub(crate) fn ms(&self) -> u64 {
+    pub(crate) fn duration_ms(&self) -> u64 {
         self.to.since(self.from)
     }
 }
@@ -84,7 +84,7 @@ mod tests {
             timeline.set(Timestamp(from), Timestamp(to), value);
             (from..to).for_each(|at| array[usize::try_from(at).unwrap()] = value);
             let spans = timeline.spans(Timestamp(0), Timestamp(20));
-            let values = spans.iter().flat_map(|it| (0..it.ms()).map(|_| it.value));
+            let values = spans.iter().flat_map(|it| (0..it.duration_ms()).map(|_| it.value));
             assert_eq!(values.collect::<Vec<_>>(), array);
             assert_eq!(spans.len(), array.chunk_by(|a, b| a == b).count());
         }

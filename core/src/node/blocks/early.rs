@@ -14,7 +14,7 @@ use crate::types::header::SignedHeader;
 use crate::types::point::Point;
 
 /// How many early blocks may wait. They are unchecked, so only a few are kept.
-const BLOCKS_MAX: usize = 16;
+const EARLY_BLOCKS_MAX: usize = 16;
 /// How many waiting blocks may be from one peer, so that no peer can crowd out the others.
 const BLOCKS_PER_PEER_MAX: usize = 2;
 
@@ -24,18 +24,18 @@ pub(super) struct AnnouncedBlock {
     pub(super) header: Rc<SignedHeader>,
     pub(super) point: Point,
     /// The ids of the block's messages. They have been checked against the root in the header.
-    pub(super) ids: Vec<TxId>,
+    pub(super) message_ids: Vec<TxId>,
     /// The index of the newest seal that we had adopted when we last looked at the block.
-    pub(super) seen_at_seal: u64,
+    pub(super) seal_index_at_last_check: u64,
     /// Whether the block waits for the seal of its parent, as each block after the first of a slot
     /// does.
-    pub(super) awaits_parent: bool,
+    pub(super) awaits_parent_seal: bool,
 }
 
 /// The announced blocks that cannot be checked yet.
 pub(super) struct EarlyBlocks {
     clock: Clock,
-    /// The waiting blocks. Invariant: there are at most `BLOCKS_MAX`.
+    /// The waiting blocks. Invariant: there are at most `EARLY_BLOCKS_MAX`.
     blocks: VecDeque<AnnouncedBlock>,
 }
 
@@ -53,16 +53,20 @@ impl EarlyBlocks {
             peer.early_blocks = peer.early_blocks.saturating_add(1);
         }
         let is_kept = self.blocks.iter().any(|it| it.point == block.point);
-        if is_near && !is_kept && of_peer < BLOCKS_PER_PEER_MAX && self.blocks.len() < BLOCKS_MAX {
+        if is_near
+            && !is_kept
+            && of_peer < BLOCKS_PER_PEER_MAX
+            && self.blocks.len() < EARLY_BLOCKS_MAX
+        {
             self.blocks.push_back(block);
         }
-        debug_assert!(self.blocks.len() <= BLOCKS_MAX);
+        debug_assert!(self.blocks.len() <= EARLY_BLOCKS_MAX);
     }
 
     /// When the next block that waits only for its slot can be checked.
     pub(super) fn due(&self, now: Now) -> Option<Monotonic> {
         let has_seals = |it: &&AnnouncedBlock| {
-            it.header.header.seal.index <= it.seen_at_seal && !it.awaits_parent
+            it.header.header.seal.index <= it.seal_index_at_last_check && !it.awaits_parent_seal
         };
         let start = self.blocks.iter().filter(has_seals).map(|it| self.slot_start(it)).min()?;
         Some(now.mono.plus(start.since(now.wall.plus(CLOCK_SKEW_MS_MAX)).max(1)))
@@ -79,8 +83,9 @@ impl EarlyBlocks {
         // sync fetches it.
         self.blocks.retain(|it| it.header.header.round.next() >= round);
         let (ready, waiting) = std::mem::take(&mut self.blocks).into_iter().partition(|block| {
-            let (header, seen) = (&block.header.header, block.seen_at_seal);
-            let lacks_parent = block.awaits_parent && header.height > chain.adopted().height.next();
+            let (header, seen) = (&block.header.header, block.seal_index_at_last_check);
+            let lacks_parent = block.awaits_parent_seal
+                && header.height > chain.newest_adopted_seal().height.next();
             let has_begun = self.slot_start(block) <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;
             !lacks_parent && has_begun && may_have_seal
@@ -92,7 +97,7 @@ impl EarlyBlocks {
     /// Queues a block from `take_ready` again, because the event had no budget left to check it.
     pub(super) fn put_back(&mut self, block: AnnouncedBlock) {
         self.blocks.push_back(block);
-        debug_assert!(self.blocks.len() <= BLOCKS_MAX);
+        debug_assert!(self.blocks.len() <= EARLY_BLOCKS_MAX);
     }
 
     fn slot_start(&self, block: &AnnouncedBlock) -> Timestamp {

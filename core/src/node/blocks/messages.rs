@@ -3,7 +3,7 @@
 
 use super::Blocks;
 use crate::contract::event::PeerId;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
 use crate::p2p::peers::Peers;
@@ -16,7 +16,7 @@ use crate::types::tx::{Body, Tx};
 
 /// How many submitted messages are kept on disk at most. One masternode can send far fewer in two
 /// rounds.
-const SUBMITTED_MAX: usize = 4_096;
+const STORED_CLIENT_MESSAGES_MAX: usize = 4_096;
 
 impl Blocks {
     /// Requests those of the messages that a member has announced which we lack.
@@ -49,7 +49,7 @@ impl Blocks {
         }
         peers.answered(from, true, bytes);
         for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
-            if ctx.budget.left_for(Consumer::Messages) < tx.signature_count() {
+            if ctx.budget.left_for(SignatureConsumer::Messages) < tx.signature_count() {
                 self.relay.request_again(ctx, &ids[at..]);
                 return;
             }
@@ -62,7 +62,7 @@ impl Blocks {
                         && matches!(&tx.body, Body::Record(it) if it.is_valid_under(RuleSet::V2));
                     let is_provable = why.is_provable() && !is_of_rules_2;
                     if !is_provable {
-                        self.relay.keep_for_blocks(id, tx);
+                        self.relay.keep_for_pending_blocks(id, tx);
                     }
                     self.relay.on_refused(&id, why);
                     self.sync.wake();
@@ -88,7 +88,7 @@ impl Blocks {
         to: PeerId,
         ids: &[TxId],
     ) {
-        self.relay.answer(ctx, to, ids, &self.mempool);
+        self.relay.serve_txs(ctx, to, ids, &self.mempool);
     }
 
     /// Adds a client's message to the mempool, writes it to disk and announces it to peers, or
@@ -100,22 +100,22 @@ impl Blocks {
         tx: Tx,
     ) -> Result<TxId, Refusal> {
         let id = tx.id();
-        if self.submitted.len() >= SUBMITTED_MAX {
+        if self.submitted_by_clients.len() >= STORED_CLIENT_MESSAGES_MAX {
             return Err(Refusal::PoolFull);
         }
         self.accept_message(ctx, peers, id, &tx)?;
         ctx.db.put(Table::Pool, tables::pool_key(tx.round, &id), &tx);
-        self.submitted.insert(id, tx.round);
+        self.submitted_by_clients.insert(id, tx.round);
         Ok(id)
     }
 
     /// Takes messages that were submitted before a restart back into the mempool. Those that it
     /// refuses now are in the chain already, or too old.
-    pub(super) fn load_submitted(&mut self, now: Now, db: &dyn Reader) {
+    pub(super) fn restore_client_messages(&mut self, now: Now, db: &dyn Reader) {
         for (_, value) in tables::entries(db, Table::Pool, Vec::new()) {
             if let Some(tx) = tables::parse::<Tx>(&value) {
                 let id = tx.id();
-                self.submitted.insert(id, tx.round);
+                self.submitted_by_clients.insert(id, tx.round);
                 let rules = self.chain.rules();
                 let _ = self.mempool.accept(id, tx, now.wall, self.chain.state(), &rules);
             }
@@ -125,8 +125,8 @@ impl Blocks {
     /// Forgets the messages that are too old for a block of this round.
     pub(in crate::node) fn expire_messages(&mut self, ctx: &mut EventContext, round: Round) {
         self.mempool.expire(round);
-        self.relay.retain(&self.mempool);
-        self.submitted.retain(|id, of| {
+        self.relay.prune_holders(&self.mempool);
+        self.submitted_by_clients.retain(|id, of| {
             let keep = of.next() >= round;
             if !keep {
                 ctx.db.delete(Table::Pool, tables::pool_key(*of, id));
@@ -153,7 +153,7 @@ impl Blocks {
         ctx.out.note(Note::MessageAccepted { id });
         if self.is_masternode(peers) {
             self.relay.on_accepted(ctx.now.mono, id);
-            if self.chain.is_paced() && matches!(tx.body, Body::Record(_)) {
+            if self.chain.uses_quick_seals() && matches!(tx.body, Body::Record(_)) {
                 self.relay.announce_now(ctx.now.mono);
             }
         }

@@ -3,8 +3,8 @@
 //! `finality/certificates.rs` verifies certificates and knows nothing of blocks. `blocks/chain.rs`
 //! holds the blocks and verifies no certificate. Here a new certificate goes to the chain
 //! (`certify`). Certificates that lose against a checkpoint in the network file are forgotten and
-//! fetched again (`drop_discarded`). If certificates and chain cannot be reconciled, the node halts
-//! (`halt_if_inconsistent`).
+//! fetched again (`drop_discarded_seals`). If certificates and chain cannot be reconciled, the node
+//! halts (`halt_if_inconsistent`).
 
 use std::rc::Rc;
 
@@ -44,7 +44,7 @@ impl Blocks {
         if let Some(conflict) = conflict {
             self.on_conflict(ctx, &conflict);
             self.chain.distrust_certificates();
-            self.drop_discarded(ctx, peers);
+            self.drop_discarded_seals(ctx, peers);
         }
         if let Some((peer, reason)) = blamed {
             peers.ban(ctx, peer, reason);
@@ -158,11 +158,13 @@ impl Blocks {
             return;
         }
         let contradiction = self.certificates.find_contradiction(&ctx.db);
-        if contradiction.is_some_and(|(_, held)| held.index > self.chain.adopted().index) {
+        if contradiction
+            .is_some_and(|(_, held)| held.index > self.chain.newest_adopted_seal().index)
+        {
             // We have not adopted the contradicted seal, and its block may even be lost for good.
             // So we follow the network file instead of halting.
             self.chain.discard(false);
-            self.drop_discarded(ctx, peers);
+            self.drop_discarded_seals(ctx, peers);
             return;
         }
         let breach = self.chain.breach().copied();
@@ -200,12 +202,12 @@ impl Blocks {
     }
 
     /// Forgets the seals that the chain has discarded (`chain/finality.rs`).
-    fn drop_discarded(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+    fn drop_discarded_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let Some(Discarded { index, .. }) = self.chain.take_discarded() else { return };
         if let Some(stored) = tables::seal(&ctx.db, index) {
             let seal = stored.checkpoint().seal();
             ctx.out.note(Note::SealDiscarded { seal });
         }
-        self.certificates.discard(ctx, peers, index);
+        self.certificates.discard_seals_from(ctx, peers, index);
     }
 }

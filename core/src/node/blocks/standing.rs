@@ -27,20 +27,27 @@ pub(in crate::node) struct OwnMembership {
     /// false.
     was_member: bool,
     /// The digest of the registry from which `certified` was read.
-    registry: Option<Hash>,
+    registry_digest: Option<Hash>,
     /// The members at the newest certificate, with their names. Empty if its registry could not be
     /// read.
-    certified: BTreeMap<Address, Option<Name>>,
+    certified_members: BTreeMap<Address, Option<Name>>,
     /// Whether the registry of the newest certificate was read, and lacks our key.
-    is_unlisted: bool,
+    is_missing_from_registry: bool,
 }
 
 impl OwnMembership {
     pub(super) fn open(network: &Network, chain: &Chain, key: PublicKey, db: &dyn Reader) -> Self {
         let address = network.address_of(&key);
         let was_member = past::was_member(db, network, chain.sealed().seal.index, &address);
-        let certified = BTreeMap::new();
-        Self { key, address, was_member, registry: None, certified, is_unlisted: false }
+        let certified_members = BTreeMap::new();
+        Self {
+            key,
+            address,
+            was_member,
+            registry_digest: None,
+            certified_members,
+            is_missing_from_registry: false,
+        }
     }
 
     pub(super) fn address(&self) -> &Address {
@@ -49,35 +56,41 @@ impl OwnMembership {
 
     /// The members at the newest certificate, with their names.
     pub(in crate::node) fn certified(&self) -> &BTreeMap<Address, Option<Name>> {
-        &self.certified
+        &self.certified_members
     }
 
     /// Looks for our key in all stored registries up to the adopted seal.
-    pub(super) fn search_history(&mut self, network: &Network, chain: &Chain, db: &dyn Reader) {
+    pub(super) fn find_own_key_in_history(
+        &mut self,
+        network: &Network,
+        chain: &Chain,
+        db: &dyn Reader,
+    ) {
         self.was_member |= past::was_member(db, network, chain.sealed().seal.index, &self.address);
     }
 
     /// Looks for our key in the registries of the seals from `first` to `last`.
-    pub(super) fn search_seals(&mut self, first: u64, last: u64, db: &dyn Reader) {
+    pub(super) fn find_own_key_in_seals(&mut self, first: u64, last: u64, db: &dyn Reader) {
         let after = first.saturating_sub(1);
         self.was_member = self.was_member || past::was_registered(db, after, last, &self.address);
     }
 
     /// Reads the registry of the newest certificate, if it has changed.
     pub(super) fn read_registry(&mut self, network: &Network, last: &Checkpoint, db: &dyn Reader) {
-        if self.registry.replace(last.registry) == Some(last.registry) {
+        if self.registry_digest.replace(last.registry) == Some(last.registry) {
             return;
         }
-        let registry = pruned::registry_after(db, network, last.index);
+        let registry = pruned::seal_and_registry(db, network, last.index);
         let members = registry.iter().flat_map(|(_, all)| all);
-        self.certified = members.map(|it| (it.address, it.name)).collect();
-        self.is_unlisted = registry.is_some() && !self.certified.contains_key(&self.address);
+        self.certified_members = members.map(|it| (it.address, it.name)).collect();
+        self.is_missing_from_registry =
+            registry.is_some() && !self.certified_members.contains_key(&self.address);
     }
 
     pub(super) fn standing(&self, chain: &Chain, certificates: &Certificates) -> Standing {
         let state = &chain.sealed().state;
         let is_out = certificates.last().index > chain.sealed().seal.index
-            && self.is_unlisted
+            && self.is_missing_from_registry
             && certificates.electorate().position(&self.key).is_none();
         match (state.registered(&self.address), state.member(&self.address)) {
             (_, Some(_)) if is_out => Standing::Former,

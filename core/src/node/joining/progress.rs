@@ -11,22 +11,22 @@ use super::Joining;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::Standing;
-use crate::membership::admission::{Admission, Forecast, PendingBallot};
+use crate::membership::admission::{AdmissionForecast, AdmissionProgress, UnsealedBallot};
 use crate::node::members::Members;
 use crate::node::monitoring::Monitoring;
 use crate::node::replica::Replica;
 use crate::node::signing::Signing;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
-use crate::types::extension::Extension;
+use crate::types::extension::ExtensionMessage;
 use crate::types::extension::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::key::PublicKey;
 use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
-use crate::validator::duty::UNTIL_PERCENT;
+use crate::validator::duty::FORGE_UNTIL_SLOT_PERCENT;
 
 /// Reports are computed at most this often, however many events strangers cause.
-const REVIEW_MS: u64 = 1_000;
+const JOIN_REPORT_INTERVAL_MS: u64 = 1_000;
 
 /// The reports on admissions that we exchange with peers. Both maps hold only connected peers.
 #[derive(Default)]
@@ -36,7 +36,7 @@ pub(super) struct JoinReports {
     /// The peers that we have asked about our admission, each with its last report.
     received: BTreeMap<PeerId, Option<JoinReport>>,
     /// The earliest time at which the reports are computed again.
-    next_review: Monotonic,
+    next_refresh_at: Monotonic,
     /// Whether something may have changed since the last review.
     is_stale: bool,
 }
@@ -44,17 +44,21 @@ pub(super) struct JoinReports {
 impl Joining {
     /// When the reports must be computed again, if that had to be postponed.
     pub(in crate::node) fn due(&self) -> Option<Monotonic> {
-        self.join_reports.is_stale.then_some(self.join_reports.next_review)
+        self.join_reports.is_stale.then_some(self.join_reports.next_refresh_at)
     }
 
-    pub(in crate::node) fn own_admission(&self, replica: &Replica) -> Option<Admission> {
+    pub(in crate::node) fn own_admission(&self, replica: &Replica) -> Option<AdmissionProgress> {
         if !is_newcomer(replica) {
             return None;
         }
         let (own, registry) = (replica.key.public(), replica.blocks.membership().certified());
         let title = |it: &Address| title(registry.get(it).copied().flatten(), &it.to_string());
-        if registry.contains_key(&replica.own) {
-            return Some(Admission::new(own, &JoinReport::with_stage(JoinStage::Admitted), title));
+        if registry.contains_key(&replica.own_address) {
+            return Some(AdmissionProgress::new(
+                own,
+                &JoinReport::with_stage(JoinStage::Admitted),
+                title,
+            ));
         }
         let reports = self.join_reports.received.iter().filter_map(|(peer, report)| {
             let member =
@@ -63,9 +67,16 @@ impl Joining {
         });
         let best = reports.max_by_key(|(_, it)| (it.stage, it.yes.len() + it.no.len()));
         let Some((member, report)) = best else {
-            return Some(Admission::new(own, &JoinReport::with_stage(JoinStage::Unknown), title));
+            return Some(AdmissionProgress::new(
+                own,
+                &JoinReport::with_stage(JoinStage::Unknown),
+                title,
+            ));
         };
-        Some(Admission { told_by: Some(title(&member)), ..Admission::new(own, report, title) })
+        Some(AdmissionProgress {
+            told_by: Some(title(&member)),
+            ..AdmissionProgress::new(own, report, title)
+        })
     }
 
     /// Handles a peer's question or report about the progress of a request to join.
@@ -77,7 +88,7 @@ impl Joining {
     ) {
         let Some(key) = replica.peers.get(from).and_then(|peer| peer.key) else { return };
         match message {
-            JoinMessage::Ask if replica.members_decide() => {
+            JoinMessage::Ask if replica.is_membership_by_vote() => {
                 self.join_reports.sent.entry(from).or_default();
             }
             JoinMessage::Ask => {}
@@ -123,14 +134,16 @@ impl Joining {
         mut to: Vec<PeerId>,
     ) {
         if self.join_requests.is_declined(&invitation) {
-            to.retain(|peer| knows_join_reports(replica, *peer));
-            ctx.out.send_extension(to, Extension::Join(JoinMessage::Declined { invitation }));
+            to.retain(|peer| supports_join_reports(replica, *peer));
+            ctx.out
+                .send_extension(to, ExtensionMessage::Join(JoinMessage::Declined { invitation }));
         }
     }
 
     fn ask_for_reports(&mut self, ctx: &mut EventContext, replica: &Replica) {
         for peer in replica.peers.ready().map(|peer| peer.id) {
-            if knows_join_reports(replica, peer) && !self.join_reports.received.contains_key(&peer)
+            if supports_join_reports(replica, peer)
+                && !self.join_reports.received.contains_key(&peer)
             {
                 self.join_reports.received.insert(peer, None);
                 send(ctx, peer, JoinMessage::Ask);
@@ -156,11 +169,11 @@ impl Joining {
         if peers.is_empty() || replica.chain().is_behind() {
             return;
         }
-        if ctx.now.mono < self.join_reports.next_review {
+        if ctx.now.mono < self.join_reports.next_refresh_at {
             self.join_reports.is_stale = true;
             return;
         }
-        self.join_reports.next_review = ctx.now.mono.plus(REVIEW_MS);
+        self.join_reports.next_refresh_at = ctx.now.mono.plus(JOIN_REPORT_INTERVAL_MS);
         for (peer, report) in peers
             .into_iter()
             .zip(self.reports_on(replica, signing, monitoring, members, &keys, ctx.now))
@@ -185,27 +198,29 @@ impl Joining {
     ) -> Vec<JoinReport> {
         let round = replica.voting_round(now).max(replica.network.first_round);
         let (next, coming) = (
-            next_sealed_round(replica, round),
-            self.coming_ballots(replica, signing, members, round, now),
+            next_round_to_seal(replica, round),
+            self.pending_ballots(replica, signing, members, round, now),
         );
-        let forecast = Forecast::new(&replica.network, replica.sealed_state(), next, &coming);
-        let can_seal = !monitoring.lacks_voters(replica);
+        let forecast =
+            AdmissionForecast::new(&replica.network, replica.sealed_state(), next, &coming);
+        let can_seal = !monitoring.lacks_online_quorum(replica);
         let sealed_at = |round| can_seal.then(|| replica.chain().sealable_at(round));
         let own = replica.key.public();
         keys.iter().map(|key| forecast.report(key, &self.join_requests, &own, sealed_at)).collect()
     }
 
     /// The ballots of the voters for this round and the one before, and what we will send next.
-    fn coming_ballots(
+    fn pending_ballots(
         &self,
         replica: &Replica,
         signing: &Signing,
         members: &Members,
         round: Round,
         now: Now,
-    ) -> Vec<PendingBallot> {
+    ) -> Vec<UnsealedBallot> {
         let (sealed, own) = (replica.chain().sealed(), replica.key.public());
-        let next_block = if has_block_to_come(replica, round, now) { round } else { round.next() };
+        let next_block =
+            if has_block_left_in_round(replica, round, now) { round } else { round.next() };
         let find = |member: PublicKey, of: Round| {
             let statement = Statement { round: of, sender: member, subject: Subject::Ballot };
             let (tx, is_in_chain) =
@@ -214,11 +229,11 @@ impl Joining {
             // A ballot that came too late for the seal of its round is sent again.
             let round = if is_in_chain { of } else { next_block };
             let is_news = !is_in_chain || !sealed.checkpoint.closes(of);
-            is_news.then(|| PendingBallot { round, member, decisions: decisions.clone() })
+            is_news.then(|| UnsealedBallot { round, member, decisions: decisions.clone() })
         };
         let voters = sealed.state.voters.iter().map(|voter| voter.public_key);
         let held = voters.flat_map(|it| [find(it, round.previous()), find(it, round)]);
-        let mut coming: Vec<PendingBallot> = held.flatten().collect();
+        let mut coming: Vec<UnsealedBallot> = held.flatten().collect();
         if signing.is_blocked(replica) {
             return coming;
         }
@@ -226,30 +241,30 @@ impl Joining {
         // ballot follow in the next round.
         if find(own, round).is_none() {
             let decisions = members.ballot().full_ballot(sealed, round, &replica.network);
-            coming.push(PendingBallot { round: next_block, member: own, decisions });
+            coming.push(UnsealedBallot { round: next_block, member: own, decisions });
         }
         let decisions = members.ballot().decisions();
-        coming.push(PendingBallot { round: round.next(), member: own, decisions });
+        coming.push(UnsealedBallot { round: round.next(), member: own, decisions });
         coming
     }
 }
 
 fn send(ctx: &mut EventContext, to: PeerId, message: JoinMessage) {
-    ctx.out.send_extension(vec![to], Extension::Join(message));
+    ctx.out.send_extension(vec![to], ExtensionMessage::Join(message));
 }
 
 fn is_newcomer(replica: &Replica) -> bool {
-    replica.members_decide()
-        && matches!(replica.blocks.standing(), Standing::Observer | Standing::Former)
+    replica.is_membership_by_vote()
+        && matches!(replica.blocks.membership_status(), Standing::Observer | Standing::Former)
 }
 
-fn knows_join_reports(replica: &Replica, peer: PeerId) -> bool {
+fn supports_join_reports(replica: &Replica, peer: PeerId) -> bool {
     replica.peers.get(peer).is_some_and(|it| it.knows_extensions())
 }
 
 /// The round that the next round seal will close. It is the one before the present `round` until
 /// the voters have agreed on that.
-fn next_sealed_round(replica: &Replica, round: Round) -> Round {
+fn next_round_to_seal(replica: &Replica, round: Round) -> Round {
     let sealed = &replica.chain().sealed().checkpoint;
     match replica.chain().tip().at {
         _ if sealed.closes(round) => round.next(),
@@ -259,9 +274,11 @@ fn next_sealed_round(replica: &Replica, round: Round) -> Round {
 }
 
 /// Whether a block of this round can still take a message that waits now.
-fn has_block_to_come(replica: &Replica, round: Round, now: Now) -> bool {
+fn has_block_left_in_round(replica: &Replica, round: Round, now: Now) -> bool {
     let clock = &replica.network.clock;
     let last = Slot(clock.slots.saturating_sub(1));
     let is_forged = replica.chain().tip().at >= Some((round, last));
-    !is_forged && now.wall < clock.start_of(round, last).plus(clock.slot_ms * UNTIL_PERCENT / 100)
+    !is_forged
+        && now.wall
+            < clock.start_of(round, last).plus(clock.slot_ms * FORGE_UNTIL_SLOT_PERCENT / 100)
 }

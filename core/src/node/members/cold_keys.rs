@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::Members;
 use crate::contract::event::WriteOrder;
-use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::{pruned, tables};
 use crate::membership::cold_keys::{ColdKeys, requested_admission};
 use crate::node::records::Records;
@@ -22,29 +22,29 @@ use crate::types::network::Source;
 use crate::types::tx::Body;
 
 /// How many blocks one event searches for orders of cold keys at most.
-const STEP_BLOCKS: usize = 8;
+const BLOCKS_PER_EVENT_MAX: usize = 8;
 
 /// The cold keys that sealed records name, and how far those records have been read.
 #[derive(Default)]
 pub(super) struct ColdKeyReader {
     keys: ColdKeys,
     /// The blocks up to this height have been read.
-    read: Height,
+    scanned_height: Height,
     /// Orders from the block read last whose signatures are not checked yet, each with its writer
     /// and round.
-    orders: VecDeque<(ColdOrder, PublicKey, Round)>,
+    unverified_orders: VecDeque<(ColdOrder, PublicKey, Round)>,
     /// The index of the last seal up to which all records have been read.
-    seal: Option<u64>,
+    scanned_seal_index: Option<u64>,
     /// The cold key of each member at `seal`.
-    of_members: BTreeMap<Address, ColdKey>,
+    keys_by_member: BTreeMap<Address, ColdKey>,
     /// The last order that we have written for each seat, so that a repeated request writes
     /// nothing.
-    written: BTreeMap<usize, ColdOrder>,
+    last_written_by_seat: BTreeMap<usize, ColdOrder>,
 }
 
 impl Members {
     pub(in crate::node) fn cold_key_of(&self, member: &Address) -> Option<&ColdKey> {
-        self.cold_keys.of_members.get(member)
+        self.cold_keys.keys_by_member.get(member)
     }
 
     pub(super) fn has_cold_orders_to_read(
@@ -53,7 +53,8 @@ impl Members {
         record_index: &RecordIndex,
     ) -> bool {
         replica.network.source == Source::Members
-            && (self.cold_keys.read < record_index.end() || !self.cold_keys.orders.is_empty())
+            && (self.cold_keys.scanned_height < record_index.indexed_height()
+                || !self.cold_keys.unverified_orders.is_empty())
     }
 
     /// Reads the orders in a few more indexed blocks. Once it has reached the newest seal, it votes
@@ -64,36 +65,39 @@ impl Members {
         replica: &Replica,
         record_index: &RecordIndex,
     ) {
-        if self.cold_keys.read > record_index.end() {
+        if self.cold_keys.scanned_height > record_index.indexed_height() {
             // A checkpoint in the network file has rolled back blocks that we had read, so we start
             // over.
             self.cold_keys = ColdKeyReader::default();
         }
-        for _ in 0..STEP_BLOCKS {
+        for _ in 0..BLOCKS_PER_EVENT_MAX {
             if !self.has_cold_orders_to_read(replica, record_index)
                 || !self.apply_cold_orders(ctx, replica)
             {
                 break;
             }
-            self.read_cold_block(ctx, record_index);
+            self.scan_block_for_cold_orders(ctx, record_index);
         }
         let (sealed, reader) = (replica.chain().sealed(), &mut self.cold_keys);
-        let is_read = reader.read == sealed.checkpoint.height && reader.orders.is_empty();
-        if !is_read || reader.seal.replace(sealed.seal.index) == Some(sealed.seal.index) {
+        let is_read = reader.scanned_height == sealed.checkpoint.height
+            && reader.unverified_orders.is_empty();
+        if !is_read
+            || reader.scanned_seal_index.replace(sealed.seal.index) == Some(sealed.seal.index)
+        {
             return;
         }
         let all: Vec<_> = reader.keys.member_keys(&sealed.state, &replica.network).collect();
         let vote = |(cold, member): &(ColdKey, &_)| {
             requested_admission(cold, member, &replica.network).map(|it| (member.address, it))
         };
-        self.ballot.replacements = all.iter().filter_map(vote).collect();
-        reader.of_members = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
+        self.ballot.key_replacements = all.iter().filter_map(vote).collect();
+        reader.keys_by_member = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
     /// Moves our votes about a member to its new key when its cold key has replaced the old one.
     /// Otherwise a member could escape votes against it by changing keys. Returns false while
     /// orders of cold keys are still being read.
-    pub(super) fn follow_seats(
+    pub(super) fn retarget_votes_to_new_keys(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
@@ -105,7 +109,9 @@ impl Members {
             return true;
         }
         // Older records may never arrive, and our ballot cannot wait for that.
-        if self.cold_keys.seal != Some(sealed.seal.index) && !storage.backfill().lacks_records() {
+        if self.cold_keys.scanned_seal_index != Some(sealed.seal.index)
+            && !storage.backfill().lacks_records()
+        {
             return false;
         }
         for former in departed {
@@ -118,8 +124,8 @@ impl Members {
     /// Verifies and applies waiting orders as far as the event's budget allows. Returns whether all
     /// are done.
     fn apply_cold_orders(&mut self, ctx: &mut EventContext, replica: &Replica) -> bool {
-        while ctx.budget.left_for(Consumer::Messages) >= 2 {
-            let Some((order, writer, round)) = self.cold_keys.orders.pop_front() else {
+        while ctx.budget.left_for(SignatureConsumer::Messages) >= 2 {
+            let Some((order, writer, round)) = self.cold_keys.unverified_orders.pop_front() else {
                 return true;
             };
             ctx.budget.spend(2);
@@ -128,16 +134,18 @@ impl Members {
         false
     }
 
-    fn read_cold_block(&mut self, ctx: &EventContext, record_index: &RecordIndex) {
+    fn scan_block_for_cold_orders(&mut self, ctx: &EventContext, record_index: &RecordIndex) {
         let filter = Filter { topic: Some(TOPIC.to_owned()), ..Filter::default() };
-        let (reader, end) = (&mut self.cold_keys, record_index.end());
-        let next = record_index.select(&ctx.db, &filter).at_or_above(&ctx.db, reader.read.next());
+        let (reader, end) = (&mut self.cold_keys, record_index.indexed_height());
+        let next = record_index
+            .select(&ctx.db, &filter)
+            .at_or_above(&ctx.db, reader.scanned_height.next());
         let block = pruned::block_from(&ctx.db, next).filter(|it| it.height <= end);
-        reader.read = block.map_or(end, |it| it.height);
+        reader.scanned_height = block.map_or(end, |it| it.height);
         for tx in block.and_then(|it| tables::body(&ctx.db, &it)).unwrap_or_default() {
             let Body::Record(record) = &tx.body else { continue };
             let order = (record.topic == TOPIC).then(|| ColdOrder::parse(&record.content));
-            reader.orders.extend(order.flatten().map(|it| (it, tx.sender, tx.round)));
+            reader.unverified_orders.extend(order.flatten().map(|it| (it, tx.sender, tx.round)));
         }
     }
 
@@ -158,7 +166,7 @@ impl Members {
             }
             ColdMessage::Answer(_) => return None,
         };
-        let answer = answer.map(|cold| describe_seat(replica, cold));
+        let answer = answer.map(|cold| cold_key_status(replica, cold));
         Some(ColdMessage::Answer(answer))
     }
 
@@ -168,8 +176,9 @@ impl Members {
         records: &Records,
         key: &PublicKey,
     ) -> Result<ColdKey, ColdRefusal> {
-        let found = self.cold_keys.of_members.values().find(|it| it.key == *key);
-        let is_read = self.cold_keys.seal == Some(replica.chain().sealed().seal.index);
+        let found = self.cold_keys.keys_by_member.values().find(|it| it.key == *key);
+        let is_read =
+            self.cold_keys.scanned_seal_index == Some(replica.chain().sealed().seal.index);
         let why = if is_read && records.has_caught_up() {
             ColdRefusal::Unknown
         } else {
@@ -192,7 +201,8 @@ impl Members {
         if replica.sealed_state().registered(&replica.network.address_of(&order.named)).is_some() {
             return Err(ColdRefusal::Used);
         }
-        if let Some(last) = self.cold_keys.written.get(&seat).filter(|it| it.number == order.number)
+        if let Some(last) =
+            self.cold_keys.last_written_by_seat.get(&seat).filter(|it| it.number == order.number)
         {
             return if last == order { Ok(cold) } else { Err(ColdRefusal::Later) };
         }
@@ -205,12 +215,12 @@ impl Members {
         records
             .write(ctx, replica, storage, signing, vec![record])
             .map_err(|_| ColdRefusal::Later)?;
-        self.cold_keys.written.insert(seat, *order);
+        self.cold_keys.last_written_by_seat.insert(seat, *order);
         Ok(cold)
     }
 }
 
-fn describe_seat(replica: &Replica, cold: ColdKey) -> ColdAnswer {
+fn cold_key_status(replica: &Replica, cold: ColdKey) -> ColdAnswer {
     let is_connected = replica.peers.ready().any(|peer| peer.key == Some(cold.board));
     let voters = replica.blocks.certificates().electorate();
     let weight = voters.position(&cold.board).map_or(0, |at| voters.weight(at));

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Members;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::{RulesStatus, UpgradeStatus};
-use crate::membership::ballot::FOUNDING_SEALS;
+use crate::membership::ballot::FOUNDING_PERIOD_SEALS;
 use crate::node::replica::Replica;
 use crate::node::storage::Storage;
 use crate::rules::refusal::Refusal;
@@ -19,7 +19,7 @@ use crate::types::name::title;
 use crate::types::version::{FIRST_WITH_RULES_2, FIRST_WITH_SWITCH};
 
 /// A status names at most this many members that have not updated yet.
-const WAITED_FOR_SHOWN_MAX: usize = 16;
+const OUTDATED_MEMBERS_SHOWN_MAX: usize = 16;
 
 /// How far a network of rules 2 is on its way to the switch, which turns on the rules of release
 /// 0.3.0 (§22).
@@ -52,7 +52,7 @@ impl Members {
         replica: &Replica,
         is_for: bool,
     ) -> Result<(), Refusal> {
-        if !replica.may_send() {
+        if !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
         let round = replica.voting_round(ctx.now);
@@ -60,7 +60,9 @@ impl Members {
             true => {
                 self.ballot.upgrade.vote_on_switch(&mut ctx.db, is_for, round, &replica.network)
             }
-            false => self.ballot.upgrade.vote(&mut ctx.db, is_for, round, &replica.network),
+            false => {
+                self.ballot.upgrade.vote_on_rules_2(&mut ctx.db, is_for, round, &replica.network)
+            }
         }
         Ok(())
     }
@@ -68,21 +70,26 @@ impl Members {
     /// Decides, once in a round, whether this node votes for the switch without being told to. An
     /// established network waits until every member has had a day to roll its update back. A newly
     /// founded one does not wait, unless a node of an older version has connected.
-    pub(super) fn check_switch_readiness(&mut self, replica: &Replica, now: Now, round: Round) {
+    pub(super) fn check_rule_switch_readiness(
+        &mut self,
+        replica: &Replica,
+        now: Now,
+        round: Round,
+    ) {
         let sealed = replica.chain().sealed();
         let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);
         // A node that catches up with an old network sees its first seals, too, but long after
         // their rounds.
-        let is_founding =
-            sealed.seal.index < FOUNDING_SEALS && round.0 <= state.round.0 + FOUNDING_SEALS;
-        upgrade.has_seen_founding |= is_founding && replica.network.profile.is_some();
-        let has_looked = upgrade.readiness.is_some_and(|(looked, _)| looked == round);
-        if has_looked || !state.has_rules_2() || state.switch_height().is_some() {
+        let is_founding = sealed.seal.index < FOUNDING_PERIOD_SEALS
+            && round.0 <= state.round.0 + FOUNDING_PERIOD_SEALS;
+        upgrade.has_run_since_founding |= is_founding && replica.network.profile.is_some();
+        let has_looked = upgrade.last_readiness_check.is_some_and(|(looked, _)| looked == round);
+        if has_looked || !state.has_rules_2() || state.rule_switch_height().is_some() {
             return;
         }
         upgrade.has_met_old_node |=
             replica.peers.ready().any(|peer| peer.version < Some(FIRST_WITH_SWITCH));
-        let is_new = upgrade.has_seen_founding && !upgrade.has_met_old_node;
+        let is_new = upgrade.has_run_since_founding && !upgrade.has_met_old_node;
         let wait_ms = if is_new { 0 } else { DAY_MS };
         let updated = self.updated_members(replica, FIRST_WITH_SWITCH);
         let is_ready = |member: &Registered| {
@@ -90,7 +97,7 @@ impl Members {
             since.is_some_and(|since| now.mono.since(since.unwrap_or(now.mono)) >= wait_ms)
         };
         let are_ready = state.members().filter(|it| !state.is_void(&it.address)).all(is_ready);
-        self.ballot.upgrade.readiness = Some((round, are_ready));
+        self.ballot.upgrade.last_readiness_check = Some((round, are_ready));
     }
 
     pub(in crate::node) fn switch_status(
@@ -99,7 +106,7 @@ impl Members {
         now: Now,
     ) -> Option<SwitchStatus> {
         let state = Some(replica.sealed_state()).filter(|state| state.has_rules_2())?;
-        if let height @ Some(_) = state.switch_height() {
+        if let height @ Some(_) = state.rule_switch_height() {
             return Some(SwitchStatus { height, ..SwitchStatus::default() });
         }
         let UpgradeStatus { waits_for, waits_for_count, .. } =
@@ -116,12 +123,12 @@ impl Members {
     ) -> Option<RulesStatus> {
         let state = replica.sealed_state();
         let is_served = replica.is_masternode()
-            || !replica.blocks.sync().is_refused
+            || !replica.blocks.sync().was_refused_by_peer
             || !storage.is_behind(replica, now.mono);
         is_served.then(|| RulesStatus {
             version: 1 + u8::from(state.has_rules_2()),
-            pace_ms: state.pace_ms(),
-            private: self.is_private(replica),
+            pace_ms: state.min_block_interval_ms(),
+            private: self.is_network_private(replica),
             upgrade: (!state.has_rules_2())
                 .then(|| self.upgrade_status(replica, now, FIRST_WITH_RULES_2)),
         })
@@ -141,13 +148,17 @@ impl Members {
             waited_for.extend(since.is_none().then_some((name, address)));
         }
         let upgrade = &self.ballot.upgrade;
-        let voted =
-            !upgrade.decisions(state, replica.voting_round(now), &replica.network).is_empty();
-        let shown = waited_for.iter().take(WAITED_FOR_SHOWN_MAX);
+        let voted = !upgrade
+            .decisions_to_vote_for(state, replica.voting_round(now), &replica.network)
+            .is_empty();
+        let shown = waited_for.iter().take(OUTDATED_MEMBERS_SHOWN_MAX);
         UpgradeStatus {
             waits_for: shown.map(|(name, address)| title(**name, &address.to_string())).collect(),
             waits_for_count: u32::try_from(waited_for.len()).unwrap_or(u32::MAX),
-            offered: 10 * ready > 9 * all && replica.may_send() && upgrade.is_undecided() && !voted,
+            offered: 10 * ready > 9 * all
+                && replica.is_eligible_sender()
+                && upgrade.has_no_operator_vote()
+                && !voted,
             voted,
         }
     }
@@ -159,7 +170,7 @@ impl Members {
         replica: &Replica,
         version: u32,
     ) -> BTreeMap<Address, Option<Monotonic>> {
-        let since = |key| self.versions.since(key, version);
+        let since = |key| self.versions.runs_version_since(key, version);
         let heard = replica.sealed_state().heard.iter();
         let heard = heard.filter_map(|it| Some((it.address, Some(since(&it.public_key)?))));
         let mut updated: BTreeMap<_, _> = heard.collect();
@@ -171,7 +182,7 @@ impl Members {
                 updated.remove(&address);
             }
         }
-        updated.insert(replica.own, Some(replica.started));
+        updated.insert(replica.own_address, Some(replica.started_at));
         updated
     }
 }

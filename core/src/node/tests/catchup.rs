@@ -82,7 +82,7 @@ impl Server {
         let mut ctx = fixture::event_context(&network, 1, &from.disk);
         let peer = PeerId(0);
         if let Message::WantSeals { request, after } = message {
-            serve::seals(&mut ctx, peer, *request, *after);
+            serve::send_seals(&mut ctx, peer, *request, *after);
         }
         if let Message::Find { request, .. }
         | Message::WantHeaders { request, .. }
@@ -93,14 +93,14 @@ impl Server {
             }
         }
         if let Message::Find { request, locator } = message {
-            serve::find(&mut ctx, peer, *request, locator, &from.chain);
+            serve::send_common_point(&mut ctx, peer, *request, locator, &from.chain);
         }
         if let Message::WantHeaders { request, above } = message {
             let announced = from.chain.tip().point;
-            serve::headers(&mut ctx, peer, *request, above, &announced, &from.chain);
+            serve::send_headers(&mut ctx, peer, *request, above, &announced, &from.chain);
         }
         if let Message::WantBodies { request, points } = message {
-            serve::bodies(&mut ctx, peer, *request, points);
+            serve::send_bodies(&mut ctx, peer, *request, points);
         }
         fixture::sent(&mut ctx).into_iter().map(|(_, message)| message).collect()
     }
@@ -305,7 +305,7 @@ fn newcomer_catches_up_through_thirty_seals() {
     let check = |single_node: &SingleNode, height: u64, verifier: &Verifier| {
         let point = single_node.chain.main_at(Height(height), &single_node.disk).expect("there");
         let body = crate::contract::tables::body(&single_node.disk, &point).expect("there");
-        body.iter().all(|tx| tx.is_known_signed(&single_node.builder.network, verifier))
+        body.iter().all(|tx| tx.is_signature_cached(&single_node.builder.network, verifier))
     };
     let third = single_node(30, 2);
     world.join(1, Server::honest(first));

@@ -41,7 +41,7 @@ impl World {
         let mut slots = (0..3).flat_map(|round| (1..5).map(move |slot| (Round(round), Slot(slot))));
         slots
             .find(|(round, slot)| {
-                node.replica.chain().plan(*round).juror(*slot) == Some(&node.replica.own)
+                node.replica.chain().plan(*round).juror(*slot) == Some(&node.replica.own_address)
             })
             .expect("a fourth of the tickets are ours")
     }

@@ -20,7 +20,7 @@ use crate::types::message::ByeReason;
 const BANS_MAX: usize = 1024;
 pub(crate) const BAN_MS: u64 = 5 * 60_000;
 /// The status shows this many of the latest bans.
-const SHOWN_MAX: usize = 64;
+const BANS_IN_STATUS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Bans {
@@ -29,7 +29,7 @@ pub(crate) struct Bans {
 
 #[derive(Debug)]
 struct Ban {
-    masternode: bool,
+    is_masternode: bool,
     until: Monotonic,
     endpoint: Endpoint,
     reason: ByeReason,
@@ -38,10 +38,10 @@ struct Ban {
 impl Bans {
     /// Bans a key from now on, for [`BAN_MS`].
     pub(crate) fn add(&mut self, key: PublicKey, peer: &Peer, reason: ByeReason, now: Monotonic) {
-        let (masternode, until, endpoint) = (peer.masternode, now.plus(BAN_MS), peer.endpoint);
-        self.keys.insert(key, Ban { masternode, until, endpoint, reason });
+        let (is_masternode, until, endpoint) = (peer.masternode, now.plus(BAN_MS), peer.endpoint);
+        self.keys.insert(key, Ban { is_masternode, until, endpoint, reason });
         if self.keys.len() > BANS_MAX {
-            let next = self.keys.iter().min_by_key(|(_, it)| (it.masternode, it.until));
+            let next = self.keys.iter().min_by_key(|(_, it)| (it.is_masternode, it.until));
             let next = next.map(|(key, _)| *key);
             next.map(|key| self.keys.remove(&key));
         }
@@ -75,6 +75,6 @@ impl Bans {
                 left_ms: it.until.since(now),
             }
         };
-        list.into_iter().take(SHOWN_MAX).map(status).collect()
+        list.into_iter().take(BANS_IN_STATUS_MAX).map(status).collect()
     }
 }

@@ -12,77 +12,85 @@ use crate::types::key::PublicKey;
 /// How many frames a masternode may send in a burst, and how many more per second. That is far more
 /// than an honest one sends at the start of a round of 4,096 members, and far too few to overload a
 /// small computer. `fetch/serve/queue.rs` limits the cost of our answers.
-const BUDGET_MAX: u64 = 5_000;
-const BUDGET_PER_SECOND: u64 = 1_000;
+const FRAME_BURST_MAX: u64 = 5_000;
+const FRAMES_PER_SECOND: u64 = 1_000;
 /// A stranger's initial budget and refill rate are a masternode's divided by this. Its maximum is
 /// the same: a node that was long offline takes new members for strangers, and they send it all
 /// votes of a round at once.
-const STRANGER_DIVISOR: u64 = 10;
+const STRANGER_BUDGET_DIVISOR: u64 = 10;
 /// How many more frames a masternode may send for each quick seal. Voting traffic grows with the
 /// number of seals, not with time.
-const BUDGET_PER_SEAL: u64 = 32;
+const EXTRA_FRAMES_PER_SEAL: u64 = 32;
 /// This many bytes cost as much as one frame, which allows 8 MiB of unrequested data per second.
-const BYTES_PER_UNIT: u64 = 8_192;
+const BYTES_PER_BUDGET_UNIT: u64 = 8_192;
 
 /// A token bucket for the frames that one peer sends.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
     left: u64,
     refilled_at: Monotonic,
-    read_frames: u8,
+    read_discount_counter: u8,
 }
 
 /// The budgets of disconnected masternodes, kept for the few seconds until they are full again.
 #[derive(Debug, Default)]
-pub(crate) struct Budgets(BTreeMap<PublicKey, Budget>);
+pub(crate) struct DisconnectedPeerBudgets(BTreeMap<PublicKey, Budget>);
 
 impl Budget {
     /// The initial budget of a peer that is not known to be a masternode.
     pub fn for_stranger(now: Monotonic) -> Budget {
-        Budget { left: BUDGET_MAX / STRANGER_DIVISOR, refilled_at: now, read_frames: 0 }
+        Budget {
+            left: FRAME_BURST_MAX / STRANGER_BUDGET_DIVISOR,
+            refilled_at: now,
+            read_discount_counter: 0,
+        }
     }
 
     /// Deducts the cost of a frame. Returns false if too little is left.
     pub fn spend(&mut self, now: Monotonic, bytes: u32, masternode: bool) -> bool {
-        let part = if masternode { 1 } else { STRANGER_DIVISOR };
-        let earned = now.since(self.refilled_at) * BUDGET_PER_SECOND / part / 1000;
+        let part = if masternode { 1 } else { STRANGER_BUDGET_DIVISOR };
+        let earned = now.since(self.refilled_at) * FRAMES_PER_SECOND / part / 1000;
         if earned > 0 {
-            self.left = (self.left + earned).min(BUDGET_MAX);
+            self.left = (self.left + earned).min(FRAME_BURST_MAX);
             self.refilled_at = now;
         }
-        let left = self.left.checked_sub(1 + u64::from(bytes) / BYTES_PER_UNIT);
+        let left = self.left.checked_sub(1 + u64::from(bytes) / BYTES_PER_BUDGET_UNIT);
         self.left = left.unwrap_or(self.left);
         left.is_some()
     }
 
     /// Makes three of every four frames of fresh reads free. Call it before `spend` for such a
     /// frame.
-    pub fn discount_read(&mut self) {
-        self.read_frames = (self.read_frames + 1) % 4;
-        self.left += u64::from(self.read_frames != 0);
+    pub fn discount_read_frame(&mut self) {
+        self.read_discount_counter = (self.read_discount_counter + 1) % 4;
+        self.left += u64::from(self.read_discount_counter != 0);
     }
 
-    pub fn credit_quick_seal(&mut self) {
-        self.left = (self.left + BUDGET_PER_SEAL).min(BUDGET_MAX);
+    pub fn top_up_after_seal(&mut self) {
+        self.left = (self.left + EXTRA_FRAMES_PER_SEAL).min(FRAME_BURST_MAX);
     }
 
     /// Gives back what the length of a frame cost.
     pub fn refund(&mut self, bytes: u32) {
-        self.left = (self.left + u64::from(bytes) / BYTES_PER_UNIT).min(BUDGET_MAX);
+        self.left = (self.left + u64::from(bytes) / BYTES_PER_BUDGET_UNIT).min(FRAME_BURST_MAX);
     }
 }
 
-impl Budgets {
+impl DisconnectedPeerBudgets {
     /// Keeps the budget of a masternode that has disconnected.
     pub(crate) fn save(&mut self, key: PublicKey, budget: Budget, now: Monotonic) {
         self.0.retain(|_, it| {
-            it.left + now.since(it.refilled_at) * BUDGET_PER_SECOND / 1000 < BUDGET_MAX
+            it.left + now.since(it.refilled_at) * FRAMES_PER_SECOND / 1000 < FRAME_BURST_MAX
         });
         self.0.insert(key, budget);
     }
 
     /// The budget of a masternode that connects: the saved one, or else a full one.
     pub(crate) fn restore(&mut self, key: &PublicKey, now: Monotonic) -> Budget {
-        self.0.remove(key).unwrap_or(Budget { left: BUDGET_MAX, refilled_at: now, read_frames: 0 })
+        self.0.remove(key).unwrap_or(Budget {
+            left: FRAME_BURST_MAX,
+            refilled_at: now,
+            read_discount_counter: 0,
+        })
     }
 }

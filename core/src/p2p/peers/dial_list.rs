@@ -25,7 +25,7 @@ impl Peers {
 
     /// Sets the hosts that our operator has named.
     pub(crate) fn set_entry_points(&mut self, hosts: Vec<HostPort>) {
-        self.dialler.configured = hosts;
+        self.dialler.configured_entry_points = hosts;
     }
 
     /// A round has begun: sets its dial list, and the members that we dial beside it.
@@ -37,48 +37,48 @@ impl Peers {
     ) {
         self.dialler.set_targets(list, extra_targets, rotate_at);
         for peer in self.peers.values_mut() {
-            peer.on_dial_list = peer.key.is_some_and(|key| self.dialler.is_on_list(&key));
+            peer.on_dial_list = peer.key.is_some_and(|key| self.dialler.is_on_dial_list(&key));
         }
         self.update_majority_clocks();
-        self.changes += 1;
-        self.due = Monotonic(0);
+        self.change_count += 1;
+        self.next_tick_at = Monotonic(0);
     }
 
     /// Sets the members that we connect to beside the dial list, because we have tests with them in
     /// this slot.
     pub(crate) fn set_test_partners(&mut self, partners: Vec<Target>) {
         self.dialler.set_test_partners(partners);
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
     }
 
     /// Replaces the hosts of each member that we dial with those that `find` returns.
     pub(crate) fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
         self.dialler.update_targets(find);
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
     }
 
     /// Handles the result of a DNS lookup.
     pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         self.dialler.on_resolved(name, ips);
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
     }
 
     /// Remembers a node that has announced itself in the local network.
-    pub(crate) fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
-        self.dialler.add_neighbour(endpoint, now);
-        self.due = Monotonic(0);
+    pub(crate) fn add_lan_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
+        self.dialler.add_lan_neighbour(endpoint, now);
+        self.next_tick_at = Monotonic(0);
     }
 
     /// Redials all missing members at once, because our own internet connection has changed.
     pub(crate) fn on_uplink_changed(&mut self) {
         self.dialler.reset_backoffs();
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
     }
 
     /// Sets whether the network is split. While it is, the dialler tries all addresses urgently.
-    pub(crate) fn set_split(&mut self, is_split: bool) {
-        if std::mem::replace(&mut self.is_split, is_split) != is_split {
-            self.due = Monotonic(0);
+    pub(crate) fn set_partitioned(&mut self, is_split: bool) {
+        if std::mem::replace(&mut self.is_partitioned, is_split) != is_split {
+            self.next_tick_at = Monotonic(0);
         }
     }
 
@@ -88,12 +88,12 @@ impl Peers {
             |to: &Endpoint| self.peers.values().any(|it| it.is_direct_dial() && it.endpoint == *to);
         let connections = Connections {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
-            is_split: self.is_split,
+            is_split: self.is_partitioned,
             is_unwanted: &|key| {
-                let peer = self.keys.get(key).and_then(|id| self.peers.get(id));
+                let peer = self.ids_by_key.get(key).and_then(|id| self.peers.get(id));
                 peer.is_some_and(|it| !it.is_detour && it.relayed.is_none())
                     || self.bans.contains(key)
-                    || *key == self.own
+                    || *key == self.own_key
             },
             is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.is_probing(endpoint),
         };
@@ -107,7 +107,7 @@ impl Peers {
         endpoint: Endpoint,
         why: DialFailure,
     ) {
-        self.due = Monotonic(0);
+        self.next_tick_at = Monotonic(0);
         if self.probes.is_probing(&endpoint) {
             self.on_probe_failed(ctx, endpoint, why);
         } else {
@@ -144,7 +144,7 @@ impl Peers {
             let tried = self.dialler.explain_failures(&target.hosts, Some(target.key));
             UnreachedMember { address, name, tried }
         };
-        targets.filter(|target| !self.keys.contains_key(&target.key)).map(explain).collect()
+        targets.filter(|target| !self.ids_by_key.contains_key(&target.key)).map(explain).collect()
     }
 
     /// Why the hosts that our operator has named do not answer. Empty once we have a peer.
@@ -152,7 +152,7 @@ impl Peers {
         if self.ready().any(|peer| peer.masternode || peer.dialled) {
             return Vec::new();
         }
-        self.dialler.explain_failures(&self.dialler.configured, None)
+        self.dialler.explain_failures(&self.dialler.configured_entry_points, None)
     }
 
     /// Whether we have dialled a node of another network or protocol version.
@@ -162,16 +162,16 @@ impl Peers {
 
     /// The connection of the member with this key, if it is connected.
     pub fn member(&self, key: &PublicKey) -> Option<PeerId> {
-        let peer = self.peers.get(self.keys.get(key)?)?;
+        let peer = self.peers.get(self.ids_by_key.get(key)?)?;
         peer.masternode.then_some(peer.id)
     }
 
     /// Whether we would hear of signatures that another node makes with our key. That needs a
     /// connected masternode of our dial list. With an empty list we may be the only member. But if
     /// the operator has named peers, we may have lost our database, and need some connection.
-    pub(crate) fn can_hear_members(&self) -> bool {
+    pub(crate) fn is_connected_to_members(&self) -> bool {
         match self.dialler.list.len() {
-            0 => self.dialler.configured.is_empty() || self.ready().next().is_some(),
+            0 => self.dialler.configured_entry_points.is_empty() || self.ready().next().is_some(),
             _ => self.peers.values().any(|peer| peer.on_dial_list),
         }
     }

@@ -11,7 +11,7 @@
 //! own. To back off for hours is no answer either: when our own uplink comes back, we must be
 //! connected within a minute.
 //!
-//! So the [`Pace`] depends on whether the endpoint is trusted, and on how likely it is that the
+//! So the [`DialPace`] depends on whether the endpoint is trusted, and on how likely it is that the
 //! fault is on our side:
 //!
 //! | we are connected with | trusted endpoint of a target | other endpoint of a target | entry point |
@@ -53,16 +53,16 @@ use crate::types::key::PublicKey;
 use crate::types::rng::Rng;
 
 pub(crate) use attempt::DialOutcome;
-use attempt::{DialHistory, Pace, WAIT_MAX_MS};
-use lookups::Lookups;
-use quota::{DialQuotas, Owner};
+use attempt::{BACKOFF_MAX_MS, DialHistory, DialPace};
+use lookups::DnsCache;
+use quota::{DialQuotas, EndpointOwner};
 
 /// How many neighbours we remember, each at another IP address, and for how long after its last
 /// announcement.
-const NEIGHBOURS_MAX: usize = 8;
+const LAN_NEIGHBOURS_MAX: usize = 8;
 const NEIGHBOUR_TTL_MS: u64 = 45_000;
 /// The most entry points that are dialled at once. They must leave room for dials to targets.
-const ENTRY_DIALS_MAX: usize = 8;
+const ENTRY_POINT_DIALS_MAX: usize = 8;
 
 /// A member that we want to be connected with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,25 +111,25 @@ pub(crate) struct Dialler {
     /// returns, it may know none of our addresses.
     pub extra_targets: Vec<Target>,
     /// The entry points that our operator has named.
-    pub configured: Vec<HostPort>,
+    pub configured_entry_points: Vec<HostPort>,
     /// The port of each neighbour, and when it was last announced.
-    neighbours: BTreeMap<IpAddr, (u16, Monotonic)>,
+    lan_neighbours: BTreeMap<IpAddr, (u16, Monotonic)>,
     attempts: BTreeMap<Endpoint, DialHistory>,
-    lookups: Lookups,
+    dns_cache: DnsCache,
     quotas: DialQuotas,
     /// From this time on, we close connections that we dialled for an earlier dial list.
-    rotate_at: Option<Monotonic>,
+    close_old_targets_at: Option<Monotonic>,
 }
 
 /// An endpoint that could be dialled next, with the earliest time for that.
-struct Candidate {
+struct DialCandidate {
     due: Monotonic,
     endpoint: Endpoint,
-    pace: Pace,
+    pace: DialPace,
 }
 
 impl Dialler {
-    pub(crate) fn is_on_list(&self, key: &PublicKey) -> bool {
+    pub(crate) fn is_on_dial_list(&self, key: &PublicKey) -> bool {
         self.list.iter().any(|target| target.key == *key)
     }
 
@@ -146,7 +146,7 @@ impl Dialler {
     /// for hole punching: the target is dialling us at the same moment.
     pub(crate) fn dial_at_once(&mut self, key: &PublicKey) {
         for endpoint in self.endpoints_of(key).collect::<Vec<_>>() {
-            self.attempts.entry(endpoint).or_default().is_punch_due = true;
+            self.attempts.entry(endpoint).or_default().is_hole_punch_due = true;
         }
     }
 
@@ -158,7 +158,8 @@ impl Dialler {
         extra_targets: Vec<Target>,
         rotate_at: Monotonic,
     ) {
-        (self.list, self.extra_targets, self.rotate_at) = (list, extra_targets, Some(rotate_at));
+        (self.list, self.extra_targets, self.close_old_targets_at) =
+            (list, extra_targets, Some(rotate_at));
         self.forget_unused();
     }
 
@@ -175,8 +176,8 @@ impl Dialler {
             let Some(found) = find(target.key) else { continue };
             if found.signed_at > target.signed_at && found.hosts == target.hosts {
                 // A member signs the same hosts again when its port has opened.
-                for endpoint in found.hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
-                    self.attempts.entry(endpoint).and_modify(|attempt| attempt.dials = 0);
+                for endpoint in found.hosts.iter().flat_map(|host| self.dns_cache.endpoints(host)) {
+                    self.attempts.entry(endpoint).and_modify(|attempt| attempt.dial_count = 0);
                 }
             }
             *target = found;
@@ -186,26 +187,29 @@ impl Dialler {
 
     /// Handles the result of a DNS lookup.
     pub(crate) fn on_resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
-        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.configured);
+        let hosts =
+            self.targets().flat_map(|target| &target.hosts).chain(&self.configured_entry_points);
         let hosts: Vec<HostPort> = hosts.filter(|it| it.name() == Some(name)).cloned().collect();
         // New addresses take over the backoff of the old ones. Otherwise a name server could reset
         // it with each answer.
-        let waits = self.endpoints(&hosts).filter_map(|it| Some(self.attempts.get(&it)?.wait_ms));
+        let waits =
+            self.endpoints(&hosts).filter_map(|it| Some(self.attempts.get(&it)?.backoff_ms));
         let wait_ms = waits.max().unwrap_or(0);
-        self.lookups.on_resolved(name, ips);
-        for endpoint in hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
-            self.attempts.entry(endpoint).or_insert_with(|| DialHistory::with_wait(wait_ms));
+        self.dns_cache.on_resolved(name, ips);
+        for endpoint in hosts.iter().flat_map(|host| self.dns_cache.endpoints(host)) {
+            self.attempts.entry(endpoint).or_insert_with(|| DialHistory::with_backoff(wait_ms));
         }
         self.forget_unused();
     }
 
     /// A node has announced itself in the local network. A flood of announcements does not push out
     /// the neighbours that we know.
-    pub(crate) fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
-        let known = self.neighbours.get(&endpoint.ip);
-        let fits = known.map_or(self.neighbours.len() < NEIGHBOURS_MAX, |it| it.0 == endpoint.port);
+    pub(crate) fn add_lan_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
+        let known = self.lan_neighbours.get(&endpoint.ip);
+        let fits = known
+            .map_or(self.lan_neighbours.len() < LAN_NEIGHBOURS_MAX, |it| it.0 == endpoint.port);
         if fits && endpoint.is_dialable() {
-            self.neighbours.insert(endpoint.ip, (endpoint.port, now));
+            self.lan_neighbours.insert(endpoint.ip, (endpoint.port, now));
         }
     }
 
@@ -217,14 +221,14 @@ impl Dialler {
     /// Whether we keep a connection that we have dialled, when this key answers. At the endpoint of
     /// a target it must be a target, or a member could have us connect to whomever it likes. It may
     /// be another target, as when two boards have swapped their addresses.
-    pub(crate) fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
+    pub(crate) fn is_key_acceptable_at(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
         self.targets().any(|target| target.key == *key)
             || self.entry_points().any(|entry| entry == *endpoint)
             || self.targets_at(*endpoint).next().is_none()
     }
 
     /// Whether this is the endpoint of a target, but not of the one with this key.
-    pub(crate) fn is_detour(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
+    pub(crate) fn is_endpoint_of_other_target(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
         let mut owners = self.targets_at(*endpoint).peekable();
         owners.peek().is_some() && owners.all(|target| target.key != *key)
     }
@@ -264,11 +268,11 @@ impl Dialler {
     pub(crate) fn on_member_lost(&mut self, key: &PublicKey, now: Monotonic) {
         let Some(target) = self.target(key).cloned() else { return };
         for host in &target.hosts {
-            for endpoint in self.lookups.endpoints(host) {
+            for endpoint in self.dns_cache.endpoints(host) {
                 self.attempts.entry(endpoint).and_modify(|attempt| attempt.failing_since = None);
             }
             if let Some(name) = host.name() {
-                self.lookups.restart(name, now);
+                self.dns_cache.reset_backoff(name, now);
             }
         }
     }
@@ -282,7 +286,7 @@ impl Dialler {
         peers: &BTreeMap<PeerId, Peer>,
         keys: &BTreeMap<PublicKey, PeerId>,
     ) -> Vec<PeerId> {
-        if self.rotate_at.is_none_or(|at| now < at) {
+        if self.close_old_targets_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
         let missing = self.list.iter().filter(|it| !keys.contains_key(&it.key)).count();
@@ -304,10 +308,13 @@ impl Dialler {
         connections: &Connections,
         out: &mut Outbox,
     ) -> Monotonic {
-        let mut next = self.rotate_at.filter(|at| *at > now).unwrap_or(now.plus(WAIT_MAX_MS));
+        let mut next =
+            self.close_old_targets_at.filter(|at| *at > now).unwrap_or(now.plus(BACKOFF_MAX_MS));
         let missing = self.targets().filter(|target| !(connections.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
-            next = self.look_up(&target.hosts, Some(target.key), now, connections, out).min(next);
+            next = self
+                .start_dns_lookups(&target.hosts, Some(target.key), now, connections, out)
+                .min(next);
             // If we dialled two endpoints of one member at once, we might close one connection as a
             // duplicate, and the member the other.
             if self.endpoints(&target.hosts).any(|endpoint| self.is_dialling(&endpoint, now)) {
@@ -318,14 +325,24 @@ impl Dialler {
                 self.candidate(endpoint, Some(target.key), pace, connections)
             });
             match candidates.min_by_key(|it| it.due) {
-                Some(first) if first.due <= now => self.begin(&first, Some(target.key), now, out),
+                Some(first) if first.due <= now => {
+                    self.begin_dial(&first, Some(target.key), now, out)
+                }
                 Some(first) => next = next.min(first.due),
                 None => {}
             }
         }
-        self.neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_TTL_MS));
+        self.lan_neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_TTL_MS));
         if self.needs_entry_points(connections.is_unwanted) {
-            next = self.look_up(&self.configured.clone(), None, now, connections, out).min(next);
+            next = self
+                .start_dns_lookups(
+                    &self.configured_entry_points.clone(),
+                    None,
+                    now,
+                    connections,
+                    out,
+                )
+                .min(next);
             next = self.dial_entry_points(now, connections, out).map_or(next, |due| next.min(due));
         }
         next
@@ -353,12 +370,13 @@ impl Dialler {
                 let (host, code) = (host.to_string(), code.to_owned());
                 tried.push(TriedHost { host, endpoint, code, message });
             };
-            for endpoint in self.lookups.endpoints(host) {
+            for endpoint in self.dns_cache.endpoints(host) {
                 let history = self.attempts.get(&endpoint).unwrap_or(&untried);
                 add(Some(endpoint), history.failure_reason(expected));
             }
-            if let Some(name) = host.name().filter(|_| self.lookups.endpoints(host).count() == 0) {
-                let (code, message) = match self.lookups.has_answer(name) {
+            if let Some(name) = host.name().filter(|_| self.dns_cache.endpoints(host).count() == 0)
+            {
+                let (code, message) = match self.dns_cache.has_answer(name) {
                     true => ("unknown_name", "no address was found for this name"),
                     false => ("resolving", "the name server has not answered yet"),
                 };
@@ -375,41 +393,43 @@ impl Dialler {
         connections: &Connections,
         out: &mut Outbox,
     ) -> Option<Monotonic> {
-        while self.entry_points().filter(|it| self.is_dialling(it, now)).count() < ENTRY_DIALS_MAX {
+        while self.entry_points().filter(|it| self.is_dialling(it, now)).count()
+            < ENTRY_POINT_DIALS_MAX
+        {
             let entries = self
                 .entry_points()
                 .filter(|it| !self.is_dialling(it, now) && !self.is_trusted_endpoint(it));
             let first = entries
                 .filter_map(|it| {
-                    self.candidate(it, None, self.entry_pace(&it, connections), connections)
+                    self.candidate(it, None, self.entry_point_pace(&it, connections), connections)
                 })
                 .min_by_key(|it| it.due)?;
             if first.due > now {
                 return Some(first.due);
             }
-            self.begin(&first, None, now, out);
+            self.begin_dial(&first, None, now, out);
         }
         None
     }
 
     /// Asks the driver to look up each of these host names whose lookup is due. Returns the time of
     /// the next lookup.
-    fn look_up(
+    fn start_dns_lookups(
         &mut self,
         hosts: &[HostPort],
-        owner: Owner,
+        owner: EndpointOwner,
         now: Monotonic,
         connections: &Connections,
         out: &mut Outbox,
     ) -> Monotonic {
-        let is_urgent = self.is_minority(connections);
+        let is_urgent = self.is_in_minority_partition(connections);
         let mut next = Monotonic(u64::MAX);
         for name in hosts.iter().filter_map(HostPort::name) {
-            if self.lookups.due(name, &owner, is_urgent) <= now {
-                self.lookups.record_lookup(name, owner, now);
+            if self.dns_cache.due(name, &owner, is_urgent) <= now {
+                self.dns_cache.record_lookup(name, owner, now);
                 out.resolve(name.clone(), owner);
             }
-            next = next.min(self.lookups.due(name, &owner, is_urgent));
+            next = next.min(self.dns_cache.due(name, &owner, is_urgent));
         }
         next
     }
@@ -418,27 +438,34 @@ impl Dialler {
     fn candidate(
         &self,
         endpoint: Endpoint,
-        owner: Owner,
-        pace: Pace,
+        owner: EndpointOwner,
+        pace: DialPace,
         connections: &Connections,
-    ) -> Option<Candidate> {
+    ) -> Option<DialCandidate> {
         if (connections.is_in_use)(&endpoint) {
             return None;
         }
         let attempt = self.attempts.get(&endpoint);
-        if attempt.is_some_and(|it| it.is_punch_due) {
-            return Some(Candidate { due: Monotonic(0), endpoint, pace: Pace::Urgent });
+        if attempt.is_some_and(|it| it.is_hole_punch_due) {
+            return Some(DialCandidate { due: Monotonic(0), endpoint, pace: DialPace::Urgent });
         }
         let mut due = attempt
             .map_or(Monotonic(0), |it| it.due(pace, owner.is_some(), connections.is_unwanted));
-        if pace == Pace::Limited {
-            due = due.max(self.quotas.available_at(&owner, attempt.is_none_or(|it| it.dials == 0)));
+        if pace == DialPace::Limited {
+            due = due
+                .max(self.quotas.available_at(&owner, attempt.is_none_or(|it| it.dial_count == 0)));
         }
-        Some(Candidate { due, endpoint, pace })
+        Some(DialCandidate { due, endpoint, pace })
     }
 
-    fn begin(&mut self, dial: &Candidate, owner: Owner, now: Monotonic, out: &mut Outbox) {
-        if dial.pace == Pace::Limited {
+    fn begin_dial(
+        &mut self,
+        dial: &DialCandidate,
+        owner: EndpointOwner,
+        now: Monotonic,
+        out: &mut Outbox,
+    ) {
+        if dial.pace == DialPace::Limited {
             self.quotas.spend(owner, dial.endpoint, now);
         }
         self.attempts.entry(dial.endpoint).or_default().begin(now);
@@ -449,33 +476,33 @@ impl Dialler {
     }
 
     /// The pace for the endpoint of a target, by the table at the top of this file.
-    fn pace(&self, target: &Target, endpoint: &Endpoint, connections: &Connections) -> Pace {
+    fn pace(&self, target: &Target, endpoint: &Endpoint, connections: &Connections) -> DialPace {
         let has_answered =
             self.attempts.get(endpoint).is_some_and(|it| it.answered_by == Some(target.key));
         let is_trusted = has_answered || target.trusted.contains(endpoint);
         match is_trusted {
-            true if connections.members == 0 => Pace::Eager,
-            true if self.is_minority(connections) => Pace::Urgent,
-            true => Pace::Backoff,
-            false if connections.members == 0 || connections.is_split => Pace::Urgent,
-            false => Pace::Limited,
+            true if connections.members == 0 => DialPace::Eager,
+            true if self.is_in_minority_partition(connections) => DialPace::Urgent,
+            true => DialPace::Backoff,
+            false if connections.members == 0 || connections.is_split => DialPace::Urgent,
+            false => DialPace::Limited,
         }
     }
 
     /// How often an entry point is dialled, by the table at the top of this file.
-    fn entry_pace(&self, endpoint: &Endpoint, connections: &Connections) -> Pace {
-        if self.is_minority(connections) {
-            Pace::Urgent
-        } else if self.neighbours.contains_key(&endpoint.ip) {
-            Pace::Backoff
+    fn entry_point_pace(&self, endpoint: &Endpoint, connections: &Connections) -> DialPace {
+        if self.is_in_minority_partition(connections) {
+            DialPace::Urgent
+        } else if self.lan_neighbours.contains_key(&endpoint.ip) {
+            DialPace::Backoff
         } else {
-            Pace::Limited
+            DialPace::Limited
         }
     }
 
     /// Whether we are alone or split off, or we and the connected members are at most half of those
     /// who should be together.
-    fn is_minority(&self, connections: &Connections) -> bool {
+    fn is_in_minority_partition(&self, connections: &Connections) -> bool {
         connections.members == 0
             || connections.is_split
             || 2 * connections.members < self.list.len()
@@ -500,19 +527,20 @@ impl Dialler {
 
     fn entry_points(&self) -> impl Iterator<Item = Endpoint> {
         let neighbours =
-            self.neighbours.iter().map(|(ip, (port, _))| Endpoint { ip: *ip, port: *port });
-        self.endpoints(&self.configured).chain(neighbours)
+            self.lan_neighbours.iter().map(|(ip, (port, _))| Endpoint { ip: *ip, port: *port });
+        self.endpoints(&self.configured_entry_points).chain(neighbours)
     }
 
     fn endpoints(&self, hosts: &[HostPort]) -> impl Iterator<Item = Endpoint> {
-        hosts.iter().flat_map(|host| self.lookups.endpoints(host))
+        hosts.iter().flat_map(|host| self.dns_cache.endpoints(host))
     }
 
     /// Forgets names and endpoints that belong to no target or entry point any more.
     fn forget_unused(&mut self) {
-        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.configured);
+        let hosts =
+            self.targets().flat_map(|target| &target.hosts).chain(&self.configured_entry_points);
         let hosts: Vec<HostPort> = hosts.cloned().collect();
-        self.lookups.retain(&hosts);
+        self.dns_cache.retain(&hosts);
         let used: BTreeSet<Endpoint> = self.endpoints(&hosts).chain(self.entry_points()).collect();
         self.attempts.retain(|endpoint, it| used.contains(endpoint) || it.dialled_at.is_some());
     }

@@ -29,63 +29,63 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Peer, Peers};
 use crate::contract::event::PeerId;
-use crate::contract::event::step::{Output, TICKET_MS};
+use crate::contract::event::step::{Output, RELAY_TICKET_LIFETIME_MS};
 use crate::contract::event_context::EventContext;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
-use crate::types::extension::Extension;
-use crate::types::extension::relay::{MESH_MAX, RelayMessage, Ticket};
+use crate::types::extension::ExtensionMessage;
+use crate::types::extension::relay::{FULL_MESH_MEMBERS_MAX, RelayMessage, Ticket};
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one
 /// waits twice as long, so that they seldom ask at once.
-const ASK_RELAY_MS: u64 = 3_000;
+const RELAY_REQUEST_DELAY_MS: u64 = 3_000;
 /// The wait between two requests doubles up to this. A member that returns after a long time asks
 /// at once itself.
-const ASK_RELAY_MAX_MS: u64 = 5 * 60_000;
+const RELAY_REQUEST_BACKOFF_MAX_MS: u64 = 5 * 60_000;
 /// A relay makes one offer for a pair in this time. The second request of a pair would only replace
 /// the connection of the first.
-const OFFER_INTERVAL_MS: u64 = 5_000;
+const RELAY_OFFER_INTERVAL_MS: u64 = 5_000;
 /// When a relayed pair tries a direct connection, counted from the start of the relayed one. After
 /// that it tries once an hour.
-const PUNCH_AFTER_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
+const HOLE_PUNCH_SCHEDULE_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
 const HOUR_MS: u64 = 3_600_000;
 /// Without a relay, members dial each other whenever the clock shows a multiple of this. That
 /// happens less often as long as the others can seal without the missing members.
-const RENDEZVOUS_MS: u64 = 30_000;
-const SLOW_RENDEZVOUS_MS: u64 = 10 * RENDEZVOUS_MS;
+const RENDEZVOUS_INTERVAL_MS: u64 = 30_000;
+const SLOW_RENDEZVOUS_INTERVAL_MS: u64 = 10 * RENDEZVOUS_INTERVAL_MS;
 /// Hole punching uses the 4,096 ports from this one on, which Linux does not give to other
 /// connections.
 const FIRST_PUNCH_PORT: u16 = 61_440;
 /// How many hole punches we try for one member; it regains one per hour. Without a limit, a member
 /// could name a victim's address and make us dial it again and again.
-const PUNCHES_MAX: u64 = 12;
+const HOLE_PUNCHES_PER_MEMBER_MAX: u64 = 12;
 
 /// What a node remembers to keep the members of a small network connected. Each map has at most one
 /// entry for each member, or for each pair of members.
 #[derive(Default)]
 pub(crate) struct Mesh {
-    /// Whether we are a member, and there are at most [`MESH_MAX`]. Then all others are targets of
-    /// the dialler.
-    is_small: bool,
+    /// Whether we are a member, and there are at most [`FULL_MESH_MEMBERS_MAX`]. Then all others
+    /// are targets of the dialler.
+    is_small_network: bool,
     is_port_open: Option<bool>,
     /// Whether our owner pays for traffic. Then we relay for nobody.
     is_metered: bool,
     /// Tickets are made from this secret and a counter.
-    seed: Hash,
+    relay_ticket_seed: Hash,
     tickets_made: u64,
-    missing: BTreeMap<PublicKey, RelayRetry>,
+    relay_retries: BTreeMap<PublicKey, RelayRetry>,
     /// The relays that we are dialling.
     pending: BTreeMap<Ticket, PendingRelay>,
     /// When we last made an offer for a pair.
-    offered: BTreeMap<[PublicKey; 2], Monotonic>,
+    relay_offered_at: BTreeMap<[PublicKey; 2], Monotonic>,
     /// When each member's quota of hole punches is full again.
-    punches_full_at: BTreeMap<PublicKey, Monotonic>,
+    punch_quota_full_at: BTreeMap<PublicKey, Monotonic>,
     /// The next time at which we and the missing members dial each other without a relay. `None`
     /// while that is not needed.
-    rendezvous: Option<Timestamp>,
+    next_rendezvous_at: Option<Timestamp>,
 }
 
 /// How a connection runs through a relay.
@@ -95,39 +95,39 @@ pub(crate) struct Relayed {
     /// The member that must say hello at the other end.
     pub member: PublicKey,
     /// How often we have tried a direct connection since this one began.
-    punches: usize,
+    hole_punch_attempts: usize,
 }
 
 /// When we next ask a relay for a member that is not connected, and how often we have asked.
 struct RelayRetry {
     ask_at: Monotonic,
-    asks: usize,
+    request_count: usize,
 }
 
 /// A relayed connection that is being made.
 struct PendingRelay {
     relayed: Relayed,
     endpoint: Endpoint,
-    until: Monotonic,
+    expires_at: Monotonic,
 }
 
 impl Peers {
     /// Sets the secret from which tickets are made, and whether our owner pays for traffic.
     pub(crate) fn set_up_relay(&mut self, seed: Hash, is_metered: bool) {
-        (self.mesh.seed, self.mesh.is_metered) = (seed, is_metered);
+        (self.mesh.relay_ticket_seed, self.mesh.is_metered) = (seed, is_metered);
     }
 
     /// Sets the number of members, or `None` if we are not one. Returns whether the network is
     /// small enough for every pair to be connected.
     pub(crate) fn set_member_count(&mut self, count: Option<usize>) -> bool {
-        self.mesh.is_small = count.is_some_and(|count| count <= MESH_MAX);
-        self.mesh.is_small
+        self.mesh.is_small_network = count.is_some_and(|count| count <= FULL_MESH_MEMBERS_MAX);
+        self.mesh.is_small_network
     }
 
     pub(crate) fn set_port_open(&mut self, is_open: Option<bool>) {
         if std::mem::replace(&mut self.mesh.is_port_open, is_open) != is_open {
-            self.changes += 1;
-            self.due = Monotonic(0);
+            self.change_count += 1;
+            self.next_tick_at = Monotonic(0);
         }
     }
 
@@ -138,7 +138,7 @@ impl Peers {
     /// The members with which we should be connected: all others in a small network, and the dial
     /// list in a large one.
     pub(crate) fn wanted_members(&self) -> impl Iterator<Item = PublicKey> {
-        let others = self.dialler.extra_targets.iter().filter(|_| self.mesh.is_small);
+        let others = self.dialler.extra_targets.iter().filter(|_| self.mesh.is_small_network);
         self.dial_list().chain(others.map(|target| target.key))
     }
 
@@ -155,7 +155,7 @@ impl Peers {
     }
 
     /// Handles a request for a relay, an offer of one, or a peer's report on its port.
-    pub(crate) fn receive_relay(
+    pub(crate) fn on_relay_message(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -163,7 +163,9 @@ impl Peers {
     ) {
         match *message {
             RelayMessage::Want { member } => self.offer_relay(ctx, from, member),
-            RelayMessage::Offer { member, ticket } => self.accept_offer(ctx, from, member, ticket),
+            RelayMessage::Offer { member, ticket } => {
+                self.accept_relay_offer(ctx, from, member, ticket)
+            }
             // Store this for any peer: a node that is catching up takes members for strangers.
             RelayMessage::Port { is_open } => {
                 if let Some(peer) = self.peer_mut(from) {
@@ -184,7 +186,8 @@ impl Peers {
         let Some(PendingRelay { relayed, endpoint, .. }) = self.mesh.pending.remove(&ticket) else {
             return ctx.out.close(id, ByeReason::Timeout);
         };
-        let mut peer = Peer::new(id, endpoint, self.own < relayed.member, channel, ctx.now.mono);
+        let mut peer =
+            Peer::new(id, endpoint, self.own_key < relayed.member, channel, ctx.now.mono);
         peer.relayed = Some(relayed);
         self.add(ctx, peer);
     }
@@ -192,8 +195,8 @@ impl Peers {
     /// Resets the waits after a member has connected directly, since it may be able to relay for
     /// the members that we miss.
     pub(super) fn on_direct_connection(&mut self, member: &PublicKey) {
-        self.mesh.punches_full_at.remove(member);
-        self.mesh.missing.clear();
+        self.mesh.punch_quota_full_at.remove(member);
+        self.mesh.relay_retries.clear();
     }
 
     /// Tells members about our port, asks for relays, and tries direct connections. Returns when to
@@ -201,17 +204,20 @@ impl Peers {
     pub(super) fn tick_mesh(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         self.announce_port(ctx);
         let now = ctx.now.mono;
-        self.mesh.pending.retain(|_, pending| now < pending.until);
-        let due =
-            [self.ask_for_relays(ctx), self.punch_relayed(ctx), self.punch_at_rendezvous(ctx)];
+        self.mesh.pending.retain(|_, pending| now < pending.expires_at);
+        let due = [
+            self.ask_for_relays(ctx),
+            self.hole_punch_relayed_peers(ctx),
+            self.punch_at_rendezvous(ctx),
+        ];
         due.into_iter().flatten().min()
     }
 
     /// While no open port is within reach, dials the missing members at times and ports that follow
     /// from the clock. Returns when the next time is.
     fn punch_at_rendezvous(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
-        let rendezvous = self.mesh.rendezvous.take();
-        if !self.mesh.is_small || self.reaches_open_port() {
+        let rendezvous = self.mesh.next_rendezvous_at.take();
+        if !self.mesh.is_small_network || self.reaches_open_port() {
             return None;
         }
         let missing = self.wanted_members().filter(|key| self.needs_relay(key));
@@ -228,10 +234,10 @@ impl Peers {
                 ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
             }
         }
-        let is_urgent = self.is_split || !self.ready().any(|peer| peer.masternode);
-        let every_ms = if is_urgent { RENDEZVOUS_MS } else { SLOW_RENDEZVOUS_MS };
+        let is_urgent = self.is_partitioned || !self.ready().any(|peer| peer.masternode);
+        let every_ms = if is_urgent { RENDEZVOUS_INTERVAL_MS } else { SLOW_RENDEZVOUS_INTERVAL_MS };
         let next = Timestamp((now.0 / every_ms + 1) * every_ms);
-        self.mesh.rendezvous = Some(next);
+        self.mesh.next_rendezvous_at = Some(next);
         Some(ctx.now.mono.plus(next.since(now)))
     }
 
@@ -243,7 +249,7 @@ impl Peers {
                 untold.push(peer.id);
             }
         }
-        ctx.out.send_extension(untold, Extension::Relay(RelayMessage::Port { is_open }));
+        ctx.out.send_extension(untold, ExtensionMessage::Relay(RelayMessage::Port { is_open }));
     }
 
     /// The members that are connected directly, and have not said that their ports are closed.
@@ -256,91 +262,104 @@ impl Peers {
     /// due.
     fn ask_for_relays(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let now = ctx.now.mono;
-        let wanted = self.wanted_members().filter(|_| self.mesh.is_small);
+        let wanted = self.wanted_members().filter(|_| self.mesh.is_small_network);
         let missing: Vec<PublicKey> = wanted.filter(|key| self.needs_relay(key)).collect();
-        self.mesh.missing.retain(|key, _| missing.contains(key));
+        self.mesh.relay_retries.retain(|key, _| missing.contains(key));
         let relays = self.possible_relays().filter(|peer| peer.knows_extensions());
         let relays: Vec<PeerId> = relays.map(|peer| peer.id).collect();
         if relays.is_empty() {
             return None;
         }
         for member in missing {
-            let first_ms = if self.own < member { ASK_RELAY_MS } else { 2 * ASK_RELAY_MS };
-            let first = RelayRetry { ask_at: now.plus(first_ms), asks: 0 };
-            let it = self.mesh.missing.entry(member).or_insert(first);
+            let first_ms = if self.own_key < member {
+                RELAY_REQUEST_DELAY_MS
+            } else {
+                2 * RELAY_REQUEST_DELAY_MS
+            };
+            let first = RelayRetry { ask_at: now.plus(first_ms), request_count: 0 };
+            let it = self.mesh.relay_retries.entry(member).or_insert(first);
             if it.ask_at <= now {
-                let relay = relays[it.asks % relays.len()];
-                ctx.out
-                    .send_extension(vec![relay], Extension::Relay(RelayMessage::Want { member }));
-                it.asks += 1;
-                let turns = (it.asks / relays.len()).min(16);
-                it.ask_at = now.plus((ASK_RELAY_MS << turns).min(ASK_RELAY_MAX_MS));
+                let relay = relays[it.request_count % relays.len()];
+                ctx.out.send_extension(
+                    vec![relay],
+                    ExtensionMessage::Relay(RelayMessage::Want { member }),
+                );
+                it.request_count += 1;
+                let turns = (it.request_count / relays.len()).min(16);
+                it.ask_at =
+                    now.plus((RELAY_REQUEST_DELAY_MS << turns).min(RELAY_REQUEST_BACKOFF_MAX_MS));
             }
         }
-        self.mesh.missing.values().map(|it| it.ask_at).min()
+        self.mesh.relay_retries.values().map(|it| it.ask_at).min()
     }
 
     fn needs_relay(&self, member: &PublicKey) -> bool {
-        !self.keys.contains_key(member) && !self.bans.contains(member)
+        !self.ids_by_key.contains_key(member) && !self.bans.contains(member)
     }
 
     /// Offers to relay between the member that asks and another one. If we cannot, we do not
     /// answer.
     fn offer_relay(&mut self, ctx: &mut EventContext, from: PeerId, member: PublicKey) {
         let mesh = &self.mesh;
-        if !mesh.is_small || mesh.is_metered || mesh.is_port_open == Some(false) {
+        if !mesh.is_small_network || mesh.is_metered || mesh.is_port_open == Some(false) {
             return;
         }
         let other = self.member(&member).filter(|other| *other != from);
-        let other = other.filter(|id| self.direct_member(*id).is_some());
+        let other = other.filter(|id| self.direct_member_key(*id).is_some());
         let other = other.filter(|id| self.get(*id).is_some_and(Peer::knows_extensions));
-        let (Some(asker), Some(other)) = (self.direct_member(from), other) else { return };
+        let (Some(asker), Some(other)) = (self.direct_member_key(from), other) else { return };
         let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);
-        self.mesh.offered.retain(|_, at| now < at.plus(OFFER_INTERVAL_MS));
-        if self.mesh.offered.contains_key(&pair) {
+        self.mesh.relay_offered_at.retain(|_, at| now < at.plus(RELAY_OFFER_INTERVAL_MS));
+        if self.mesh.relay_offered_at.contains_key(&pair) {
             return;
         }
-        self.mesh.offered.insert(pair, now);
+        self.mesh.relay_offered_at.insert(pair, now);
         self.mesh.tickets_made += 1;
-        let secret = hash("ticket", &[&self.mesh.seed.0, &self.mesh.tickets_made.to_be_bytes()]);
+        let secret = hash(
+            "ticket",
+            &[&self.mesh.relay_ticket_seed.0, &self.mesh.tickets_made.to_be_bytes()],
+        );
         let ticket = Ticket::from_bytes(secret.0);
         ctx.out.push(Output::OpenRelay { ticket, pair });
         for (to, member) in [(from, member), (other, asker)] {
             let offer = RelayMessage::Offer { member, ticket };
-            ctx.out.send_extension(vec![to], Extension::Relay(offer));
+            ctx.out.send_extension(vec![to], ExtensionMessage::Relay(offer));
         }
     }
 
     /// A relay offers a connection. We take it only if we have none with that member: a hostile
     /// relay must not get between two members that reach each other without it.
-    fn accept_offer(
+    fn accept_relay_offer(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
         member: PublicKey,
         ticket: Ticket,
     ) {
-        let Some(relay) = self.direct_member(from).filter(|_| self.mesh.is_small) else { return };
+        let Some(relay) = self.direct_member_key(from).filter(|_| self.mesh.is_small_network)
+        else {
+            return;
+        };
         // If the other side asks our relay again, it has lost the connection, and we have not
         // noticed yet.
-        let present = self.keys.get(&member).and_then(|id| self.peers.get(id)?.relayed);
+        let present = self.ids_by_key.get(&member).and_then(|id| self.peers.get(id)?.relayed);
         let is_needed = self.needs_relay(&member) || present.is_some_and(|it| it.relay == relay);
         let is_dialling = self.mesh.pending.values().any(|it| {
-            (it.relayed.relay, it.relayed.member) == (relay, member) && ctx.now.mono < it.until
+            (it.relayed.relay, it.relayed.member) == (relay, member) && ctx.now.mono < it.expires_at
         });
         let is_wanted = self.wanted_members().any(|key| key == member);
         if !is_wanted || !is_needed || is_dialling || self.mesh.pending.contains_key(&ticket) {
             return;
         }
         let Some(endpoint) = self.listening_endpoint(from) else { return };
-        let relayed = Relayed { relay, member, punches: 0 };
-        let until = ctx.now.mono.plus(TICKET_MS);
-        self.mesh.pending.insert(ticket, PendingRelay { relayed, endpoint, until });
-        ctx.out.push(Output::DialRelay { endpoint, ticket, is_dialler: self.own < member });
+        let relayed = Relayed { relay, member, hole_punch_attempts: 0 };
+        let expires_at = ctx.now.mono.plus(RELAY_TICKET_LIFETIME_MS);
+        self.mesh.pending.insert(ticket, PendingRelay { relayed, endpoint, expires_at });
+        ctx.out.push(Output::DialRelay { endpoint, ticket, is_dialler: self.own_key < member });
     }
 
     /// The key of a peer, if it is a member and connected directly.
-    fn direct_member(&self, id: PeerId) -> Option<PublicKey> {
+    fn direct_member_key(&self, id: PeerId) -> Option<PublicKey> {
         self.get(id).filter(|peer| peer.masternode && peer.relayed.is_none())?.key
     }
 
@@ -360,9 +379,9 @@ impl Peers {
 
     /// Tries to replace relayed connections with direct ones by hole punching. Returns when the
     /// next try is due.
-    fn punch_relayed(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+    fn hole_punch_relayed_peers(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let now = ctx.now.mono;
-        self.mesh.punches_full_at.retain(|_, full_at| now < *full_at);
+        self.mesh.punch_quota_full_at.retain(|_, full_at| now < *full_at);
         let mut next: Option<Monotonic> = None;
         for peer in self.peers.values_mut() {
             let (Some(since), Some(relayed)) = (peer.ready_since(), &mut peer.relayed) else {
@@ -370,13 +389,13 @@ impl Peers {
             };
             if since.plus(relayed.next_punch_ms()) <= now {
                 while since.plus(relayed.next_punch_ms()) <= now {
-                    relayed.punches += 1;
+                    relayed.hole_punch_attempts += 1;
                 }
-                let full_at = self.mesh.punches_full_at.entry(relayed.member).or_insert(now);
-                if full_at.since(now) < PUNCHES_MAX * HOUR_MS {
+                let full_at = self.mesh.punch_quota_full_at.entry(relayed.member).or_insert(now);
+                if full_at.since(now) < HOLE_PUNCHES_PER_MEMBER_MAX * HOUR_MS {
                     *full_at = full_at.plus(HOUR_MS);
                     self.dialler.dial_at_once(&relayed.member);
-                    let port = punch_port(&peer.channel, relayed.punches as u64);
+                    let port = punch_port(&peer.channel, relayed.hole_punch_attempts as u64);
                     let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
                     for ip in ips.collect::<BTreeSet<_>>() {
                         ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
@@ -393,8 +412,9 @@ impl Peers {
 impl Relayed {
     /// When the next direct connection is tried, counted from the start of this one.
     fn next_punch_ms(&self) -> u64 {
-        let hours = (self.punches + 1).saturating_sub(PUNCH_AFTER_MS.len()) as u64;
-        PUNCH_AFTER_MS.get(self.punches).copied().unwrap_or(hours * HOUR_MS)
+        let hours =
+            (self.hole_punch_attempts + 1).saturating_sub(HOLE_PUNCH_SCHEDULE_MS.len()) as u64;
+        HOLE_PUNCH_SCHEDULE_MS.get(self.hole_punch_attempts).copied().unwrap_or(hours * HOUR_MS)
     }
 }
 

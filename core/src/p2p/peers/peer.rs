@@ -19,7 +19,7 @@ use super::mesh::Relayed;
 use super::{HELLO_TIMEOUT_MS, PONG_TIMEOUT_MS};
 
 /// How many of the blocks that a peer is known to hold we remember.
-const BLOCKS_MAX: usize = 8;
+const KNOWN_BLOCKS_MAX: usize = 8;
 
 /// One connection, and what we know of the node at its other end.
 #[derive(Debug, Clone)]
@@ -54,7 +54,7 @@ pub struct Peer {
     pub tip: Option<Tip>,
     /// The peer has all blocks from this height on. `None` if its version does not report that;
     /// such a version can neither jump over old blocks nor help others to.
-    pub(crate) floor: Option<Height>,
+    pub(crate) has_blocks_from: Option<Height>,
     /// How many of our requests the peer has not answered yet.
     pub unanswered: u32,
     /// How many blocks the peer has shown us more than a slot before their time.
@@ -68,7 +68,7 @@ pub struct Peer {
     pub bye: Option<ByeReason>,
     activity: Activity,
     pub budget: Budget,
-    blocks: VecDeque<BlockHash>,
+    known_blocks: VecDeque<BlockHash>,
 }
 
 /// What we and a peer have last told each other about whether our ports are open.
@@ -82,7 +82,7 @@ pub(super) struct PortReports {
 #[derive(Debug, Clone, Default)]
 struct Activity {
     /// When the peer proved its key, or until then, when the connection was made.
-    since: Monotonic,
+    connected_since: Monotonic,
     /// When the peer's last frame arrived.
     heard_at: Monotonic,
     bytes_received: u64,
@@ -92,7 +92,7 @@ struct Activity {
     round_trip_ms: Option<u64>,
     /// The peer's wall clock minus our monotonic clock. This stays the same while time passes,
     /// and when our own wall clock is set.
-    clock: Option<i128>,
+    clock_offset: Option<i128>,
 }
 
 impl Peer {
@@ -120,15 +120,20 @@ impl Peer {
             on_dial_list: false,
             sees_us_at: None,
             tip: None,
-            floor: None,
+            has_blocks_from: None,
             unanswered: 0,
             early_blocks: 0,
             shows_invalid_quorums: false,
             has_asked_for_votes: false,
             bye: None,
-            activity: Activity { since: now, heard_at: now, pinged_at: now, ..Activity::default() },
+            activity: Activity {
+                connected_since: now,
+                heard_at: now,
+                pinged_at: now,
+                ..Activity::default()
+            },
             budget: Budget::for_stranger(now),
-            blocks: VecDeque::new(),
+            known_blocks: VecDeque::new(),
         }
     }
 
@@ -166,7 +171,7 @@ impl Peer {
 
     /// When the peer proved its key, if it has.
     pub fn ready_since(&self) -> Option<Monotonic> {
-        self.key.map(|_| self.activity.since)
+        self.key.map(|_| self.activity.connected_since)
     }
 
     /// Records the identity that the peer has proven in its hello.
@@ -175,20 +180,20 @@ impl Peer {
         self.address = Some(address);
         self.version = Some(hello.version);
         self.masternode = masternode;
-        self.activity.since = now;
+        self.activity.connected_since = now;
     }
 
     /// Whether the peer holds a block, as far as we know.
     pub fn has_block(&self, hash: &BlockHash) -> bool {
-        self.blocks.contains(hash) || self.tip.is_some_and(|tip| tip.point.hash == *hash)
+        self.known_blocks.contains(hash) || self.tip.is_some_and(|tip| tip.point.hash == *hash)
     }
 
     /// Records that the peer holds this block.
     pub fn holds_block(&mut self, hash: BlockHash) {
-        if !self.blocks.contains(&hash) {
-            self.blocks.push_back(hash);
-            if self.blocks.len() > BLOCKS_MAX {
-                self.blocks.pop_front();
+        if !self.known_blocks.contains(&hash) {
+            self.known_blocks.push_back(hash);
+            if self.known_blocks.len() > KNOWN_BLOCKS_MAX {
+                self.known_blocks.pop_front();
             }
         }
     }
@@ -208,7 +213,7 @@ impl Peer {
     /// When the awaited hello or pong times out. If we await neither, when to send the next ping.
     pub fn deadline(&self, ping_interval_ms: u64) -> Monotonic {
         match self.activity.ping_nonce {
-            _ if !self.is_ready() => self.activity.since.plus(HELLO_TIMEOUT_MS),
+            _ if !self.is_ready() => self.activity.connected_since.plus(HELLO_TIMEOUT_MS),
             Some(_) => self.activity.pinged_at.plus(PONG_TIMEOUT_MS),
             None => self.activity.pinged_at.plus(ping_interval_ms),
         }
@@ -229,18 +234,18 @@ impl Peer {
         self.activity.ping_nonce = None;
         self.activity.round_trip_ms = Some(round_trip);
         let theirs = i128::from(clock) + i128::from(round_trip / 2);
-        self.activity.clock = Some(theirs - i128::from(now.mono.0));
+        self.activity.clock_offset = Some(theirs - i128::from(now.mono.0));
     }
 
     /// The peer's wall clock minus our monotonic clock, in milliseconds. `None` until the first
     /// pong.
     pub fn clock(&self) -> Option<i128> {
-        self.activity.clock
+        self.activity.clock_offset
     }
 
     /// How far the peer's clock is ahead of ours. Negative if ours is ahead.
     pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
-        i64::try_from(self.activity.clock? - now.wall_offset_ms()).ok()
+        i64::try_from(self.activity.clock_offset? - now.wall_offset_ms()).ok()
     }
 
     /// This peer as `hypernode peers` shows it.
@@ -257,7 +262,7 @@ impl Peer {
             tip: self.tip.map(|tip| tip.point),
             round_trip_ms: self.activity.round_trip_ms,
             clock_offset_ms: self.clock_offset_ms(now),
-            connected_ms: now.mono.since(self.activity.since),
+            connected_ms: now.mono.since(self.activity.connected_since),
             bytes_received: self.activity.bytes_received,
             unanswered: self.unanswered,
             early_blocks: self.early_blocks,

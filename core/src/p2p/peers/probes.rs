@@ -18,58 +18,66 @@ use crate::types::message::{ByeReason, Hello, Message};
 use crate::types::peer_record::{AddressMessage, PortState};
 
 /// The most probes under way. They must leave room for our own dials.
-const PROBES_MAX: usize = 8;
+const CONCURRENT_PROBES_MAX: usize = 8;
 /// A member has to wait this long between two requests for one family. While half of the probes are
 /// taken, it has to wait much longer: so members that ask all the time leave the other half to
 /// those that ask rarely. The long pause also holds for any other address than the one from which
 /// it asks, since that may be the address of a victim.
-const PAUSE_MS: u64 = 5_000;
-const LONG_PAUSE_MS: u64 = 4 * 60_000;
+const PROBE_COOLDOWN_MS: u64 = 5_000;
+const BUSY_PROBE_COOLDOWN_MS: u64 = 4 * 60_000;
 
 /// The probes under way, and recent requests.
 #[derive(Default)]
-pub(crate) struct Probes {
+pub(crate) struct PortProbes {
     /// The members for whom we try each endpoint.
-    running: BTreeMap<Endpoint, BTreeSet<PublicKey>>,
+    requesters_by_endpoint: BTreeMap<Endpoint, BTreeSet<PublicKey>>,
     /// When we last began a probe for a member, in each family.
     begun_at: BTreeMap<(PublicKey, Family), Monotonic>,
 }
 
-impl Probes {
+impl PortProbes {
     pub(crate) fn is_probing(&self, endpoint: &Endpoint) -> bool {
-        self.running.contains_key(endpoint)
+        self.requesters_by_endpoint.contains_key(endpoint)
     }
 }
 
 impl Peers {
     /// Starts a probe of an endpoint for the member that asks. If a limit forbids it, we do not
     /// answer.
-    pub(crate) fn probe(&mut self, ctx: &mut EventContext, from: PeerId, endpoint: Endpoint) {
+    pub(crate) fn start_port_probe(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        endpoint: Endpoint,
+    ) {
         let Some((key, ip)) = self.get(from).and_then(|it| Some((it.key?, it.endpoint.ip))) else {
             return;
         };
         let (now, probes) = (ctx.now.mono, &mut self.probes);
-        if let Some(askers) = probes.running.get_mut(&endpoint) {
+        if let Some(askers) = probes.requesters_by_endpoint.get_mut(&endpoint) {
             // Two members behind one router have one endpoint, and after a power cut they ask at
             // the same moments.
             askers.insert(key);
             return;
         }
-        probes.begun_at.retain(|_, at| now < at.plus(LONG_PAUSE_MS));
+        probes.begun_at.retain(|_, at| now < at.plus(BUSY_PROBE_COOLDOWN_MS));
         let asker = (key, endpoint.family());
-        let is_crowded = 2 * probes.running.len() >= PROBES_MAX;
+        let is_crowded = 2 * probes.requesters_by_endpoint.len() >= CONCURRENT_PROBES_MAX;
         let is_too_soon = probes
             .begun_at
             .get(&asker)
-            .is_some_and(|at| is_crowded || endpoint.ip != ip || now < at.plus(PAUSE_MS));
+            .is_some_and(|at| is_crowded || endpoint.ip != ip || now < at.plus(PROBE_COOLDOWN_MS));
         // Of two dials to one endpoint we could not tell which is the probe.
         let is_taken = self.dialler.is_dialling(&endpoint, now);
-        if !endpoint.is_dialable() || is_too_soon || is_taken || probes.running.len() >= PROBES_MAX
+        if !endpoint.is_dialable()
+            || is_too_soon
+            || is_taken
+            || probes.requesters_by_endpoint.len() >= CONCURRENT_PROBES_MAX
         {
             return;
         }
         probes.begun_at.insert(asker, now);
-        probes.running.insert(endpoint, BTreeSet::from([key]));
+        probes.requesters_by_endpoint.insert(endpoint, BTreeSet::from([key]));
         ctx.out.dial(endpoint);
     }
 
@@ -107,7 +115,7 @@ impl Peers {
         endpoint: Endpoint,
         found: impl Fn(&PublicKey) -> Option<PortState>,
     ) {
-        for key in self.probes.running.remove(&endpoint).unwrap_or_default() {
+        for key in self.probes.requesters_by_endpoint.remove(&endpoint).unwrap_or_default() {
             if let Some((asker, found)) = self.member(&key).zip(found(&key)) {
                 ctx.out.send(asker, Message::Addresses(AddressMessage::Probed(endpoint, found)));
             }
@@ -127,7 +135,7 @@ mod tests {
         let mut ctx = fixture::event_context(&builder.network, 0, &disk);
         for member in [2, 3] {
             assert!(builder.connect(&mut peers, &mut ctx, member.into(), member, false));
-            peers.probe(&mut ctx, PeerId(member.into()), endpoint(9));
+            peers.start_port_probe(&mut ctx, PeerId(member.into()), endpoint(9));
         }
         fixture::sent(&mut ctx);
         peers.on_dial_failed(&mut ctx, endpoint(9), DialFailure::Silent);

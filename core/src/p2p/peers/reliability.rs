@@ -43,52 +43,55 @@ use crate::types::key::PublicKey;
 const FAILURE_PENALTY: u16 = 15;
 /// The score of a stranger, and the most that a member can get: after an outage of our own uplink
 /// it must not be worse to be registered than to be a stranger.
-const SCORE_MAX: u16 = 255;
+const FAILURE_SCORE_MAX: u16 = 255;
 /// An answer is slow after a quarter of the time that it may take. The peer may just have a slow
 /// uplink, so it is not banned; but its score rises, and others are asked first.
-const SLOW_DIVISOR: u64 = 4;
+const SLOW_ANSWER_TIMEOUT_DIVISOR: u64 = 4;
 /// An answer may take two slots, but not less or more than these bounds. They leave time for the
 /// largest answer over a slow uplink.
-const ANSWER_MIN_MS: u64 = 4_000;
-const ANSWER_MAX_MS: u64 = 15_000;
+const ANSWER_TIMEOUT_MIN_MS: u64 = 4_000;
+const ANSWER_TIMEOUT_MAX_MS: u64 = 15_000;
 /// Once in this many answer timeouts, a draw ignores the scores. It may hit a peer that never
 /// answers, which costs one answer time.
-const EVEN_DRAW_EVERY: u64 = 4;
+const TIMEOUTS_PER_UNIFORM_DRAW: u64 = 4;
 /// How many scores are kept. Only those of members outlive a connection, so the table fills up only
 /// after members have left the registry.
-const KEYS_MAX: usize = REGISTRY_MAX;
+const SCORED_PEERS_MAX: usize = REGISTRY_MAX;
 
 /// How long a peer may take to answer when we catch up.
 pub fn answer_ms(slot_ms: u64) -> u64 {
-    (2 * slot_ms).clamp(ANSWER_MIN_MS, ANSWER_MAX_MS)
+    (2 * slot_ms).clamp(ANSWER_TIMEOUT_MIN_MS, ANSWER_TIMEOUT_MAX_MS)
 }
 
-/// The failure scores of peers. Without an entry, a member has 0 and a stranger [`SCORE_MAX`].
+/// The failure scores of peers. Without an entry, a member has 0 and a stranger
+/// [`FAILURE_SCORE_MAX`].
 #[derive(Debug, Default)]
 pub(crate) struct Reliability {
-    scores: BTreeMap<PublicKey, u16>,
+    failure_scores: BTreeMap<PublicKey, u16>,
 }
 
 impl Reliability {
     /// 0 for a peer that has failed nothing lately, 255 at most.
     fn failure_score(&self, peer: &Peer) -> u16 {
-        let known = peer.key.and_then(|key| self.scores.get(&key).copied());
-        known.unwrap_or(if peer.masternode { 0 } else { SCORE_MAX })
+        let known = peer.key.and_then(|key| self.failure_scores.get(&key).copied());
+        known.unwrap_or(if peer.masternode { 0 } else { FAILURE_SCORE_MAX })
     }
 
     fn set(&mut self, key: PublicKey, score: u16) {
-        if self.scores.len() >= KEYS_MAX && !self.scores.contains_key(&key) {
+        if self.failure_scores.len() >= SCORED_PEERS_MAX && !self.failure_scores.contains_key(&key)
+        {
             // Forgetting the lowest score changes the draws least.
-            let least = self.scores.iter().min_by_key(|(_, score)| **score).map(|(key, _)| *key);
+            let least =
+                self.failure_scores.iter().min_by_key(|(_, score)| **score).map(|(key, _)| *key);
             if let Some(key) = least {
-                self.scores.remove(&key);
+                self.failure_scores.remove(&key);
             }
         }
-        self.scores.insert(key, score);
+        self.failure_scores.insert(key, score);
     }
 
-    fn failed(&mut self, peer: &Peer) {
-        let score = (2 * self.failure_score(peer) + FAILURE_PENALTY).min(SCORE_MAX);
+    fn record_failure(&mut self, peer: &Peer) {
+        let score = (2 * self.failure_score(peer) + FAILURE_PENALTY).min(FAILURE_SCORE_MAX);
         if let Some(key) = peer.key {
             self.set(key, score);
         }
@@ -99,7 +102,7 @@ impl Reliability {
         let Some(key) = peer.key else { return };
         let less = score.saturating_sub(score / 8 + 1);
         if less == 0 && peer.masternode {
-            self.scores.remove(&key);
+            self.failure_scores.remove(&key);
         } else {
             self.set(key, less);
         }
@@ -116,17 +119,17 @@ impl Peers {
     /// it could be, and `most_ms` is the request's timeout.
     pub fn rate(&mut self, id: PeerId, whole: bool, took_ms: u64, most_ms: u64) {
         let Some(peer) = self.peers.get(&id) else { return };
-        if whole && took_ms <= most_ms / SLOW_DIVISOR {
+        if whole && took_ms <= most_ms / SLOW_ANSWER_TIMEOUT_DIVISOR {
             self.reliability.record_success(peer);
         } else {
-            self.reliability.failed(peer);
+            self.reliability.record_failure(peer);
         }
     }
 
     /// Raises the failure score of a peer whose answer was late or useless.
     pub fn failed(&mut self, id: PeerId) {
         if let Some(peer) = self.peers.get(&id) {
-            self.reliability.failed(peer);
+            self.reliability.record_failure(peer);
         }
     }
 
@@ -135,16 +138,17 @@ impl Peers {
     pub fn left(&mut self, closed: &ClosedPeer, owes: bool) {
         let Some(key) = closed.peer.key else { return };
         if !closed.peer.masternode {
-            self.reliability.scores.remove(&key);
+            self.reliability.failure_scores.remove(&key);
         } else if owes && !closed.is_rotated {
-            self.reliability.failed(&closed.peer);
+            self.reliability.record_failure(&closed.peer);
         }
     }
 
     /// Draws one of these peers. The higher its failure score, the smaller its chance.
-    fn draw(&mut self, from: &[PeerId]) -> Option<PeerId> {
+    fn draw_by_reliability(&mut self, from: &[PeerId]) -> Option<PeerId> {
         let weight = |id: &PeerId| {
-            let score = self.peers.get(id).map_or(SCORE_MAX, |peer| self.failure_score(peer));
+            let score =
+                self.peers.get(id).map_or(FAILURE_SCORE_MAX, |peer| self.failure_score(peer));
             // The division rounds down, which hardly matters with so large a number.
             u64::from(u32::MAX) / (1 + u64::from(score))
         };
@@ -171,15 +175,15 @@ impl Peers {
 /// kind cannot use up the even draws of another.
 #[derive(Debug)]
 pub struct Lottery {
-    answer_ms: u64,
+    answer_timeout_ms: u64,
     /// The first draw after this time gives all members the same chance.
-    even_at: Monotonic,
+    next_uniform_draw_at: Monotonic,
 }
 
 impl Lottery {
     /// `answer_ms` is how long a peer may take to answer.
-    pub fn new(answer_ms: u64) -> Lottery {
-        Lottery { answer_ms, even_at: Monotonic(0) }
+    pub fn new(answer_timeout_ms: u64) -> Lottery {
+        Lottery { answer_timeout_ms, next_uniform_draw_at: Monotonic(0) }
     }
 
     /// Draws one of the peers that may have the answer: usually by their failure scores, but now
@@ -189,10 +193,10 @@ impl Lottery {
         let members: Vec<&PeerId> = from.iter().filter(is_member).collect();
         // With a single member there is nothing to be fair about, and the even draw is kept for
         // when a second one has the answer.
-        if now < self.even_at || members.len() < 2 {
-            return peers.draw(from);
+        if now < self.next_uniform_draw_at || members.len() < 2 {
+            return peers.draw_by_reliability(from);
         }
-        self.even_at = now.plus(EVEN_DRAW_EVERY * self.answer_ms);
+        self.next_uniform_draw_at = now.plus(TIMEOUTS_PER_UNIFORM_DRAW * self.answer_timeout_ms);
         Some(*members[peers.draw_evenly(members.len())])
     }
 }

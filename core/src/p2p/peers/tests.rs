@@ -177,7 +177,7 @@ fn connection_dialled_by_the_lower_key_stays_when_there_are_two() {
             assert_eq!(closed, [(goes, ByeReason::Duplicate)], "{number}: {we_dialled_first}");
             let ready: Vec<u64> = test.peers.ready().map(|peer| peer.id.0).collect();
             assert_eq!(ready, [3 - goes]);
-            assert_eq!(test.peers.keys.len(), 1);
+            assert_eq!(test.peers.ids_by_key.len(), 1);
         }
     }
 }
@@ -474,11 +474,11 @@ fn clock_counts_as_ahead_when_more_than_half_of_the_dial_list_say_so() {
 #[test]
 fn node_without_a_dial_list_stays_with_those_whom_its_operator_has_named() {
     let mut test = Fixture::new(&[]);
-    assert!(test.peers.can_hear_members(), "it is alone");
+    assert!(test.peers.is_connected_to_members(), "it is alone");
     test.peers.set_entry_points(vec![HostPort::Ip(fixture::endpoint(2))]);
-    assert!(!test.peers.can_hear_members());
+    assert!(!test.peers.is_connected_to_members());
     test.connect(0, 1, 2, true);
-    assert!(test.peers.can_hear_members());
+    assert!(test.peers.is_connected_to_members());
     test.target(&[], 1_000);
     assert_eq!(test.closed(2_000, |_, peers, ctx| peers.tick(ctx)), []);
     test.target(&[3], 3_000);

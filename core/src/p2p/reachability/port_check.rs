@@ -21,18 +21,18 @@ use crate::types::message::Message;
 use crate::types::peer_record::{AddressMessage, PortState};
 
 /// How many members are asked to probe our port in one check.
-const PROBERS: usize = 3;
+const PROBERS_PER_CHECK: usize = 3;
 /// A member is asked only after it has been connected for this long. By then others are connected,
 /// too, and it does not decide alone.
-const CONNECTED_MIN_MS: u64 = 3_000;
+const PROBER_CONNECTION_AGE_MIN_MS: u64 = 3_000;
 /// How long we wait for the results of the probes.
 const PROBE_TIMEOUT_MS: u64 = 15_000;
 /// The pause between checks while the port is open.
-const OPEN_PAUSE_MS: u64 = 60 * 60_000;
+const OPEN_PORT_RECHECK_MS: u64 = 60 * 60_000;
 /// While the port is not known to be open, the pause between checks doubles within these bounds. An
 /// owner who opens the port sees the result after five minutes at most.
-const PAUSE_MIN_MS: u64 = 10_000;
-const PAUSE_MAX_MS: u64 = 5 * 60_000;
+const RECHECK_BACKOFF_MIN_MS: u64 = 10_000;
+const RECHECK_BACKOFF_MAX_MS: u64 = 5 * 60_000;
 
 /// Checks periodically whether other members can connect to one of our endpoints.
 pub(crate) struct PortCheck {
@@ -47,9 +47,9 @@ pub(crate) struct PortCheck {
     /// The members that we have asked, and their answers. Empty between two checks.
     answers: BTreeMap<PeerId, Option<PortState>>,
     asked_at: Monotonic,
-    pause_ms: u64,
+    recheck_after_ms: u64,
     /// How many members were asked so far. Checks use it to go through the members in turn.
-    turn: usize,
+    prober_cursor: usize,
 }
 
 impl PortCheck {
@@ -62,22 +62,22 @@ impl PortCheck {
             has_failed: false,
             answers: BTreeMap::new(),
             asked_at: Monotonic(0),
-            pause_ms: 0,
-            turn: 0,
+            recheck_after_ms: 0,
+            prober_cursor: 0,
         }
     }
 
     /// Forgets the last result, and checks again as soon as a member can help.
     pub(crate) fn restart(&mut self) {
         self.answers.clear();
-        (self.state, self.pause_ms) = (None, 0);
+        (self.state, self.recheck_after_ms) = (None, 0);
     }
 
     /// Begins or ends a check, if that is due.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
         let passed_ms = ctx.now.mono.since(self.asked_at);
         if self.answers.is_empty() {
-            if passed_ms >= self.pause_ms {
+            if passed_ms >= self.recheck_after_ms {
                 self.request_probes(ctx, peers, book);
             }
         } else if passed_ms >= PROBE_TIMEOUT_MS || self.answers.values().all(Option::is_some) {
@@ -93,12 +93,14 @@ impl PortCheck {
     fn request_probes(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
         let able: Vec<&Peer> = peers.ready().filter(|peer| self.can_probe(peer, book)).collect();
         let since = able.iter().filter_map(|peer| peer.ready_since()).min();
-        if since.is_none_or(|since| ctx.now.mono < since.plus(CONNECTED_MIN_MS)) {
+        if since.is_none_or(|since| ctx.now.mono < since.plus(PROBER_CONNECTION_AGE_MIN_MS)) {
             return;
         }
-        let probers = able.iter().cycle().skip(self.turn % able.len()).take(PROBERS);
+        let probers =
+            able.iter().cycle().skip(self.prober_cursor % able.len()).take(PROBERS_PER_CHECK);
         self.answers = probers.map(|peer| (peer.id, None)).collect();
-        (self.asked_at, self.turn) = (ctx.now.mono, self.turn.wrapping_add(PROBERS));
+        (self.asked_at, self.prober_cursor) =
+            (ctx.now.mono, self.prober_cursor.wrapping_add(PROBERS_PER_CHECK));
         let request = Message::Addresses(AddressMessage::Probe(self.endpoint));
         ctx.out.broadcast(self.answers.keys().copied().collect(), request);
     }
@@ -123,9 +125,9 @@ impl PortCheck {
     fn finish_check(&mut self, now: Timestamp, peers: &Peers) {
         let answers = std::mem::take(&mut self.answers);
         let count = |state: PortState| answers.values().filter(|it| **it == Some(state)).count();
-        let has_arrived = peers.accepted_at(self.endpoint.family()) >= Some(self.asked_at);
+        let has_arrived = peers.last_inbound_at(self.endpoint.family()) >= Some(self.asked_at);
         if count(PortState::Open) > 0 && has_arrived {
-            (self.state, self.pause_ms) = (Some(PortState::Open), OPEN_PAUSE_MS);
+            (self.state, self.recheck_after_ms) = (Some(PortState::Open), OPEN_PORT_RECHECK_MS);
             if std::mem::take(&mut self.has_failed) {
                 self.opened_at = now;
             }
@@ -137,10 +139,11 @@ impl PortCheck {
             .find(|it| 2 * count(*it) > answers.len());
         if self.state == Some(PortState::Open) {
             // Before we complain about a port that was open, we ask other members.
-            (self.state, self.pause_ms) = (None, PAUSE_MIN_MS);
+            (self.state, self.recheck_after_ms) = (None, RECHECK_BACKOFF_MIN_MS);
         } else {
             self.state = bad.or(self.state);
-            self.pause_ms = (2 * self.pause_ms).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS);
+            self.recheck_after_ms =
+                (2 * self.recheck_after_ms).clamp(RECHECK_BACKOFF_MIN_MS, RECHECK_BACKOFF_MAX_MS);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Fetches a base and its states from one peer.
 
-use crate::retention::base::PendingBase;
+use crate::retention::base::PendingSyncBase;
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::STATE_BYTES_MAX;
 use crate::types::clock::Height;
@@ -9,19 +9,22 @@ use crate::types::message::{Message, STATE_PART_BYTES};
 use crate::types::network::Network;
 
 /// The download of a base and its states from one peer.
-pub(crate) struct Download {
+pub(crate) struct BaseDownload {
     /// The verified links from our root to the seal to jump to.
     pub links: Vec<SignedSeal>,
     /// The height of the last link, and the median of the chain weights that peers report there.
-    weight: Option<(Height, u64)>,
-    pub start: Option<PendingBase>,
+    reported_chain_weight: Option<(Height, u64)>,
+    pub start: Option<PendingSyncBase>,
     /// The bytes of the next state that have arrived so far.
-    bytes: Vec<u8>,
+    partial_state: Vec<u8>,
 }
 
-impl Download {
-    pub(crate) fn new(links: Vec<SignedSeal>, weight: Option<(Height, u64)>) -> Download {
-        Download { links, weight, start: None, bytes: Vec::new() }
+impl BaseDownload {
+    pub(crate) fn new(
+        links: Vec<SignedSeal>,
+        reported_chain_weight: Option<(Height, u64)>,
+    ) -> BaseDownload {
+        BaseDownload { links, reported_chain_weight, start: None, partial_state: Vec::new() }
     }
 
     /// The next request to send, or `None` when the download is complete.
@@ -29,8 +32,8 @@ impl Download {
         let Some(start) = &self.start else {
             return Some(Message::WantPast { request, question: PastQuestion::Base });
         };
-        let part = u32::try_from(self.bytes.len() / STATE_PART_BYTES).ok()?;
-        Some(Message::WantState { request, index: start.missing_state()?.index, part })
+        let part = u32::try_from(self.partial_state.len() / STATE_PART_BYTES).ok()?;
+        Some(Message::WantState { request, index: start.next_seal_lacking_state()?.index, part })
     }
 
     /// Takes the base. False if it is of no use: wrong, or of a seal that is too far from the
@@ -39,9 +42,10 @@ impl Download {
         let Some(trusted) = self.links.last().filter(|_| self.start.is_none()) else {
             return false;
         };
-        self.start = PendingBase::new(base.clone(), &trusted.certificate.checkpoint, network);
-        if let Some((start, (height, weight))) = self.start.as_mut().zip(self.weight) {
-            start.bound_weight(height, weight);
+        self.start = PendingSyncBase::new(base.clone(), &trusted.certificate.checkpoint, network);
+        if let Some((start, (height, weight))) = self.start.as_mut().zip(self.reported_chain_weight)
+        {
+            start.clamp_chain_weight(height, weight);
         }
         self.start.is_some()
     }
@@ -52,10 +56,10 @@ impl Download {
         let Some(start) = self.start.as_mut().filter(|_| total <= STATE_BYTES_MAX) else {
             return false;
         };
-        self.bytes.extend_from_slice(part);
-        match self.bytes.len() < total {
+        self.partial_state.extend_from_slice(part);
+        match self.partial_state.len() < total {
             true => part.len() == STATE_PART_BYTES,
-            false => start.add_state(&std::mem::take(&mut self.bytes)),
+            false => start.add_state(&std::mem::take(&mut self.partial_state)),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Stores the result of a jump in one atomic batch.
 
-use crate::contract::pruned::{self, Floor, MissingRecords, WriterProgress};
+use crate::contract::pruned::{self, Floor, MissingRecords, WriterFetchProgress};
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
 use crate::records::index::RecordIndex;
-use crate::retention::base::PendingBase;
+use crate::retention::base::PendingSyncBase;
 use crate::retention::old_blocks;
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::{Anchor, SealedState};
@@ -18,29 +18,33 @@ const SEARCHED_BLOCKS_MAX: usize = 256;
 /// The verified result of a jump: the base to start from, and the links that lead to it.
 pub(crate) struct VerifiedJump {
     pub(super) links: Vec<SignedSeal>,
-    pub(super) start: PendingBase,
+    pub(super) base: PendingSyncBase,
 }
 
 impl VerifiedJump {
     /// The certificate that we trusted, if the new state contradicts the seal that we have adopted.
-    pub(crate) fn contradiction(&self, db: &dyn Reader, adopted: &Anchor) -> Option<&Quorum> {
+    pub(crate) fn conflicting_certificate(
+        &self,
+        db: &dyn Reader,
+        adopted: &Anchor,
+    ) -> Option<&Quorum> {
         let keeps = |state: &SealedState| {
             adopted.state.writers.iter().all(|it| state.last_record(&it.public_key) >= it.last)
         };
-        let fits =
-            self.start.state().is_some_and(keeps) && self.start.agrees_with(db, adopted.seal.index);
+        let fits = self.base.state().is_some_and(keeps)
+            && self.base.matches_stored_seals(db, adopted.seal.index);
         self.links.last().filter(|_| !fits).map(|link| &link.certificate)
     }
 
     /// Whether the jump leads beyond the seal `index`. The node may have caught up meanwhile.
-    pub(crate) fn is_above(&self, index: u64) -> bool {
-        self.start.seal().index > index
+    pub(crate) fn lands_above_seal(&self, index: u64) -> bool {
+        self.base.seal().index > index
     }
 
     /// Drops all that is above the adopted seal, and stores the start.
     pub(crate) fn store(&self, db: &mut Overlay, adopted: &Anchor, index: &RecordIndex) {
-        let (seal, above) = (self.start.seal(), adopted.checkpoint.height.next());
-        let Some(state) = self.start.state() else { return };
+        let (seal, above) = (self.base.seal(), adopted.checkpoint.height.next());
+        let Some(state) = self.base.state() else { return };
         let gap = self.missing_records(db, adopted, state, index);
         let blocks = [Table::Main, Table::Headers, Table::Bodies, Table::History];
         let unsealed = blocks.map(|table| (table, tables::height_key(above)));
@@ -53,7 +57,7 @@ impl VerifiedJump {
         for link in &self.links {
             pruned::put(db, RowKind::Link, &link.index().to_be_bytes(), link);
         }
-        self.start.store(db);
+        self.base.store(db);
         let floor = Floor { height: seal.height, seal: seal.index, is_weight_borrowed: true };
         pruned::put(db, RowKind::Floor, &[], &floor);
         if gap.writers.iter().any(|it| it.have < it.all) {
@@ -72,13 +76,13 @@ impl VerifiedJump {
     ) -> MissingRecords {
         let sealed = adopted.checkpoint.height;
         let mut gap = pruned::get(db, RowKind::MissingRecords, &[]).unwrap_or_else(|| {
-            let last = last_with_records(db, sealed, index);
+            let last = last_block_with_records(db, sealed, index);
             let from = last.as_ref().map_or(Height(1), |(point, _)| point.height);
             let numbers = last.map(|(_, messages)| old_blocks::record_number_ranges(&messages));
             let writers = adopted.state.writers.iter().filter_map(|it| {
                 let first =
                     numbers.as_ref()?.get(&it.public_key).map_or(it.last + 1, |(low, _)| *low);
-                Some(WriterProgress {
+                Some(WriterFetchProgress {
                     writer: it.public_key,
                     have: first - 1,
                     all: 0,
@@ -91,15 +95,15 @@ impl VerifiedJump {
         let above = if gap.writers.is_empty() { Height(0) } else { gap.until };
         let writers = state.writers.iter().map(|it| {
             let known = gap.writers.binary_search_by_key(&it.public_key, |known| known.writer);
-            let new = WriterProgress { writer: it.public_key, have: 0, all: 0, above };
-            WriterProgress { all: it.last, ..known.map_or(new, |at| gap.writers[at]) }
+            let new = WriterFetchProgress { writer: it.public_key, have: 0, all: 0, above };
+            WriterFetchProgress { all: it.last, ..known.map_or(new, |at| gap.writers[at]) }
         });
-        (gap.writers, gap.until) = (writers.collect(), self.start.seal().height);
+        (gap.writers, gap.until) = (writers.collect(), self.base.seal().height);
         gap
     }
 }
 
-fn last_with_records(
+fn last_block_with_records(
     db: &dyn Reader,
     sealed: Height,
     index: &RecordIndex,

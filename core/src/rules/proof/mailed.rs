@@ -4,15 +4,15 @@
 //! its title, then the names of its parts, each followed by hex digits in any number of pieces.
 //! Nothing is believed for being found: the proof is checked afterwards.
 
-use super::{Proof, ProofError, TITLE};
+use super::{PROOF_HEADER_LINE, Proof, ProofError};
 use crate::types::text::mailed_words;
 
-const PARTS: [&str; 8] =
+const PROOF_FIELD_NAMES: [&str; 8] =
     ["network", "listed", "message", "in-block", "block", "writer", "in-history", "seal"];
 /// How many words after a proof may look like a piece of it, such as "Ada" or "2027".
-const STRAY_WORDS_MAX: usize = 4;
+const TRAILING_WORDS_MAX: usize = 4;
 /// Digits in a line of a wrapped proof. Mails leave 72 characters alone, also after some quoting.
-const WRAPPED_DIGITS: usize = 64;
+const HEX_DIGITS_PER_LINE: usize = 64;
 
 impl Proof {
     /// The first proof in a text, and whether the text holds nothing else.
@@ -21,16 +21,18 @@ impl Proof {
         let words = lines.flat_map(|(at, line)| mailed_words(line).map(move |word| (at + 1, word)));
         let mut words = words.peekable();
         let mut is_alone = true;
-        while words.next_if(|(_, word)| !word.eq_ignore_ascii_case(TITLE)).is_some() {
+        while words.next_if(|(_, word)| !word.eq_ignore_ascii_case(PROOF_HEADER_LINE)).is_some() {
             is_alone = false;
         }
         let (title_line, _) = words.next().ok_or(ProofError::Missing)?;
         // For each line of the cleaned text, its line number in the input, for error messages.
         let mut sources = vec![title_line];
-        let (mut clean, mut ends) = (TITLE.to_owned(), [0; STRAY_WORDS_MAX + 1]);
+        let (mut clean, mut ends) = (PROOF_HEADER_LINE.to_owned(), [0; TRAILING_WORDS_MAX + 1]);
         let is_hex = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit());
-        while let Some((line, word)) = words.next_if(|(_, it)| PARTS.contains(it) || is_hex(it)) {
-            if PARTS.contains(&word) {
+        while let Some((line, word)) =
+            words.next_if(|(_, it)| PROOF_FIELD_NAMES.contains(it) || is_hex(it))
+        {
+            if PROOF_FIELD_NAMES.contains(&word) {
                 clean.extend(["\n", word, " "]);
                 sources.push(line);
             } else {
@@ -57,7 +59,7 @@ impl Proof {
     pub fn to_wrapped_text(&self) -> String {
         let mut text = String::new();
         for word in self.to_text().split_whitespace() {
-            for piece in word.as_bytes().chunks(WRAPPED_DIGITS) {
+            for piece in word.as_bytes().chunks(HEX_DIGITS_PER_LINE) {
                 text.extend(piece.iter().copied().map(char::from));
                 text.push('\n');
             }

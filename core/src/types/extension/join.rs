@@ -11,7 +11,7 @@ use crate::types::key::PublicKey;
 use crate::types::name::Name;
 
 /// The most members that one list of a report names.
-pub(crate) const NAMED_MAX: usize = 16;
+pub(crate) const MEMBERS_PER_LIST_MAX: usize = 16;
 
 /// A message about a request to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ impl JoinMessage {
         match self {
             JoinMessage::Ask | JoinMessage::Declined { .. } => true,
             JoinMessage::Report(JoinReport { yes, no, waits_for, .. }) => {
-                [yes, no, waits_for].iter().all(|list| list.len() <= NAMED_MAX)
+                [yes, no, waits_for].iter().all(|list| list.len() <= MEMBERS_PER_LIST_MAX)
             }
         }
     }
@@ -101,7 +101,7 @@ impl JoinReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::extension::Extension;
+    use crate::types::extension::ExtensionMessage;
     use crate::types::message::FRAME_HEAD;
 
     #[test]
@@ -109,10 +109,10 @@ mod tests {
         let is_read = |count| {
             let no = vec![Address([7; 25]); count];
             let report = JoinReport { no, ..JoinReport::with_stage(JoinStage::Declined) };
-            let frame = Extension::Join(JoinMessage::Report(report)).to_frame();
-            Extension::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
+            let frame = ExtensionMessage::Join(JoinMessage::Report(report)).to_frame();
+            ExtensionMessage::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
         };
-        assert!(is_read(NAMED_MAX));
-        assert!(!is_read(NAMED_MAX + 1));
+        assert!(is_read(MEMBERS_PER_LIST_MAX));
+        assert!(!is_read(MEMBERS_PER_LIST_MAX + 1));
     }
 }

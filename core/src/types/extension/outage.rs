@@ -11,9 +11,9 @@ use crate::types::clock::Timestamp;
 use crate::types::hash::Hash;
 
 /// The most entries in an outage log. The longest log then takes 24 KiB.
-pub(crate) const ENTRIES_MAX: usize = 200;
-/// The most members that [`Fact::Alone`] names.
-pub(crate) const LINKS_MAX: usize = 4;
+pub(crate) const LOG_ENTRIES_MAX: usize = 200;
+/// The most members that [`OutageObservation::Alone`] names.
+pub(crate) const LOST_LINKS_MAX: usize = 4;
 
 /// What members tell each other about outages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,12 +43,12 @@ pub(crate) struct Entry {
     pub from: Timestamp,
     /// The end of the span, or `None` while it lasts.
     pub to: Option<Timestamp>,
-    pub fact: Fact,
+    pub fact: OutageObservation,
 }
 
 /// What the writer of a log says about a span of time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Fact {
+pub(crate) enum OutageObservation {
     /// The writer has started at the end of the span, without a clean stop before. The span begins
     /// at the last time at which its database shows it running, which may be long before it went
     /// off.
@@ -71,18 +71,22 @@ impl OutageMessage {
     /// Whether no list in the message is longer than it may be.
     pub(super) fn is_within_limits(&self) -> bool {
         let OutageMessage::Log(Log { entries, .. }) = self else { return true };
-        let is_long =
-            |it: &Entry| matches!(&it.fact, Fact::Alone { links } if links.len() > LINKS_MAX);
-        entries.len() <= ENTRIES_MAX && !entries.iter().any(is_long)
+        let is_long = |it: &Entry| matches!(&it.fact, OutageObservation::Alone { links } if links.len() > LOST_LINKS_MAX);
+        entries.len() <= LOG_ENTRIES_MAX && !entries.iter().any(is_long)
     }
 }
 
-impl Fact {
+impl OutageObservation {
     /// The member that this is about. `None` if it is about the writer.
-    pub(crate) fn subject(&self) -> Option<Address> {
+    pub(crate) fn observed_member(&self) -> Option<Address> {
         match self {
-            Fact::Missed { member, .. } | Fact::Unsure { member } => Some(*member),
-            Fact::Off | Fact::Stopped | Fact::Alone { .. } | Fact::Unrecorded => None,
+            OutageObservation::Missed { member, .. } | OutageObservation::Unsure { member } => {
+                Some(*member)
+            }
+            OutageObservation::Off
+            | OutageObservation::Stopped
+            | OutageObservation::Alone { .. }
+            | OutageObservation::Unrecorded => None,
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 
 /// In a network of up to this many members, every two of them are connected.
-pub const MESH_MAX: usize = 12;
+pub const FULL_MESH_MEMBERS_MAX: usize = 12;
 
 /// What members say to each other about relayed connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

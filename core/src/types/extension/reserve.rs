@@ -16,7 +16,7 @@ pub enum Refused {
 
 impl Refused {
     /// Whether the records of this writer are refused.
-    pub(crate) fn covers(self, writer: &PublicKey) -> bool {
+    pub(crate) fn applies_to_writer(self, writer: &PublicKey) -> bool {
         self == Refused::Everybody || self == Refused::Member(*writer)
     }
 }

@@ -10,10 +10,11 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::past::{BASE_SEALS_MAX, OLD_BLOCKS_MAX, PastAnswer};
+use super::past::{OLD_BLOCKS_PER_ANSWER_MAX, PastAnswer, SEALS_PER_BASE_MAX};
 use super::{
-    BLOCK_IDS_MAX, BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX,
-    RECOVERIES_BYTES_MAX, REVOCATIONS_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
+    BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX, RECOVERIES_BYTES_MAX,
+    REVOCATIONS_PER_MESSAGE_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES,
+    TX_IDS_PER_BLOCK_MAX, VOTES_MAX,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
@@ -27,7 +28,7 @@ pub const FRAME_HEAD: usize = 5;
 pub const KIND_LATER: u8 = 64;
 
 /// The longest body of most kinds. Only answers, proposals and prepare quorums may be longer.
-const CONTROL_MAX: usize = 64 * 1024;
+const CONTROL_BODY_BYTES_MAX: usize = 64 * 1024;
 const HEADERS_BYTES_MAX: usize = 1024 * 1024;
 pub const BODIES_BYTES_MAX: usize = 2 * 1024 * 1024;
 
@@ -60,12 +61,14 @@ impl std::error::Error for FrameError {}
 /// skip them up to the usual limit.
 pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     match kind {
-        1..=6 | 8 | 9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => Ok(CONTROL_MAX),
+        1..=6 | 8 | 9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => {
+            Ok(CONTROL_BODY_BYTES_MAX)
+        }
         14 => Ok(HEADERS_BYTES_MAX),
         17 | 21 => Ok(QUORUM_BYTES_MAX),
         23 | 25 => Ok(SEALS_BYTES_MAX),
         7 | 10 | 101 => Ok(BODIES_BYTES_MAX),
-        KIND_LATER.. => Ok(CONTROL_MAX),
+        KIND_LATER.. => Ok(CONTROL_BODY_BYTES_MAX),
         _ => Err(FrameError::Kind(kind)),
     }
 }
@@ -98,7 +101,7 @@ impl Message {
 
     /// Decodes a message. None if its kind belongs to a later version.
     pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Message>, FrameError> {
-        let body = FrameBody { bytes: body, max: body_max(kind)? };
+        let body = FrameBody { bytes: body, bytes_max: body_max(kind)? };
         let message =
             Message::decode(kind, &body).map_err(|error| FrameError::Body { kind, error })?;
         match message {
@@ -228,7 +231,7 @@ impl Message {
         match self {
             Message::Have(ids) | Message::Want(ids) => (1..=IDS_MAX).contains(&ids.len()),
             Message::Messages(list) => list.len() <= IDS_MAX,
-            Message::NewBlock { ids, .. } => ids.len() <= BLOCK_IDS_MAX,
+            Message::NewBlock { ids, .. } => ids.len() <= TX_IDS_PER_BLOCK_MAX,
             Message::WantBodies { points, .. } => (1..=BODIES_MAX).contains(&points.len()),
             Message::Bodies { bodies, .. } => (1..=BODIES_MAX).contains(&bodies.len()),
             Message::Find { locator, .. } => (1..=LOCATOR_MAX).contains(&locator.len()),
@@ -237,9 +240,13 @@ impl Message {
                 prepares.len() <= REGISTRY_MAX / 8 && commits.len() <= REGISTRY_MAX / 8
             }
             Message::Votes(votes) => votes.len() <= VOTES_MAX,
-            Message::Proposal(proposal) => proposal.prepared.as_ref().is_none_or(quorum_fits),
-            Message::Prepared(quorum) => quorum_fits(quorum),
-            Message::Seals { seals, .. } => seals.len() <= SEALS_MAX && seals.iter().all(seal_fits),
+            Message::Proposal(proposal) => {
+                proposal.prepared.as_ref().is_none_or(is_quorum_within_limits)
+            }
+            Message::Prepared(quorum) => is_quorum_within_limits(quorum),
+            Message::Seals { seals, .. } => {
+                seals.len() <= SEALS_MAX && seals.iter().all(is_seal_within_limits)
+            }
             Message::State { bytes, .. } => bytes.len() <= STATE_PART_BYTES,
             Message::Addresses(message) => message.is_within_limits(),
             Message::Watch(message) => match &**message {
@@ -252,16 +259,16 @@ impl Message {
                 bytes.len() <= BANDWIDTH_BYTES
             }
             Message::Recoveries(text) => text.len() <= RECOVERIES_BYTES_MAX,
-            Message::Revoked(list) => list.len() <= REVOCATIONS_MAX,
+            Message::Revoked(list) => list.len() <= REVOCATIONS_PER_MESSAGE_MAX,
             Message::Past { answer, .. } => match &**answer {
                 PastAnswer::Link { certificate, voters, .. } => {
-                    quorum_fits(certificate) && voters.len() <= REGISTRY_MAX
+                    is_quorum_within_limits(certificate) && voters.len() <= REGISTRY_MAX
                 }
                 PastAnswer::Base(base) => {
-                    base.certificates.len() <= BASE_SEALS_MAX
-                        && base.certificates.iter().all(quorum_fits)
+                    base.certificates.len() <= SEALS_PER_BASE_MAX
+                        && base.certificates.iter().all(is_quorum_within_limits)
                 }
-                PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_MAX,
+                PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_PER_ANSWER_MAX,
             },
             _ => true,
         }
@@ -295,12 +302,12 @@ impl EncodeMode {
 /// The body of a received frame, and the most bytes that its kind allows.
 struct FrameBody<'a> {
     bytes: &'a [u8],
-    max: usize,
+    bytes_max: usize,
 }
 
 impl FrameBody<'_> {
     fn decode<T: Serialize + DeserializeOwned>(&self) -> Result<T, CodecError> {
-        codec::decode(self.bytes, self.max)
+        codec::decode(self.bytes, self.bytes_max)
     }
 
     /// Decodes a request number and a list, but first checks that it has at most `max` entries.
@@ -312,12 +319,12 @@ impl FrameBody<'_> {
     }
 }
 
-fn quorum_fits(quorum: &Quorum) -> bool {
+fn is_quorum_within_limits(quorum: &Quorum) -> bool {
     quorum.voters.len() <= REGISTRY_MAX / 8 && quorum.signatures.len() <= REGISTRY_MAX
 }
 
-fn seal_fits(seal: &Seal) -> bool {
-    quorum_fits(&seal.certificate)
+fn is_seal_within_limits(seal: &Seal) -> bool {
+    is_quorum_within_limits(&seal.certificate)
         && seal.registry.as_ref().is_none_or(|registry| registry.len() <= REGISTRY_MAX)
         && seal.voters.as_ref().is_none_or(|voters| voters.len() <= REGISTRY_MAX)
 }

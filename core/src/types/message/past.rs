@@ -13,9 +13,9 @@ use crate::types::tx::Tx;
 
 /// The most certificates in a [`Base`]. It has one or two, unless seals came late, and up to two
 /// quick seals before each.
-pub(crate) const BASE_SEALS_MAX: usize = 12;
+pub(crate) const SEALS_PER_BASE_MAX: usize = 12;
 /// The most blocks in one answer.
-pub(crate) const OLD_BLOCKS_MAX: usize = 256;
+pub(crate) const OLD_BLOCKS_PER_ANSWER_MAX: usize = 256;
 
 /// A request for old seals or blocks, or for a recent seal to start from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! The bounds of the parameters in a network file, and how a value out of its bounds is reported.
 
 use super::Parameters;
-use super::parameter::RECORD_BYTES_MAX;
+use super::parameter::RECORD_QUOTA_CEILING;
 
 /// The largest `voting_rounds`. With it an absent member would lose its vote after more than a year
 /// on the main network.
@@ -10,31 +10,34 @@ const VOTING_ROUNDS_MAX: u32 = 10_000;
 /// The result of a check: if a value is out of its bounds, its key and the reason.
 pub(crate) type BoundsResult = Result<(), (&'static str, String)>;
 
-pub(crate) fn invalid(key: &'static str, why: impl Into<String>) -> BoundsResult {
+pub(crate) fn out_of_bounds_error(key: &'static str, why: impl Into<String>) -> BoundsResult {
     Err((key, why.into()))
 }
 
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.
 pub(crate) fn check_parameters(parameters: &Parameters) -> BoundsResult {
     if !(1..=1000).contains(&parameters.messages_max) {
-        return invalid("parameters.messages_max", "expected 1 to 1000");
+        return out_of_bounds_error("parameters.messages_max", "expected 1 to 1000");
     }
     if parameters.activity_rounds == 0 {
-        return invalid("parameters.activity_rounds", "expected at least 1 round");
+        return out_of_bounds_error("parameters.activity_rounds", "expected at least 1 round");
     }
     if !(parameters.activity_rounds..=VOTING_ROUNDS_MAX).contains(&parameters.voting_rounds) {
-        return invalid("parameters.voting_rounds", "expected activity_rounds to 10000");
+        return out_of_bounds_error(
+            "parameters.voting_rounds",
+            "expected activity_rounds to 10000",
+        );
     }
     if parameters.tests_per_slot > 100 {
-        return invalid("parameters.tests_per_slot", "at most 100 are possible");
+        return out_of_bounds_error("parameters.tests_per_slot", "at most 100 are possible");
     }
     if !(1..=64).contains(&parameters.dial_count) {
-        return invalid("parameters.dial_count", "expected 1 to 64");
+        return out_of_bounds_error("parameters.dial_count", "expected 1 to 64");
     }
-    if parameters.record_bytes > RECORD_BYTES_MAX {
-        return invalid(
+    if parameters.record_bytes > RECORD_QUOTA_CEILING {
+        return out_of_bounds_error(
             "parameters.record_bytes",
-            format!("at most {RECORD_BYTES_MAX} are possible"),
+            format!("at most {RECORD_QUOTA_CEILING} are possible"),
         );
     }
     Ok(())

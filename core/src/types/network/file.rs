@@ -8,11 +8,11 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 use toml::value::{Date, Datetime, Offset};
 
-use super::bounds::{BoundsResult, check_parameters, invalid};
-use super::listed::{self, LISTED_MAX, Listed};
+use super::bounds::{BoundsResult, check_parameters, out_of_bounds_error};
+use super::listed::{self, LISTED_CHECKPOINTS_MAX, Listed};
 use super::{
-    Constants, Founder, LEDGER_SPAN_MAX, LedgerRules, Network, Parameters, Profile, SLOTS_MAX,
-    SWITCH_HEIGHT, Source,
+    Constants, Founder, LEDGER_DEPTH_PLUS_STEP_MAX, LedgerRules, Network, Parameters, Profile,
+    SLOTS_MAX, SWITCH_HEIGHT_PARAMETER_ID, Source,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
@@ -27,10 +27,10 @@ use crate::types::pow::AddressForms;
 /// rest.
 pub(crate) const DEFINITION_BYTES_MAX: usize = REGISTRY_MAX * 55 + 1024;
 /// Longest name of a network, in bytes.
-const NAME_MAX: usize = 32;
+const NETWORK_NAME_BYTES_MAX: usize = 32;
 /// The latest origin: the start of the year 10000. Up to there no calculation in milliseconds
 /// overflows.
-const ORIGIN_MAX: u64 = 253_402_300_800;
+const ORIGIN_UNIX_SECONDS_MAX: u64 = 253_402_300_800;
 
 /// The file as written, before its bounds are checked.
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ struct NetworkFile {
 /// What all nodes of a network must share. The identity of the network is its hash, so nothing in
 /// it can ever change.
 #[derive(Serialize, Deserialize)]
-struct Definition {
+struct NetworkDefinition {
     name: String,
     origin: u64,
     slot_seconds: u64,
@@ -123,11 +123,11 @@ impl Network {
 
     /// A network from its definition: the bytes of which its id is the hash.
     pub fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
-        let definition: Definition = codec::decode(bytes, DEFINITION_BYTES_MAX)
+        let definition: NetworkDefinition = codec::decode(bytes, DEFINITION_BYTES_MAX)
             .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
         let founder =
             |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
-        let (source, addresses) = definition.source.parts();
+        let (source, addresses) = definition.source.source_and_address_forms();
         validate(NetworkFile {
             name: definition.name,
             origin: definition.origin,
@@ -170,7 +170,7 @@ fn has_implied_address_forms(network: &Network) -> bool {
 fn encode_definition(network: &Network, source: DefinedSource) -> Vec<u8> {
     let file = to_file(network);
     let founder = |it: &Founder| (it.public_key, it.name, it.weight);
-    codec::encode(&Definition {
+    codec::encode(&NetworkDefinition {
         name: file.name,
         origin: file.origin,
         slot_seconds: file.slot_seconds,
@@ -206,12 +206,12 @@ fn to_file(network: &Network) -> NetworkFile {
 
 /// Checks every value of a file against its bounds, and builds the network.
 fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
-    check_identity(&file).map_err(|bound| value_error(None, bound))?;
+    check_definition_bounds(&file).map_err(|bound| value_error(None, bound))?;
     check_parameters(&file.parameters).map_err(|bound| value_error(None, bound))?;
     check_constants(&file.constants, &file.parameters).map_err(|bound| value_error(None, bound))?;
     check_ledger(&file).map_err(|bound| value_error(None, bound))?;
     check_founders(&file.founders)?;
-    check_listed(&file)?;
+    check_listed_checkpoints(&file)?;
     if file.peers.len() > PEERS_MAX {
         let why = format!("{} are given, and {PEERS_MAX} are possible", file.peers.len());
         return Err(NetworkError::Value { key: "peers", item: None, why });
@@ -235,7 +235,7 @@ fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
         founders: file.founders,
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
-        parameters_known: SWITCH_HEIGHT + 1,
+        parameters_known: SWITCH_HEIGHT_PARAMETER_ID + 1,
         profile: None,
     };
     if has_implied_address_forms(&network) {
@@ -258,27 +258,30 @@ fn value_error(item: Option<usize>, (key, why): (&'static str, String)) -> Netwo
 /// Whether a network can have this name.
 pub fn is_name(name: &str) -> bool {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    is_plain && (1..=NAME_MAX).contains(&name.len())
+    is_plain && (1..=NETWORK_NAME_BYTES_MAX).contains(&name.len())
 }
 
-fn check_identity(file: &NetworkFile) -> BoundsResult {
+fn check_definition_bounds(file: &NetworkFile) -> BoundsResult {
     if !is_name(&file.name) {
-        return invalid("name", format!("expected 1 to {NAME_MAX} letters, digits or dashes"));
+        return out_of_bounds_error(
+            "name",
+            format!("expected 1 to {NETWORK_NAME_BYTES_MAX} letters, digits or dashes"),
+        );
     }
-    if file.origin > ORIGIN_MAX {
-        return invalid("origin", "later than the year 9999");
+    if file.origin > ORIGIN_UNIX_SECONDS_MAX {
+        return out_of_bounds_error("origin", "later than the year 9999");
     }
     if !(1..=86_400).contains(&file.slot_seconds) {
-        return invalid("slot_seconds", "expected 1 to 86400");
+        return out_of_bounds_error("slot_seconds", "expected 1 to 86400");
     }
     if !(1..=SLOTS_MAX).contains(&file.slots) {
-        return invalid("slots", format!("expected 1 to {SLOTS_MAX}"));
+        return out_of_bounds_error("slots", format!("expected 1 to {SLOTS_MAX}"));
     }
     if !(1..=SLOTS_MAX).contains(&file.seal_slots) {
-        return invalid("seal_slots", format!("expected 1 to {SLOTS_MAX}"));
+        return out_of_bounds_error("seal_slots", format!("expected 1 to {SLOTS_MAX}"));
     }
     if file.founders.len() > REGISTRY_MAX {
-        return invalid("founders", format!("at most {REGISTRY_MAX} are possible"));
+        return out_of_bounds_error("founders", format!("at most {REGISTRY_MAX} are possible"));
     }
     Ok(())
 }
@@ -289,15 +292,18 @@ fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
     let mut names = BTreeSet::new();
     for (item, founder) in founders.iter().enumerate() {
         let bound = if !(1..=3).contains(&founder.weight) {
-            invalid("founders.weight", format!("{} is not 1, 2 or 3", founder.weight))
+            out_of_bounds_error("founders.weight", format!("{} is not 1, 2 or 3", founder.weight))
         } else if founder.endpoint.is_some_and(|endpoint| endpoint.port == 0) {
-            invalid("founders.endpoint", "0 is no port")
+            out_of_bounds_error("founders.endpoint", "0 is no port")
         } else if !keys.insert(founder.public_key) {
-            invalid("founders.public_key", format!("{} is there twice", founder.public_key))
+            out_of_bounds_error(
+                "founders.public_key",
+                format!("{} is there twice", founder.public_key),
+            )
         } else if let Some(name) = founder.name.filter(|name| !names.insert(*name)) {
-            invalid("founders.name", format!("{name} is there twice"))
+            out_of_bounds_error("founders.name", format!("{name} is there twice"))
         } else if let Some(endpoint) = founder.endpoint.filter(|it| !endpoints.insert(*it)) {
-            invalid("founders.endpoint", format!("{endpoint} is there twice"))
+            out_of_bounds_error("founders.endpoint", format!("{endpoint} is there twice"))
         } else {
             Ok(())
         };
@@ -306,14 +312,14 @@ fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
     Ok(())
 }
 
-fn check_listed(file: &NetworkFile) -> Result<(), NetworkError> {
-    if file.checkpoint.len() > LISTED_MAX {
-        let why = format!("at most {LISTED_MAX} are possible");
+fn check_listed_checkpoints(file: &NetworkFile) -> Result<(), NetworkError> {
+    if file.checkpoint.len() > LISTED_CHECKPOINTS_MAX {
+        let why = format!("at most {LISTED_CHECKPOINTS_MAX} are possible");
         return Err(value_error(None, ("checkpoint", why)));
     }
     let mut before = None;
     for (item, entry) in file.checkpoint.iter().enumerate() {
-        let bound = listed::check(entry, before, file.first_round, file.constants.prefix);
+        let bound = listed::check_entry(entry, before, file.first_round, file.constants.prefix);
         let bound = bound.and_then(|()| match &entry.parameters {
             Some(parameters) => check_constants(&file.constants, parameters),
             None => Ok(()),
@@ -327,16 +333,16 @@ fn check_listed(file: &NetworkFile) -> Result<(), NetworkError> {
 /// Whether no constant asks for more than a parameter allows.
 fn check_constants(constants: &Constants, parameters: &Parameters) -> BoundsResult {
     if constants.messages_min > parameters.messages_max {
-        return invalid("constants.messages_min", "more than messages_max");
+        return out_of_bounds_error("constants.messages_min", "more than messages_max");
     }
     if constants.senders_min > parameters.messages_max {
-        return invalid("constants.senders_min", "more than messages_max");
+        return out_of_bounds_error("constants.senders_min", "more than messages_max");
     }
     if !(1..=16).contains(&constants.test_kinds.len()) {
-        return invalid("constants.test_kinds", "expected 1 to 16 kinds");
+        return out_of_bounds_error("constants.test_kinds", "expected 1 to 16 kinds");
     }
     if constants.forge_peers_min > parameters.dial_count {
-        return invalid("constants.forge_peers_min", "more than dial_count");
+        return out_of_bounds_error("constants.forge_peers_min", "more than dial_count");
     }
     Ok(())
 }
@@ -344,23 +350,25 @@ fn check_constants(constants: &Constants, parameters: &Parameters) -> BoundsResu
 fn check_ledger(file: &NetworkFile) -> BoundsResult {
     let ledger = match (&file.ledger, file.source) {
         (None, Source::Members) => return Ok(()),
-        (Some(_), Source::Members) => return invalid("ledger", "only for source = \"ledger\""),
-        (None, Source::Ledger) => return invalid("source", "needs a table [ledger]"),
+        (Some(_), Source::Members) => {
+            return out_of_bounds_error("ledger", "only for source = \"ledger\"");
+        }
+        (None, Source::Ledger) => return out_of_bounds_error("source", "needs a table [ledger]"),
         (Some(ledger), Source::Ledger) => ledger,
     };
     let controller = &ledger.controller;
     let hex = controller.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if controller.len() != 56 || !hex {
-        return invalid("ledger.controller", "expected 56 lower-case hex digits");
+        return out_of_bounds_error("ledger.controller", "expected 56 lower-case hex digits");
     }
     if ledger.step == 0 {
-        return invalid("ledger.step", "expected at least 1");
+        return out_of_bounds_error("ledger.step", "expected at least 1");
     }
-    if ledger.depth.saturating_add(ledger.step) > LEDGER_SPAN_MAX as u64 {
-        return invalid("ledger.depth", "with the step more than 4096 blocks");
+    if ledger.depth.saturating_add(ledger.step) > LEDGER_DEPTH_PLUS_STEP_MAX as u64 {
+        return out_of_bounds_error("ledger.depth", "with the step more than 4096 blocks");
     }
     if ledger.first_height == 0 {
-        return invalid("ledger.first_height", "heights start at 1");
+        return out_of_bounds_error("ledger.first_height", "heights start at 1");
     }
     Ok(())
 }
@@ -368,7 +376,7 @@ fn check_ledger(file: &NetworkFile) -> BoundsResult {
 /// The ids of `main` and `test` without founders. They take all addresses, although their
 /// definitions do not say so: nodes have stored these ids, and as nothing is sealed without
 /// founders, no seal can contradict the rule.
-const IDS_WITHOUT_FOUNDERS: [&str; 2] = [
+const FOUNDERLESS_NETWORK_IDS: [&str; 2] = [
     "0a3179ffbe7fad3623c96671879e967558fe1ea393134791cd247e89d4f45cb0",
     "43e610d0ec38ca0d2855c88f5aca9fa8c2265498d05d6b626fc24512e4101d2c",
 ];
@@ -407,7 +415,7 @@ impl LedgerTable {
 
 impl DefinedSource {
     /// Splits this into the values of the keys `source` and `addresses` in a network file.
-    fn parts(self) -> (Source, AddressForms) {
+    fn source_and_address_forms(self) -> (Source, AddressForms) {
         match self {
             DefinedSource::Members => (Source::Members, AddressForms::Hex),
             DefinedSource::Ledger => (Source::Ledger, AddressForms::Hex),
@@ -418,7 +426,7 @@ impl DefinedSource {
 
 /// Whether the network with this id accepts `Bis1` addresses without saying so.
 fn implies_all_addresses(id: Hash) -> bool {
-    IDS_WITHOUT_FOUNDERS.contains(&id.to_string().as_str())
+    FOUNDERLESS_NETWORK_IDS.contains(&id.to_string().as_str())
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -426,7 +434,7 @@ fn is_hex(forms: &AddressForms) -> bool {
     *forms == AddressForms::Hex
 }
 
-const EXPECTED_ORIGIN: &str =
+const ORIGIN_FORMAT_HINT: &str =
     "origin: expected Unix seconds, or a date with time and zone, such as 2027-01-01T18:00:00Z";
 
 /// Reads Unix seconds or a date. A date needs a time zone, so that all members read it alike.
@@ -437,7 +445,7 @@ fn deserialize_origin<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
         Value::String(text) => text.parse().ok().or_else(|| unix_seconds(text.parse().ok()?)),
         Value::Float(_) | Value::Boolean(_) | Value::Array(_) | Value::Table(_) => None,
     };
-    seconds.and_then(|it| u64::try_from(it).ok()).ok_or_else(|| Error::custom(EXPECTED_ORIGIN))
+    seconds.and_then(|it| u64::try_from(it).ok()).ok_or_else(|| Error::custom(ORIGIN_FORMAT_HINT))
 }
 
 /// Reads a list of hosts, or one string with commas between them.

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::bounds::{BoundsResult, check_parameters, invalid};
+use super::bounds::{BoundsResult, check_parameters, out_of_bounds_error};
 use super::{Parameters, Round};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter, voters_digest};
@@ -20,7 +20,7 @@ use crate::types::clock::Height;
 use crate::types::hash::{BlockHash, Hash};
 
 /// The most checkpoints in one file. That is one each quarter for a century.
-pub(crate) const LISTED_MAX: usize = 400;
+pub(crate) const LISTED_CHECKPOINTS_MAX: usize = 400;
 
 /// A checkpoint that counts as a certified seal, even if voters have certified another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl From<&Listed> for Entry {
 
 /// The part of a network file that holds one checkpoint.
 #[derive(Serialize)]
-struct Part {
+struct CheckpointSection {
     checkpoint: [Entry; 1],
 }
 
@@ -99,32 +99,33 @@ impl Listed {
 
     /// The text that an operator adds to the network file.
     pub fn to_toml(&self) -> String {
-        toml::to_string(&Part { checkpoint: [Entry::from(self)] }).expect("an entry is plain data")
+        toml::to_string(&CheckpointSection { checkpoint: [Entry::from(self)] })
+            .expect("an entry is plain data")
     }
 }
 
 /// Checks an entry. `before` is the one before it in the file, `first` the first round of the
 /// network.
-pub(crate) fn check(
+pub(crate) fn check_entry(
     entry: &Entry,
     before: Option<&Entry>,
     first: Round,
     prefix: u8,
 ) -> BoundsResult {
     if entry.index == 0 || before.is_some_and(|before| before.index >= entry.index) {
-        return invalid("checkpoint.index", "from 1, ascending");
+        return out_of_bounds_error("checkpoint.index", "from 1, ascending");
     }
     if entry.round < first || before.is_some_and(|before| before.round >= entry.round) {
-        return invalid("checkpoint.round", "from first_round, ascending");
+        return out_of_bounds_error("checkpoint.round", "from first_round, ascending");
     }
     // A block has at most two seals, a quick one and that of its round.
     let is_low = entry.height.0 < entry.index.div_ceil(2);
     if is_low || before.is_some_and(|before| before.height >= entry.height) {
-        return invalid("checkpoint.height", "from half the index up, ascending");
+        return out_of_bounds_error("checkpoint.height", "from half the index up, ascending");
     }
     if let Some(parameters) = &entry.parameters {
         if entry.electorate.is_empty() {
-            return invalid("checkpoint.parameters", "they need an electorate");
+            return out_of_bounds_error("checkpoint.parameters", "they need an electorate");
         }
         check_parameters(parameters)?;
     }
@@ -132,20 +133,32 @@ pub(crate) fn check(
         return Ok(());
     }
     if entry.electorate.len() > REGISTRY_MAX {
-        return invalid("checkpoint.electorate", format!("at most {REGISTRY_MAX} are possible"));
+        return out_of_bounds_error(
+            "checkpoint.electorate",
+            format!("at most {REGISTRY_MAX} are possible"),
+        );
     }
     if let Some(voter) = entry.electorate.iter().find(|it| !(1..=3).contains(&it.weight)) {
-        return invalid("checkpoint.electorate", format!("{} is not 1, 2 or 3", voter.weight));
+        return out_of_bounds_error(
+            "checkpoint.electorate",
+            format!("{} is not 1, 2 or 3", voter.weight),
+        );
     }
     let addresses: Vec<Address> =
         entry.electorate.iter().map(|it| Address::of(&it.public_key, prefix)).collect();
     let distinct: BTreeSet<_> = addresses.iter().collect();
     if distinct.len() < addresses.len() || !addresses.is_sorted() {
-        return invalid("checkpoint.electorate", "each key once, in the order of their addresses");
+        return out_of_bounds_error(
+            "checkpoint.electorate",
+            "each key once, in the order of their addresses",
+        );
     }
     if voters_digest(&entry.electorate) != entry.voters {
         let digest = voters_digest(&entry.electorate);
-        return invalid("checkpoint.voters", format!("the digest of its electorate is {digest}"));
+        return out_of_bounds_error(
+            "checkpoint.voters",
+            format!("the digest of its electorate is {digest}"),
+        );
     }
     Ok(())
 }

@@ -23,18 +23,18 @@ pub const PACE_MS: u16 = 7;
 /// Identifies the parameter `private`, with which records are served only to members.
 pub const PRIVATE: u16 = 8;
 /// Identifies the parameter `switch`. The rules of release 0.3.0 apply once it is set (§22).
-pub const SWITCH: u16 = 9;
+pub const SWITCH_PARAMETER_ID: u16 = 9;
 /// Identifies the parameter `switch_height`. The round seal after the switch sets it without a
 /// vote.
-pub(crate) const SWITCH_HEIGHT: u16 = 10;
+pub(crate) const SWITCH_HEIGHT_PARAMETER_ID: u16 = 10;
 /// The lowest `messages_max` that members can decide on. It leaves room for others to join.
-const MESSAGES_FLOOR: u32 = 100;
-const MESSAGES_CEILING: u32 = 1_000;
+const MESSAGE_LIMIT_FLOOR: u32 = 100;
+const MESSAGE_LIMIT_CEILING: u32 = 1_000;
 /// The lowest `dial_count` that members can decide on. With less, the network could fall apart.
-const DIAL_FLOOR: u32 = 3;
+const DIAL_COUNT_FLOOR: u32 = 3;
 /// The highest `record_bytes` under rules 1. Three members of weight 3 could then fill a third of
 /// the blocks of a usual round.
-pub(crate) const RECORD_BYTES_MAX: u32 = 1024 * 1024;
+pub(crate) const RECORD_QUOTA_CEILING: u32 = 1024 * 1024;
 
 /// Names one field of [`Parameters`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +61,8 @@ impl Setting {
 
     /// The name of its parameter, if this version knows it.
     pub fn name(&self) -> Option<&'static str> {
-        let of_switch = [("switch", SWITCH), ("switch_height", SWITCH_HEIGHT)];
+        let of_switch =
+            [("switch", SWITCH_PARAMETER_ID), ("switch_height", SWITCH_HEIGHT_PARAMETER_ID)];
         let mut names = Setting::OF_RULES_2.into_iter().chain(of_switch);
         let mut later = || names.find(|it| it.1 == self.parameter);
         Parameter::of(self.parameter).map(Parameter::name).or_else(|| Some(later()?.0))
@@ -119,14 +120,14 @@ impl Parameter {
                 // A single block must have room for the heartbeat and the ballot of every member.
                 // Then members can still decide when only one block in a round is forged.
                 let of_all = u32::try_from(2 * members).unwrap_or(u32::MAX);
-                let least = of_all.clamp(MESSAGES_FLOOR, MESSAGES_CEILING);
-                least.max(constants.messages_min).max(constants.senders_min)..=MESSAGES_CEILING
+                let least = of_all.clamp(MESSAGE_LIMIT_FLOOR, MESSAGE_LIMIT_CEILING);
+                least.max(constants.messages_min).max(constants.senders_min)..=MESSAGE_LIMIT_CEILING
             }
             Parameter::ActivityRounds => 1..=present.voting_rounds,
             Parameter::VotingRounds => present.activity_rounds..=10_000,
             Parameter::TestsPerSlot => 0..=100,
-            Parameter::DialCount => DIAL_FLOOR.max(constants.forge_peers_min)..=64,
-            Parameter::RecordBytes => 0..=RECORD_BYTES_MAX,
+            Parameter::DialCount => DIAL_COUNT_FLOOR.max(constants.forge_peers_min)..=64,
+            Parameter::RecordBytes => 0..=RECORD_QUOTA_CEILING,
         };
         u64::from(*range.start())..=u64::from(*range.end())
     }

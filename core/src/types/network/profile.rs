@@ -6,7 +6,7 @@ use crate::types::clock::Clock;
 
 /// Begins the line of a network file that names the profile. It is a comment, since release 0.1.0
 /// refuses unknown keys, and checks proofs with this file.
-const LINE_PREFIX: &str = "# Rules 2 for:";
+const PROFILE_LINE_PREFIX: &str = "# Rules 2 for:";
 /// The time from one beat to the next on an idle network of friends or programs.
 const BEAT_INTERVAL_MS: u64 = 30 * 60_000;
 
@@ -37,13 +37,13 @@ impl Profile {
 
     /// The comment line that selects this profile in a network file.
     pub fn line(self) -> String {
-        format!("{LINE_PREFIX} {}\n", self.name())
+        format!("{PROFILE_LINE_PREFIX} {}\n", self.name())
     }
 
     /// Finds the profile that the text of a network file names, ignoring case and spaces.
     pub(super) fn from_file_text(text: &str) -> Result<Option<Profile>, String> {
         let plain = |line: &str| line.to_ascii_lowercase().replace(char::is_whitespace, "");
-        let start = plain(LINE_PREFIX);
+        let start = plain(PROFILE_LINE_PREFIX);
         let name = text.lines().find_map(|line| Some(plain(line).strip_prefix(&start)?.to_owned()));
         let Some(name) = name else { return Ok(None) };
         let all = [Profile::Friends, Profile::Programs, Profile::Devnet, Profile::Ledger];
@@ -52,7 +52,7 @@ impl Profile {
     }
 
     /// The `beat_rounds` setting of this profile. Deciding on it turns rules 2 on.
-    pub(crate) fn beat_setting(self, clock: &Clock) -> Setting {
+    pub(crate) fn beat_rounds_setting(self, clock: &Clock) -> Setting {
         let value = match self {
             Profile::Friends | Profile::Programs => (BEAT_INTERVAL_MS / clock.round_ms()).max(1),
             Profile::Devnet | Profile::Ledger => 1,
@@ -61,7 +61,7 @@ impl Profile {
     }
 
     /// The settings to vote for once rules 2 are in force. `pace_ms` comes last.
-    pub(crate) fn settings(self) -> Vec<Setting> {
+    pub(crate) fn settings_to_vote_for(self) -> Vec<Setting> {
         let share = Parameter::RecordBytes.number();
         let values: &[(u16, u64)] = match self {
             Profile::Friends => &[(PRIVATE, 1), (share, 1 << 20), (PACE_MS, 1_000)],

@@ -33,12 +33,12 @@ impl RuleSet {
     }
 
     /// Whether a juror may forge more than one block in its slot.
-    pub(crate) fn has_further_blocks(self) -> bool {
+    pub(crate) fn allows_many_blocks_per_slot(self) -> bool {
         self >= RuleSet::V2
     }
 
     /// Whether a voting that has failed for several views seals only the next block.
-    pub(crate) fn has_late_views(self) -> bool {
+    pub(crate) fn late_views_seal_one_block(self) -> bool {
         self >= RuleSet::V2
     }
 

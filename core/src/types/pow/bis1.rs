@@ -34,9 +34,9 @@ impl AddressForms {
             AddressForms::Hex => PowAddress::parse(text),
             // Coins that are sent to the hex digits of a digest are lost. They must not count for
             // its owner.
-            AddressForms::All => {
-                PowAddress::parse(text).filter(|it| !it.is_digest()).or_else(|| digest(text))
-            }
+            AddressForms::All => PowAddress::parse(text)
+                .filter(|it| !it.is_digest())
+                .or_else(|| digest_bis1_address(text)),
         }
     }
 }
@@ -55,7 +55,7 @@ impl PowAddress {
         }
     }
 
-    pub(super) fn digest_text(&self) -> Option<String> {
+    pub(super) fn bis1_digest_text(&self) -> Option<String> {
         self.0
             .strip_prefix(&DIGEST_PREFIX)
             .map(|rest| format!("{DISPLAY_PREFIX}{}", hex::encode(rest)))
@@ -64,7 +64,7 @@ impl PowAddress {
 
 /// The digest of a text that Bismuth takes for a `Bis1` address (`address_is_valid` of its library
 /// polysign). Bismuth does not test the checksum, and all must agree with the ledger.
-fn digest(text: &str) -> Option<PowAddress> {
+fn digest_bis1_address(text: &str) -> Option<PowAddress> {
     let is_base58 = |byte: u8| byte.is_ascii_alphanumeric() && !b"0OIl".contains(&byte);
     let is_address = matches!(text.len(), 32..=49 | 51..=56)
         && text.strip_prefix("Bis1").is_some_and(|rest| rest.bytes().all(is_base58));

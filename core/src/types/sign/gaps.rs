@@ -19,7 +19,7 @@ use crate::types::clock::{Round, Slot};
 /// more often than this, further each time.
 const GAPS_MAX: usize = 8;
 /// A sentinel that is later than every real slot.
-const END: RoundSlot = (Round(u64::MAX), Slot(u32::MAX));
+const END_OF_TIME: RoundSlot = (Round(u64::MAX), Slot(u32::MAX));
 
 type RoundSlot = (Round, Slot);
 
@@ -89,13 +89,13 @@ impl Gaps {
         // This is asked at every event. Nearly always the slot is later than all signed ones, so
         // look at that first.
         self.since.max(newest) < Some(slot)
-            || self.free_ranges(newest).any(|gap| gap.contains(slot))
+            || self.unsigned_slot_ranges(newest).any(|gap| gap.contains(slot))
     }
 
     /// The gaps that remain after a signature for a free slot.
     pub fn signed(&self, newest: Option<RoundSlot>, slot: RoundSlot) -> Gaps {
         let mut left = Vec::new();
-        for gap in self.free_ranges(newest) {
+        for gap in self.unsigned_slot_ranges(newest) {
             if !gap.contains(slot) {
                 left.push(gap);
                 continue;
@@ -115,8 +115,8 @@ impl Gaps {
         newest_of_other: Option<RoundSlot>,
     ) -> Gaps {
         let mut left = Vec::new();
-        for one in self.free_ranges(newest) {
-            for two in other.free_ranges(newest_of_other) {
+        for one in self.unsigned_slot_ranges(newest) {
+            for two in other.unsigned_slot_ranges(newest_of_other) {
                 let (after, before) = (one.after.max(two.after), one.before.min(two.before));
                 left.push(Gap { after, before });
             }
@@ -132,15 +132,15 @@ impl Gaps {
     }
 
     /// All free slots: the gaps, and what comes after the newest signature.
-    fn free_ranges(&self, newest: Option<RoundSlot>) -> impl Iterator<Item = Gap> {
-        let rest = Gap { after: self.since.max(newest), before: END };
+    fn unsigned_slot_ranges(&self, newest: Option<RoundSlot>) -> impl Iterator<Item = Gap> {
+        let rest = Gap { after: self.since.max(newest), before: END_OF_TIME };
         self.iter().copied().chain([rest])
     }
 
     /// Keeps the newest of these gaps, which are in order. The one without an end is left out: it
     /// follows from the newest signature.
     fn from_sorted(since: Option<RoundSlot>, gaps: &[Gap]) -> Gaps {
-        let real = |gap: &&Gap| !gap.is_empty() && gap.before != END;
+        let real = |gap: &&Gap| !gap.is_empty() && gap.before != END_OF_TIME;
         let gaps: Vec<Gap> = gaps.iter().filter(real).copied().collect();
         let newest = &gaps[gaps.len().saturating_sub(GAPS_MAX)..];
         let mut list = [Gap::default(); GAPS_MAX];

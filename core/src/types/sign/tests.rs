@@ -130,8 +130,8 @@ fn block_signed_hours_ahead_leaves_present_slots_free() {
     for (round, slot) in (100..108).zip((1..=8).rev()) {
         state = state.admit(signed_at(round, slot)).expect("nothing was signed there");
         let (round, slot) = (Round(round), Slot(slot));
-        assert!(!state.is_free(round, slot) && state.may_be_now(round, slot));
-        assert!(!state.may_be_now(round, Slot(0)), "before the last signature");
+        assert!(!state.is_free(round, slot) && state.may_be_current_slot(round, slot));
+        assert!(!state.may_be_current_slot(round, Slot(0)), "before the last signature");
     }
     assert!(state.admit(signed_at(108, 5)).is_err());
     assert_eq!(state.block.map(SignRecord::Block), Some(signed_at(108, 9)));

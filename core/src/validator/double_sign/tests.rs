@@ -67,8 +67,8 @@ impl Fixture {
             &SignState::default(),
             disk,
         );
-        let (built, distrust, is_listening, is_behind) = (Timestamp(0), None, true, false);
-        let inputs = ListeningInputs { built, distrust, is_listening, is_behind };
+        let (built, distrust, can_hear_peers, is_behind) = (Timestamp(0), None, true, false);
+        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind };
         Fixture { network, verifier, double_sign, signed, inputs }
     }
 
@@ -112,7 +112,7 @@ impl Fixture {
 
     fn hear(&mut self, at: (u64, u32), message: &Message) -> Outcome {
         self.event(at, |double_sign, ctx, signed| {
-            double_sign.scan(ctx, message, signed);
+            double_sign.scan_for_own_signatures(ctx, message, signed);
         })
     }
 
@@ -156,7 +156,7 @@ impl Fixture {
     fn is_forged(&mut self, at: (u64, u32), message: &Message) -> bool {
         let mut forged = false;
         self.event(at, |double_sign, ctx, signed| {
-            forged = double_sign.scan(ctx, message, signed);
+            forged = double_sign.scan_for_own_signatures(ctx, message, signed);
         });
         forged
     }
@@ -297,9 +297,9 @@ fn vote_unknown_to_the_sign_state_is_judged_by_its_position_and_time() {
 fn unknown_vote_after_a_break_in_listening_counts_as_lost() {
     let mut test = Fixture::new(with_vote(3, Step::Prepare, 1));
     test.look((START, 5));
-    test.inputs.is_listening = false;
+    test.inputs.can_hear_peers = false;
     test.look((START + 1, 0));
-    test.inputs.is_listening = true;
+    test.inputs.can_hear_peers = true;
     let outcome = test.hear((START + 5, 0), &Message::Vote(test.vote(4, Step::Prepare, 2)));
     assert_eq!(
         (test.signed.protection, outcome.stop),
@@ -513,9 +513,11 @@ fn sign_state_is_proven_after_two_full_rounds_of_listening() {
 
 #[test]
 fn rounds_without_peers_or_trusted_clock_do_not_count_as_listening() {
-    for disturb in [(|inputs| inputs.is_listening = false) as fn(&mut ListeningInputs), |inputs| {
-        inputs.distrust = Some(ClockDistrust::Stepped)
-    }] {
+    for disturb in
+        [(|inputs| inputs.can_hear_peers = false) as fn(&mut ListeningInputs), |inputs| {
+            inputs.distrust = Some(ClockDistrust::Stepped)
+        }]
+    {
         let mut test = Fixture::new(protection(ProtectionState::Waiting));
         let good = test.inputs;
         test.look((START, 5));

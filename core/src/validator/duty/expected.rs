@@ -16,7 +16,7 @@ use crate::types::network::Network;
 pub(crate) struct UpcomingSlots {
     slots: VecDeque<(Round, Slot)>,
     /// The slot in which the list was last updated.
-    at: Option<(Round, Slot)>,
+    last_update_slot: Option<(Round, Slot)>,
 }
 
 impl UpcomingSlots {
@@ -29,11 +29,11 @@ impl UpcomingSlots {
         network: &Network,
         chain: &Chain,
     ) -> Vec<(Round, Slot)> {
-        if self.at == Some(now) {
+        if self.last_update_slot == Some(now) {
             return Vec::new();
         }
         let passed = self.slots.iter().copied().filter(|slot| *slot < now).collect();
-        self.at = Some(now);
+        self.last_update_slot = Some(now);
         self.slots.clear();
         let is_due =
             |round: &Round| *round >= network.first_round && chain.beats(*round).has(*round);

@@ -11,17 +11,17 @@ use super::ForgeInputs;
 use crate::types::clock::{Round, Slot, Timestamp};
 
 /// How many runs of slots are remembered. A client's write adds two at most.
-const RUNS_MAX: usize = 2_048;
+const SLOT_RUNS_MAX: usize = 2_048;
 
 /// In which slots a block was needed, as far as this node has seen since its start.
 #[derive(Debug, Default)]
-pub(crate) struct NeededBlocks {
+pub(crate) struct BlockDemandHistory {
     /// The runs of observed slots, oldest first. They do not overlap.
     runs: VecDeque<SlotRun>,
     /// The slot of the last update.
-    at: Option<(Round, Slot)>,
+    last_update_slot: Option<(Round, Slot)>,
     /// Since when the mempool has had a message for a block, without a break.
-    waiting_since: Option<Timestamp>,
+    txs_waiting_since: Option<Timestamp>,
 }
 
 /// Slots in a row, of which all needed a block, or none.
@@ -29,25 +29,27 @@ pub(crate) struct NeededBlocks {
 struct SlotRun {
     from: Timestamp,
     until: Timestamp,
-    is_needed: bool,
+    was_block_needed: bool,
 }
 
-impl NeededBlocks {
+impl BlockDemandHistory {
     /// Whether the slot that began at this time needed a block. `None` if we did not see it.
     pub(crate) fn was_needed(&self, start: Timestamp) -> Option<bool> {
         let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
-        (run.from <= start).then_some(run.is_needed)
+        (run.from <= start).then_some(run.was_block_needed)
     }
 
     /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
     /// each event and at the end of each slot.
     pub(crate) fn update(&mut self, now: Timestamp, inputs: &ForgeInputs) {
         let at = inputs.network.clock.at(now);
-        if let Some(last) = std::mem::replace(&mut self.at, at).filter(|last| Some(*last) != at) {
+        if let Some(last) =
+            std::mem::replace(&mut self.last_update_slot, at).filter(|last| Some(*last) != at)
+        {
             self.record_finished_slots(last, now, inputs);
         }
         let is_waiting = inputs.mempool.waiting().next().is_some();
-        self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(now));
+        self.txs_waiting_since = is_waiting.then(|| self.txs_waiting_since.unwrap_or(now));
     }
 
     /// Records for each finished slot from `first` on whether it needed a block.
@@ -72,14 +74,14 @@ impl NeededBlocks {
         while let Some((round, slot)) = clock.at(from).filter(|_| from.plus(clock.slot_ms) <= now) {
             // A message that came in the second half may not have reached the juror in time.
             let has_waited =
-                self.waiting_since.is_some_and(|it| it <= from.plus(clock.slot_ms / 2));
+                self.txs_waiting_since.is_some_and(|it| it <= from.plus(clock.slot_ms / 2));
             let is_due = match clock.is_forging(slot) {
                 true => has_waited || chain.beats(round).has(round),
                 false => has_waited && inputs.mempool.has_waiting_record(),
             };
-            let is_needed = is_due || chain.tip().at == Some((round, slot));
+            let was_block_needed = is_due || chain.tip().at == Some((round, slot));
             let until = from.plus(clock.slot_ms);
-            self.add(SlotRun { from, until, is_needed });
+            self.add(SlotRun { from, until, was_block_needed });
             from = until;
         }
     }
@@ -87,12 +89,14 @@ impl NeededBlocks {
     fn add(&mut self, run: SlotRun) {
         debug_assert!(self.runs.back().is_none_or(|last| last.until <= run.from));
         match self.runs.back_mut() {
-            Some(last) if (last.until, last.is_needed) == (run.from, run.is_needed) => {
+            Some(last)
+                if (last.until, last.was_block_needed) == (run.from, run.was_block_needed) =>
+            {
                 last.until = run.until;
             }
             _ => self.runs.push_back(run),
         }
-        if self.runs.len() > RUNS_MAX {
+        if self.runs.len() > SLOT_RUNS_MAX {
             self.runs.pop_front();
         }
     }

@@ -1,6 +1,6 @@
 //! When we forge, and each reason why not.
 
-use super::{DutyKeeper, ForgeInputs, Forged};
+use super::{DutyKeeper, ForgeInputs, ForgedBlock};
 use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
 use crate::contract::event::{Effect, PeerId};
@@ -64,11 +64,11 @@ impl Fixture {
     }
 
     /// Runs `DutyKeeper::tick` once. If that forges a block, stores it and updates the sign state.
-    fn tick(&mut self, ms: u64) -> (Option<Forged>, Vec<Effect>) {
+    fn tick(&mut self, ms: u64) -> (Option<ForgedBlock>, Vec<Effect>) {
         let disk = self.disk.clone();
         let mut ctx = fixture::event_context(&self.builder.network, START + ms, &disk);
         let inputs = ForgeInputs {
-            forges_alone: false,
+            may_forge_without_peers: false,
             network: &self.builder.network,
             chain: &self.chain,
             peers: &self.peers,
@@ -353,7 +353,7 @@ fn restarted_node_signs_no_second_block_for_the_slot() {
         test.mempool.left(&vec![tx].into());
         let missed = test.missed(2_000);
         assert_eq!(missed, (!persisted).then_some(MissReason::AlreadySigned));
-        assert_eq!(test.duty.refused_signature(), u64::from(!persisted));
+        assert_eq!(test.duty.refused_signature_count(), u64::from(!persisted));
         assert_eq!(test.missed(3_000), None, "it is done with");
         test.duty = open(&test.builder, 4_000, &test.disk);
         assert_eq!(test.missed(4_000), None, "also after one more restart");
@@ -374,9 +374,9 @@ fn evidence_goes_into_the_next_own_block_once() {
     let disk = test.disk.clone();
     let mut ctx = fixture::event_context(&test.builder.network, START, &disk);
     assert!(test.evidence.keep(&mut ctx, evidence.clone()));
-    let messages = |forged: Option<Forged>| {
-        let Forged { block, left_out, .. } = forged.expect("its time");
-        assert_eq!(left_out, []);
+    let messages = |forged: Option<ForgedBlock>| {
+        let ForgedBlock { block, rejected_txs, .. } = forged.expect("its time");
+        assert_eq!(rejected_txs, []);
         block.messages.into_iter().map(|tx| tx.body).collect::<Vec<_>>()
     };
     let first = messages(test.tick(1_000).0);
@@ -431,7 +431,7 @@ fn slots_that_pass_while_the_process_is_stopped_count_as_missed() {
     let why = MissReason::NotRunning;
     assert_eq!(passed.collect::<Vec<_>>(), [(1, why), (2, why), (3, why)]);
     assert!(forged.is_some(), "the present one is not");
-    assert_eq!(test.duty.missed, 3);
+    assert_eq!(test.duty.slots_missed, 3);
 }
 
 #[test]

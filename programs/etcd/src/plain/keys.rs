@@ -8,31 +8,31 @@ use hypernode_kv::messages::{
 use hypernode_kv::{Code, Json, Refusal};
 use serde_json::{Value, json};
 
-use super::options::Options;
+use super::options::RequestOptions;
 use crate::service::{RequestContext, Service};
-use crate::wire::invalid;
+use crate::wire::invalid_argument_error;
 
 /// The most keys in one answer. Even with the longest values, they fit the store's answer limit.
-const LIMIT_MAX: i64 = 300;
-const LIMIT_DEFAULT: i64 = 100;
+const KEYS_PER_PAGE_MAX: i64 = 300;
+const KEYS_PER_PAGE_DEFAULT: i64 = 100;
 /// A page gets no further key once its JSON has reached this size.
-const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
+const PAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// Answers `GET /v1/kv` with one page of keys.
 pub(super) async fn list(
     service: &Service,
     context: RequestContext<'_>,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
     let (mut key, range_end) =
         take_key_range(&mut options)?.unwrap_or_else(|| prefix_range(Vec::new()));
-    if let Some(from) = options.bytes("from")?.filter(|_| !range_end.is_empty()) {
+    if let Some(from) = options.take_bytes("from")?.filter(|_| !range_end.is_empty()) {
         key = key.max(from);
     }
-    let revision = options.number("revision", 1)?.unwrap_or(0);
+    let revision = options.take_number("revision", 1)?.unwrap_or(0);
     let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
-    let found = range(service, context, request, options).await?;
-    let (keys, next) = page(&found, key_to_json);
+    let found = read_range(service, context, request, options).await?;
+    let (keys, next) = render_page(&found, key_to_json);
     let mut list = json!({ "revision": found.header.map_or(0, |it| it.revision), "count": found.count, "keys": keys });
     if let Some(next) = next {
         insert_bytes(&mut list, "next", &next);
@@ -41,16 +41,16 @@ pub(super) async fn list(
 }
 
 /// Reads a range with the options `limit` and `stale`, plus one key to find the next page's start.
-pub(super) async fn range(
+pub(super) async fn read_range(
     service: &Service,
     context: RequestContext<'_>,
     request: RangeRequest,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<RangeResponse, Refusal> {
-    let limit = options.number("limit", 1)?.unwrap_or(LIMIT_DEFAULT);
-    let serializable = options.number("stale", 0)? > Some(0);
-    if limit > LIMIT_MAX {
-        return Err(options.refusal(format!("limit is 1 to {LIMIT_MAX}")));
+    let limit = options.take_number("limit", 1)?.unwrap_or(KEYS_PER_PAGE_DEFAULT);
+    let serializable = options.take_number("stale", 0)? > Some(0);
+    if limit > KEYS_PER_PAGE_MAX {
+        return Err(options.bad_option_error(format!("limit is 1 to {KEYS_PER_PAGE_MAX}")));
     }
     options.reject_unknown()?;
     let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
@@ -61,13 +61,13 @@ pub(super) async fn range(
 }
 
 /// Renders the keys that fit into one page, and returns the key at which the next page starts.
-pub(super) fn page(
+pub(super) fn render_page(
     found: &RangeResponse,
     show: impl Fn(&KeyValue) -> Value,
 ) -> (Vec<Value>, Option<Vec<u8>>) {
     let (mut shown, mut bytes) = (Vec::new(), 0);
     for kv in found.kvs.iter().take(found.kvs.len().saturating_sub(usize::from(found.more))) {
-        if bytes < LIST_BYTES_MAX {
+        if bytes < PAGE_BYTES_MAX {
             shown.push(show(kv));
             bytes += shown.last().map_or(0, |it| it.to_string().len());
         }
@@ -80,13 +80,15 @@ pub(super) fn page(
 pub(super) async fn put(
     service: &Service,
     context: RequestContext<'_>,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
-    let (key, value) = (options.bytes("key")?, options.bytes("value")?);
-    let expected = options.number("if_revision", 0)?;
+    let (key, value) = (options.take_bytes("key")?, options.take_bytes("value")?);
+    let expected = options.take_number("if_revision", 0)?;
     options.reject_unknown()?;
     let (key, value) = key.zip(value).ok_or_else(|| {
-        invalid(r#"expected a key and a value, such as {"key": "door", "value": "open"}"#)
+        invalid_argument_error(
+            r#"expected a key and a value, such as {"key": "door", "value": "open"}"#,
+        )
     })?;
     let request_put = Some(PutRequest { key: key.clone(), value, ..PutRequest::default() });
     let step = RequestOp { request_put, ..RequestOp::default() };
@@ -98,13 +100,14 @@ pub(super) async fn put(
 pub(super) async fn delete(
     service: &Service,
     context: RequestContext<'_>,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
-    let (span, expected) = (take_key_range(&mut options)?, options.number("if_revision", 0)?);
+    let (span, expected) = (take_key_range(&mut options)?, options.take_number("if_revision", 0)?);
     options.reject_unknown()?;
-    let (key, range_end) = span.ok_or_else(|| invalid("expected a key or a prefix"))?;
+    let (key, range_end) =
+        span.ok_or_else(|| invalid_argument_error("expected a key or a prefix"))?;
     if expected.is_some() && !range_end.is_empty() {
-        return Err(invalid("if_revision is for one key, not for a prefix"));
+        return Err(invalid_argument_error("if_revision is for one key, not for a prefix"));
     }
     let request_delete_range =
         Some(DeleteRangeRequest { key: key.clone(), range_end, prev_kv: false });
@@ -139,14 +142,14 @@ async fn write_if_unchanged(
 }
 
 /// Answers `GET /v1/kv/changes`, a long poll for the changes from a revision on.
-pub(super) async fn changes(
+pub(super) async fn poll_changes(
     service: &Service,
     context: RequestContext<'_>,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
     let (key, range_end) =
         take_key_range(&mut options)?.unwrap_or_else(|| prefix_range(Vec::new()));
-    let from = options.number("from", 1)?;
+    let from = options.take_number("from", 1)?;
     options.reject_unknown()?;
     let Some(start_revision) = from else {
         let present =
@@ -182,9 +185,9 @@ pub(super) async fn changes(
 /// A range as etcd names it: its first key, and its end unless it is one key.
 type KeyRange = (Vec<u8>, Vec<u8>);
 
-fn take_key_range(options: &mut Options) -> Result<Option<KeyRange>, Refusal> {
-    match (options.bytes("key")?, options.bytes("prefix")?) {
-        (Some(_), Some(_)) => Err(invalid("key and prefix exclude each other")),
+fn take_key_range(options: &mut RequestOptions) -> Result<Option<KeyRange>, Refusal> {
+    match (options.take_bytes("key")?, options.take_bytes("prefix")?) {
+        (Some(_), Some(_)) => Err(invalid_argument_error("key and prefix exclude each other")),
         (key, prefix) => Ok(key.map(|key| (key, Vec::new())).or(prefix.map(prefix_range))),
     }
 }

@@ -4,42 +4,52 @@
 use hypernode_kv::{Code, Json, Refusal};
 use serde_json::{Map, Value};
 
-use super::BAD_QUERY;
-use crate::wire::invalid;
+use super::BAD_QUERY_CODE;
+use crate::wire::invalid_argument_error;
 
 /// How many characters of an unknown option's name an error message quotes.
-const QUOTED_CHARS_MAX: usize = 40;
+const NAME_CHARS_IN_ERROR_MAX: usize = 40;
 
-pub(super) struct Options {
+pub(super) struct RequestOptions {
     remaining: Map<String, Value>,
     /// The option names that the route has asked for, which an error lists as the valid ones.
-    known: Vec<String>,
-    is_query: bool,
+    valid_names: Vec<String>,
+    is_from_query_string: bool,
 }
 
-impl Options {
-    pub(crate) fn from_query(query: &str) -> Result<Options, Refusal> {
-        let mut options = Options { remaining: Map::new(), known: Vec::new(), is_query: true };
+impl RequestOptions {
+    pub(crate) fn from_query(query: &str) -> Result<RequestOptions, Refusal> {
+        let mut options = RequestOptions {
+            remaining: Map::new(),
+            valid_names: Vec::new(),
+            is_from_query_string: true,
+        };
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             if options.remaining.insert(name.to_string(), value.into()).is_some() {
-                return Err(options.refusal(format!("{} is there twice", quote_name(&name))));
+                return Err(
+                    options.bad_option_error(format!("{} is there twice", quote_name(&name)))
+                );
             }
         }
         Ok(options)
     }
 
-    pub(crate) fn from_body(body: &[u8]) -> Result<Options, Refusal> {
+    pub(crate) fn from_body(body: &[u8]) -> Result<RequestOptions, Refusal> {
         let remaining =
             parse_object(body)?.into_iter().filter(|(_, value)| !value.is_null()).collect();
-        Ok(Options { remaining, known: Vec::new(), is_query: false })
+        Ok(RequestOptions { remaining, valid_names: Vec::new(), is_from_query_string: false })
     }
 
-    pub(crate) fn refusal(&self, message: String) -> Refusal {
-        if self.is_query { Refusal { code: BAD_QUERY, message } } else { invalid(message) }
+    pub(crate) fn bad_option_error(&self, message: String) -> Refusal {
+        if self.is_from_query_string {
+            Refusal { code: BAD_QUERY_CODE, message }
+        } else {
+            invalid_argument_error(message)
+        }
     }
 
     /// Refuses the option `space` if it names another key space than the one that we serve.
-    pub(crate) fn check_space(&mut self, ours: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_key_space_name(&mut self, ours: &str) -> Result<(), Refusal> {
         match self.take::<String>("space")?.is_none_or(|name| name == ours) {
             true => Ok(()),
             false => Err(Refusal::new(
@@ -50,26 +60,26 @@ impl Options {
     }
 
     pub(crate) fn take<T: Json>(&mut self, name: &str) -> Result<Option<T>, Refusal> {
-        self.known.push(name.to_owned());
+        self.valid_names.push(name.to_owned());
         let value = self.remaining.remove(name).map(|value| T::from_json(&value));
-        value.transpose().map_err(|why| self.refusal(format!("{name}: {why}")))
+        value.transpose().map_err(|why| self.bad_option_error(format!("{name}: {why}")))
     }
 
     /// Takes an integer option, which must be at least `least`.
-    pub(crate) fn number(&mut self, name: &str, least: i64) -> Result<Option<i64>, Refusal> {
+    pub(crate) fn take_number(&mut self, name: &str, least: i64) -> Result<Option<i64>, Refusal> {
         match self.take(name)? {
             Some(number) if number < least => {
-                Err(self.refusal(format!("{name} is {least} or more")))
+                Err(self.bad_option_error(format!("{name} is {least} or more")))
             }
             number => Ok(number),
         }
     }
 
     /// Takes an option of bytes, given as text under `name` or as base64 under `NAME_base64`.
-    pub(crate) fn bytes(&mut self, name: &str) -> Result<Option<Vec<u8>>, Refusal> {
+    pub(crate) fn take_bytes(&mut self, name: &str) -> Result<Option<Vec<u8>>, Refusal> {
         match (self.take::<String>(name)?, self.take(&format!("{name}_base64"))?) {
             (Some(_), Some(_)) => {
-                Err(self.refusal(format!("{name} and {name}_base64 exclude each other")))
+                Err(self.bad_option_error(format!("{name} and {name}_base64 exclude each other")))
             }
             (text, bytes) => Ok(text.map(String::into_bytes).or(bytes)),
         }
@@ -77,10 +87,10 @@ impl Options {
 
     pub(crate) fn reject_unknown(self) -> Result<(), Refusal> {
         let unknown = |name: &String| {
-            self.refusal(format!(
+            self.bad_option_error(format!(
                 "unknown option {}; the options are {}",
                 quote_name(name),
-                self.known.join(", ")
+                self.valid_names.join(", ")
             ))
         };
         self.remaining.keys().next().map_or(Ok(()), |name| Err(unknown(name)))
@@ -90,10 +100,11 @@ impl Options {
 /// Parses a body as a JSON object, and ignores a byte order mark.
 fn parse_object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    serde_json::from_slice(body)
-        .map_err(|error| invalid(format!("expected a JSON object in UTF-8: {error}")))
+    serde_json::from_slice(body).map_err(|error| {
+        invalid_argument_error(format!("expected a JSON object in UTF-8: {error}"))
+    })
 }
 
 fn quote_name(name: &str) -> String {
-    format!("{:?}", name.chars().take(QUOTED_CHARS_MAX).collect::<String>())
+    format!("{:?}", name.chars().take(NAME_CHARS_IN_ERROR_MAX).collect::<String>())
 }

@@ -10,22 +10,24 @@ use hypernode_runner::TOPIC_BYTES_MAX;
 use serde_json::{Value, json};
 
 use super::keys;
-use super::options::Options;
+use super::options::RequestOptions;
 use crate::service::{RequestContext, Service, with_timeout};
-use crate::wire::invalid;
+use crate::wire::invalid_argument_error;
 
 /// Answers `POST /v1/kv/records`, which appends a record to a topic.
 pub(super) async fn append(
     service: &Service,
     context: RequestContext<'_>,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
     let key = take_topic_prefix(&mut options)?;
-    let content = options.bytes("content")?;
+    let content = options.take_bytes("content")?;
     let wait = options.take::<String>("wait")?;
     options.reject_unknown()?;
     let value = content.ok_or_else(|| {
-        invalid(r#"expected a content, such as {"topic": "door", "content": "open"}"#)
+        invalid_argument_error(
+            r#"expected a content, such as {"topic": "door", "content": "open"}"#,
+        )
     })?;
     let command = Command {
         append: Some(PutRequest { key, value, ..PutRequest::default() }),
@@ -39,7 +41,7 @@ pub(super) async fn append(
         Some("stored") => Ok(
             json!({ "revision": null, "number": with_timeout(service.space.accept(&command, context.idempotency_key)).await? }),
         ),
-        Some(_) => Err(invalid("wait is sealed or stored")),
+        Some(_) => Err(invalid_argument_error("wait is sealed or stored")),
     }
 }
 
@@ -47,14 +49,14 @@ pub(super) async fn append(
 pub(super) async fn list(
     service: &Service,
     context: RequestContext<'_>,
-    mut options: Options,
+    mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
     let prefix = take_topic_prefix(&mut options)?;
-    let from = options.number("from", 0)?.unwrap_or(0);
+    let from = options.take_number("from", 0)?.unwrap_or(0);
     let (key, range_end) = (appended_key(&prefix, from), appended_key(&prefix, i64::MAX));
     let request = RangeRequest { key, range_end, ..RangeRequest::default() };
-    let found = keys::range(service, context, request, options).await?;
-    let (records, next) = keys::page(&found, |kv: &KeyValue| {
+    let found = keys::read_range(service, context, request, options).await?;
+    let (records, next) = keys::render_page(&found, |kv: &KeyValue| {
         let mut record = json!({ "revision": kv.create_revision });
         keys::insert_bytes(&mut record, "content", &kv.value);
         record
@@ -65,13 +67,13 @@ pub(super) async fn list(
 }
 
 /// Takes the option `topic`, and returns the prefix of the keys that hold its records.
-fn take_topic_prefix(options: &mut Options) -> Result<Vec<u8>, Refusal> {
+fn take_topic_prefix(options: &mut RequestOptions) -> Result<Vec<u8>, Refusal> {
     let topic: String = options.take("topic")?.unwrap_or_default();
     match topic.len() <= TOPIC_BYTES_MAX
         && topic.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-/".contains(&it))
     {
         true => Ok(format!("records/{topic}#").into_bytes()),
-        false => Err(invalid(format!(
+        false => Err(invalid_argument_error(format!(
             "a topic has up to {TOPIC_BYTES_MAX} letters, digits and . - _ / only"
         ))),
     }

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use hypernode_etcd::{Access, Listeners, LocalStore, Service, serve};
 use hypernode_kv::Store;
 use hypernode_runner::{
-    Delivery, Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms,
+    ChainStreamItem, Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms,
 };
 use smol::channel::Sender;
 use smol::future::FutureExt;
@@ -78,12 +78,12 @@ impl Log for MemoryLog {
         &self,
         topic: &str,
         after: Option<&str>,
-        mut take: impl AsyncFnMut(Delivery),
+        mut take: impl AsyncFnMut(ChainStreamItem),
     ) -> Error {
         if self.rules == Rules::AfterSwitch {
-            take(Delivery::Switch(0)).await;
+            take(ChainStreamItem::Switch(0)).await;
         }
-        self.follow(topic, after, async |news| take(Delivery::News(news)).await).await
+        self.follow(topic, after, async |news| take(ChainStreamItem::News(news)).await).await
     }
 
     async fn fresh(&self) -> Result<u64, Error> {

@@ -9,14 +9,15 @@ use smol::future::pending;
 
 use super::*;
 
-const STORED: &str = "../../tests/released/0.2.0/node/data/programs/evm1-default/data.mdb";
+const RELEASED_DATABASE_PATH: &str =
+    "../../tests/released/0.2.0/node/data/programs/evm1-default/data.mdb";
 /// Who has sent the one transaction of that chain, which makes a contract.
 const DEPLOYER: Address = address!("3fab184622dc19b6109349b94811493bf2a45362");
 
 /// A node without calls, so that the state can only come from the file.
-struct NoCalls;
+struct EmptyLog;
 
-impl Log for NoCalls {
+impl Log for EmptyLog {
     async fn write(&self, _: &str, _: &str, _: &[String]) -> Result<(), Error> {
         pending().await
     }
@@ -46,12 +47,12 @@ impl Log for NoCalls {
 #[test]
 fn state_of_the_release_has_its_block_its_money_and_its_contract() {
     let dir = tempfile::tempdir().unwrap();
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join(STORED);
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join(RELEASED_DATABASE_PATH);
     fs::copy(stored, dir.path().join("data.mdb")).unwrap();
-    let space = Space::open(dir.path(), "default", Chain::default(), NoCalls).unwrap();
+    let space = Space::open(dir.path(), "default", EvmProgram::default(), EmptyLog).unwrap();
     let read = space.read(|state| {
         let (head, block) = (blocks::head(state)?, blocks::newest(state)?);
-        let world = World { state, block: None };
+        let world = WorldState { state, block: None };
         let contract = world.account(DEPLOYER.create(0))?.unwrap();
         let (code, deployer) = (world.code(contract.code_hash)?, world.account(DEPLOYER)?.unwrap());
         Ok((head.chain_id, block, code.len(), deployer.balance))

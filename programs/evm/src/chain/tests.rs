@@ -7,8 +7,8 @@ use hypernode_runner::CALL_BYTES_MAX;
 use k256::ecdsa::SigningKey;
 
 use super::*;
-use crate::blocks::GAS_MAX;
-use crate::world::PAST_BLOCKS;
+use crate::blocks::BLOCK_GAS_LIMIT;
+use crate::world::STATE_HISTORY_BLOCKS;
 
 const OTHER: Address = Address::repeat_byte(0xee);
 
@@ -21,7 +21,7 @@ struct Wallet<'a, 'b> {
 impl Wallet<'_, '_> {
     fn call(&mut self, bytes: &[u8]) -> Result<Block, String> {
         let call = Call { sender: "", time_ms: u64::MAX, block_time_ms: 7_000, bytes };
-        match Chain::default().run(self.state, &call) {
+        match EvmProgram::default().run(self.state, &call) {
             Ok(_) => Ok(blocks::newest(self.state).unwrap()),
             Err(Fault::Refused(why)) => Err(String::from_utf8(why).unwrap()),
             Err(Fault::Broken(why)) => panic!("the chain stops: {why}"),
@@ -33,7 +33,7 @@ impl Wallet<'_, '_> {
         let tx = TxEip1559 {
             chain_id: 77,
             nonce,
-            gas_limit: GAS_MAX,
+            gas_limit: BLOCK_GAS_LIMIT,
             max_fee_per_gas: 1 << 40,
             to,
             value,
@@ -50,13 +50,19 @@ impl Wallet<'_, '_> {
     }
 
     fn balance(&self, block: Option<u64>) -> u64 {
-        World { state: self.state, block }.account(OTHER).unwrap().map_or(0, |it| it.balance.to())
+        WorldState { state: self.state, block }
+            .account(OTHER)
+            .unwrap()
+            .map_or(0, |it| it.balance.to())
     }
 }
 
 fn with_wallet(test: impl FnOnce(&mut Wallet<'_, '_>)) {
     let (dir, key) = (tempfile::tempdir().unwrap(), SigningKey::from_slice(&[1; 32]).unwrap());
-    let funds = vec![Fund { address: Address::from_private_key(&key), amount: U256::from(1_000) }];
+    let funds = vec![InitialBalance {
+        address: Address::from_private_key(&key),
+        amount: U256::from(1_000),
+    }];
     let work = |state: &mut State<'_>| {
         let mut wallet = Wallet { state, key, nonce: 0 };
         assert!(wallet.send(OTHER.into(), 0, &[]).unwrap_err().contains("has not begun"));
@@ -64,7 +70,7 @@ fn with_wallet(test: impl FnOnce(&mut Wallet<'_, '_>)) {
         test(&mut wallet);
         Ok(())
     };
-    hypernode_runner::with_state::<Chain, _>(dir.path(), work).unwrap();
+    hypernode_runner::with_state::<EvmProgram, _>(dir.path(), work).unwrap();
 }
 
 #[test]
@@ -84,7 +90,7 @@ fn transfer_is_free_happens_once_and_is_seen_at_earlier_blocks() {
                 .unwrap_err()
                 .contains("begun already")
         );
-        let oldest = 100 - PAST_BLOCKS;
+        let oldest = 100 - STATE_HISTORY_BLOCKS;
         assert_eq!(
             [None, Some(99), Some(oldest)].map(|block| wallet.balance(block)),
             [100, 99, oldest]
@@ -109,7 +115,7 @@ fn hostile_transactions_fail_by_themselves() {
         ];
         for code in codes {
             let block = wallet.send(TxKind::Create, 0, code).unwrap();
-            assert_eq!((block.has_succeeded, block.gas_used), (false, GAS_MAX), "{code:?}");
+            assert_eq!((block.has_succeeded, block.gas_used), (false, BLOCK_GAS_LIMIT), "{code:?}");
         }
         let good = wallet.signed(OTHER.into(), 1, &[]);
         let cut = (0..good.len()).map(|length| good[..length].to_vec());
@@ -127,7 +133,7 @@ fn longest_code_fits_a_call_and_its_gas() {
         let code = [&hex!("61600080600a5f395ff3")[..], &[0x5b; 24_576]].concat();
         assert!(wallet.signed(TxKind::Create, 0, &code).len() < CALL_BYTES_MAX);
         let block = wallet.send(TxKind::Create, 0, &code).unwrap();
-        let world = World { state: wallet.state, block: None };
+        let world = WorldState { state: wallet.state, block: None };
         let contract = world.account(block.sender.create(0)).unwrap().unwrap();
         assert_eq!(world.code(contract.code_hash).unwrap()[..], code[10..]);
     });

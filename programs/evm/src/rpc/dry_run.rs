@@ -7,20 +7,20 @@ use revm::context::TxEnv;
 use revm::context::result::{ExecutionResult, HaltReason};
 use serde_json::Value;
 
-use super::params::{self, Params, invalid, optional, optional_u64};
+use super::params::{self, Params, invalid_params_error, optional_u64, parse_optional};
 use super::render::{hex, quantity};
 use super::{Code, RpcError, RpcResult};
-use crate::blocks::{self, GAS_MAX};
+use crate::blocks::{self, BLOCK_GAS_LIMIT};
 use crate::machine::{self, Environment};
-use crate::world::World;
+use crate::world::WorldState;
 
 /// A gas estimate may be too high by one part in this many, as in geth.
-const ESTIMATE_TOLERANCE: u64 = 64;
+const GAS_TOLERANCE_DIVISOR: u64 = 64;
 /// The selector of `Error(string)`, which begins the output of Solidity's `revert("why")`.
 const ERROR_SELECTOR: [u8; 4] = [0x08, 0xc3, 0x79, 0xa0];
 
 struct DryRun<'a, 'b> {
-    world: World<'a, 'b>,
+    world: WorldState<'a, 'b>,
     env: Environment,
     tx: TxEnv,
 }
@@ -37,7 +37,7 @@ pub(crate) fn estimate_gas(state: &State<'_>, params: &Params) -> RpcResult {
     let used = require_success(trial.run(trial.tx.gas_limit)?)?.gas_used();
     // Most transactions need what they use or a little more, so the search starts there.
     let (mut too_little, mut enough, mut next) = (used - 1, trial.tx.gas_limit, used);
-    while enough - too_little > 1 + enough / ESTIMATE_TOLERANCE {
+    while enough - too_little > 1 + enough / GAS_TOLERANCE_DIVISOR {
         match trial.run(next) {
             Ok(result) if result.is_success() => enough = next,
             Ok(_) | Err(Fault::Refused(_)) => too_little = next,
@@ -57,28 +57,30 @@ impl<'a, 'b> DryRun<'a, 'b> {
     ) -> Result<DryRun<'a, 'b>, RpcError> {
         let ((world, mut block), request) = (params::world_at(state, params.at(1))?, params.at(0));
         if !request.is_object() || params.at(2).as_object().is_some_and(|it| !it.is_empty()) {
-            return Err(invalid(
+            return Err(invalid_params_error(
                 "expected a transaction and a block; the state cannot be overridden",
             ));
         }
         if is_next {
             block = block.child(hypernode_runner::now_ms() / 1000);
         }
-        let caller = optional(&request["from"])?.unwrap_or_default();
-        let access_list = access_list(&request["accessList"])?;
+        let caller = parse_optional(&request["from"])?.unwrap_or_default();
+        let access_list = parse_access_list(&request["accessList"])?;
         let chain_id = blocks::head(state)?.chain_id;
         let to = Some(&request["to"]).filter(|it| **it != "");
         let tx = TxEnv {
             tx_type: u8::from(!access_list.is_empty()),
             caller,
             nonce: world.account(caller)?.map_or(0, |it| it.nonce),
-            kind: to.map_or(Ok(None), optional)?.into(),
-            value: optional(&request["value"])?.unwrap_or_default(),
-            data: optional(&request["input"])?.or(optional(&request["data"])?).unwrap_or_default(),
+            kind: to.map_or(Ok(None), parse_optional)?.into(),
+            value: parse_optional(&request["value"])?.unwrap_or_default(),
+            data: parse_optional(&request["input"])?
+                .or(parse_optional(&request["data"])?)
+                .unwrap_or_default(),
             gas_limit: optional_u64(&request["gas"])?
                 .filter(|it| *it > 0)
-                .unwrap_or(GAS_MAX)
-                .min(GAS_MAX),
+                .unwrap_or(BLOCK_GAS_LIMIT)
+                .min(BLOCK_GAS_LIMIT),
             chain_id: Some(chain_id),
             access_list,
             ..TxEnv::default()
@@ -92,12 +94,12 @@ impl<'a, 'b> DryRun<'a, 'b> {
     }
 }
 
-fn access_list(list: &Value) -> Result<AccessList, RpcError> {
+fn parse_access_list(list: &Value) -> Result<AccessList, RpcError> {
     let item = |item: &Value| {
         let keys = item["storageKeys"].as_array().into_iter().flatten();
-        let keys = keys.map(|key| Ok(optional(key)?.unwrap_or_default()));
+        let keys = keys.map(|key| Ok(parse_optional(key)?.unwrap_or_default()));
         Ok(AccessListItem {
-            address: optional(&item["address"])?.unwrap_or_default(),
+            address: parse_optional(&item["address"])?.unwrap_or_default(),
             storage_keys: keys.collect::<Result<_, RpcError>>()?,
         })
     };

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Code, RpcError};
 use crate::blocks::{self, Block};
-use crate::world::{PAST_BLOCKS, World};
+use crate::world::{STATE_HISTORY_BLOCKS, WorldState};
 
 /// The positional parameters of a request.
 pub(crate) struct Params(pub Vec<Value>);
@@ -20,14 +20,14 @@ impl Params {
     }
 
     /// Parses a required parameter.
-    pub(crate) fn read<T: FromStr>(&self, index: usize) -> Result<T, RpcError> {
-        optional(self.at(index))?
-            .ok_or_else(|| invalid(format_args!("parameter {} is missing", index + 1)))
+    pub(crate) fn parse_required<T: FromStr>(&self, index: usize) -> Result<T, RpcError> {
+        parse_optional(self.at(index))?
+            .ok_or_else(|| invalid_params_error(format_args!("parameter {} is missing", index + 1)))
     }
 }
 
 /// Parses a number, an address, a hash or bytes. Null gives `None`.
-pub(crate) fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError> {
+pub(crate) fn parse_optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError> {
     let text = match value {
         Value::Null => return Ok(None),
         Value::String(text) => text.clone(),
@@ -41,12 +41,12 @@ pub(crate) fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError>
     };
     text.parse()
         .map(Some)
-        .map_err(|_| invalid(format_args!("expected {kind} in hex, not {text:.70}")))
+        .map_err(|_| invalid_params_error(format_args!("expected {kind} in hex, not {text:.70}")))
 }
 
 /// Parses an optional number, which saturates at `u64::MAX`.
 pub(crate) fn optional_u64(value: &Value) -> Result<Option<u64>, RpcError> {
-    Ok(optional::<U256>(value)?.map(|it| it.saturating_to()))
+    Ok(parse_optional::<U256>(value)?.map(|it| it.saturating_to()))
 }
 
 /// Resolves a block tag, number or hash. Every block is final, so most tags mean the newest.
@@ -61,7 +61,7 @@ pub(crate) fn block_number(state: &State<'_>, name: &Value) -> Result<u64, RpcEr
         }
         _ => optional_u64(name)
             .map_err(|_| {
-                invalid(format_args!(
+                invalid_params_error(format_args!(
                     "expected a block's number in hex, its hash, or \"latest\", not {:.70}",
                     name.to_string()
                 ))
@@ -71,7 +71,7 @@ pub(crate) fn block_number(state: &State<'_>, name: &Value) -> Result<u64, RpcEr
 }
 
 fn block_by_hash(state: &State<'_>, hash: &Value) -> Result<Option<Block>, RpcError> {
-    let hash: B256 = optional(hash)?.unwrap_or_default();
+    let hash: B256 = parse_optional(hash)?.unwrap_or_default();
     Ok(blocks::find(state, &hash)?.filter(|it| it.hash == hash))
 }
 
@@ -79,17 +79,18 @@ fn block_by_hash(state: &State<'_>, hash: &Value) -> Result<Option<Block>, RpcEr
 pub(crate) fn world_at<'a, 'b>(
     state: &'a State<'b>,
     name: &Value,
-) -> Result<(World<'a, 'b>, Block), RpcError> {
+) -> Result<(WorldState<'a, 'b>, Block), RpcError> {
     let (wanted, newest) = (block_number(state, name)?, blocks::head(state)?.newest);
-    if newest.saturating_sub(wanted) > PAST_BLOCKS {
-        let message = format!("missing trie node: the state is kept for {PAST_BLOCKS} blocks");
+    if newest.saturating_sub(wanted) > STATE_HISTORY_BLOCKS {
+        let message =
+            format!("missing trie node: the state is kept for {STATE_HISTORY_BLOCKS} blocks");
         return Err(RpcError::new(Code::Rejected, message));
     }
     let block = blocks::block(state, wanted)?
         .ok_or_else(|| RpcError::new(Code::Rejected, "header not found"))?;
-    Ok((World { state, block: (wanted < newest).then_some(wanted) }, block))
+    Ok((WorldState { state, block: (wanted < newest).then_some(wanted) }, block))
 }
 
-pub(crate) fn invalid(why: impl std::fmt::Display) -> RpcError {
+pub(crate) fn invalid_params_error(why: impl std::fmt::Display) -> RpcError {
     RpcError::new(Code::InvalidParams, format_args!("invalid params: {why}"))
 }

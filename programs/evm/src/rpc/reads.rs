@@ -9,17 +9,17 @@ use super::filters::LogFilter;
 use super::params::{self, Params};
 use super::render::{self, hex, quantity};
 use super::{RpcError, RpcResult, dry_run};
-use crate::blocks::{self, Block, GAS_MAX};
+use crate::blocks::{self, BLOCK_GAS_LIMIT, Block};
 
 /// The most blocks in an answer to `eth_feeHistory`.
-const FEE_BLOCKS_MAX: u64 = 1_024;
+const FEE_HISTORY_BLOCKS_MAX: u64 = 1_024;
 const PERCENTILES_MAX: usize = 100;
 
 /// A function that answers one read-only method.
 pub(crate) type ReadMethod = fn(&State<'_>, &Params) -> RpcResult;
 
 /// Looks up a read-only method by its JSON-RPC name.
-pub(crate) fn method(name: &str) -> Option<ReadMethod> {
+pub(crate) fn find_method(name: &str) -> Option<ReadMethod> {
     Some(match name {
         "eth_chainId" => |state, _| Ok(quantity(blocks::head(state)?.chain_id)),
         "net_version" => |state, _| Ok(blocks::head(state)?.chain_id.to_string().into()),
@@ -34,7 +34,9 @@ pub(crate) fn method(name: &str) -> Option<ReadMethod> {
         },
         "eth_getStorageAt" => |state, params| {
             Ok(hex(B256::from(
-                params::world_at(state, params.at(2))?.0.slot(params.read(0)?, params.read(1)?)?,
+                params::world_at(state, params.at(2))?
+                    .0
+                    .slot(params.parse_required(0)?, params.parse_required(1)?)?,
             )))
         },
         "eth_call" => dry_run::call,
@@ -72,7 +74,10 @@ pub(crate) fn method(name: &str) -> Option<ReadMethod> {
 }
 
 fn account(state: &State<'_>, params: &Params) -> Result<Account, RpcError> {
-    Ok(params::world_at(state, params.at(1))?.0.account(params.read(0)?)?.unwrap_or_default())
+    Ok(params::world_at(state, params.at(1))?
+        .0
+        .account(params.parse_required(0)?)?
+        .unwrap_or_default())
 }
 
 fn render_block(state: &State<'_>, params: &Params, show: impl Fn(&Block) -> Value) -> RpcResult {
@@ -82,7 +87,7 @@ fn render_block(state: &State<'_>, params: &Params, show: impl Fn(&Block) -> Val
 }
 
 fn render_transaction(state: &State<'_>, params: &Params, show: fn(&Block) -> Value) -> RpcResult {
-    let hash = params.read(0)?;
+    let hash = params.parse_required(0)?;
     let block = blocks::find(state, &hash)?.filter(|it| keccak256(&it.bytes) == hash);
     Ok(block.as_ref().map_or(Value::Null, show))
 }
@@ -91,10 +96,13 @@ fn fee_history(state: &State<'_>, params: &Params) -> RpcResult {
     let head = blocks::head(state)?;
     let last = params::block_number(state, params.at(1))?.clamp(head.oldest, head.newest);
     let first = (last + 1)
-        .saturating_sub(params::optional_u64(params.at(0))?.unwrap_or(1).min(FEE_BLOCKS_MAX))
+        .saturating_sub(
+            params::optional_u64(params.at(0))?.unwrap_or(1).min(FEE_HISTORY_BLOCKS_MAX),
+        )
         .max(head.oldest);
     let used = |number| {
-        Ok(blocks::block(state, number)?.map_or(0.0, |it| it.gas_used as f64 / GAS_MAX as f64))
+        Ok(blocks::block(state, number)?
+            .map_or(0.0, |it| it.gas_used as f64 / BLOCK_GAS_LIMIT as f64))
     };
     let ratios = (first..=last).map(used).collect::<Result<Vec<f64>, RpcError>>()?;
     let rewards = vec!["0x0"; params.at(2).as_array().map_or(0, Vec::len).min(PERCENTILES_MAX)];

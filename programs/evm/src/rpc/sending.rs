@@ -14,17 +14,18 @@ use smol::Timer;
 use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 
-use super::{Code, Rpc, RpcError, TIMEOUT};
-use crate::world::World;
+use super::{Code, REQUEST_TIMEOUT, RpcError, RpcServer};
+use crate::world::WorldState;
 use crate::{blocks, transaction};
 
-/// The first wait for an earlier nonce. It doubles for `WAITS_MAX` waits, four seconds in all.
-const FIRST_WAIT: Duration = Duration::from_millis(2);
-const WAITS_MAX: u32 = 11;
+/// The first wait for an earlier nonce. It doubles for `NONCE_WAITS_MAX` waits, four seconds in
+/// all.
+const FIRST_NONCE_WAIT: Duration = Duration::from_millis(2);
+const NONCE_WAITS_MAX: u32 = 11;
 /// How long we wait for an earlier transaction that lacked fuel to be retried and sealed.
-const FUEL_WAIT: Duration = Duration::from_secs(8);
+const FUEL_RETRY_WAIT: Duration = Duration::from_secs(8);
 /// A transaction is resent once the sender's next nonce is less than this far below its own.
-const RESEND_WINDOW: u64 = 16;
+const RESEND_NONCE_WINDOW: u64 = 16;
 
 /// The transactions of this server that are not final yet.
 #[derive(Default)]
@@ -32,25 +33,25 @@ pub(crate) struct PendingNonces {
     /// For each sender: how many transactions await their seal, and the nonce after the highest.
     in_flight: BTreeMap<Address, (u32, u64)>,
     /// Wakes the transactions, by sender and nonce, that wait for the previous nonce to be sent.
-    waiting: BTreeMap<(Address, u64), Sender<()>>,
+    awaiting_previous_nonce: BTreeMap<(Address, u64), Sender<()>>,
 }
 
 /// Counts a sender's transaction as in flight until it is dropped.
-struct InFlight<'a>(&'a Rpc, Address);
-struct Waiting<'a>(&'a Rpc, (Address, u64));
+struct InFlightTxGuard<'a>(&'a RpcServer, Address);
+struct NonceWaitGuard<'a>(&'a RpcServer, (Address, u64));
 
-impl<'a> InFlight<'a> {
-    fn new(rpc: &'a Rpc, sender: Address, nonce: u64) -> InFlight<'a> {
-        let PendingNonces { in_flight, waiting } = &mut *rpc.nonces.borrow_mut();
+impl<'a> InFlightTxGuard<'a> {
+    fn new(rpc: &'a RpcServer, sender: Address, nonce: u64) -> InFlightTxGuard<'a> {
+        let PendingNonces { in_flight, awaiting_previous_nonce } = &mut *rpc.nonces.borrow_mut();
         let (count, next) = in_flight.entry(sender).or_default();
         (*count, *next) = (*count + 1, (nonce + 1).max(*next));
         // The woken task runs after this one, which has queued its call by then.
-        let _ = waiting.get(&(sender, nonce + 1)).map(|it| it.try_send(()));
-        InFlight(rpc, sender)
+        let _ = awaiting_previous_nonce.get(&(sender, nonce + 1)).map(|it| it.try_send(()));
+        InFlightTxGuard(rpc, sender)
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightTxGuard<'_> {
     fn drop(&mut self) {
         let in_flight = &mut self.0.nonces.borrow_mut().in_flight;
         let (count, next) = in_flight.remove(&self.1).unwrap_or_default();
@@ -58,15 +59,15 @@ impl Drop for InFlight<'_> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for NonceWaitGuard<'_> {
     fn drop(&mut self) {
-        self.0.nonces.borrow_mut().waiting.remove(&self.1);
+        self.0.nonces.borrow_mut().awaiting_previous_nonce.remove(&self.1);
     }
 }
 
-impl Rpc {
+impl RpcServer {
     /// Submits a transaction, and returns its hash once it is final. Sending it again is harmless.
-    pub(super) async fn send(&self, bytes: Bytes) -> Result<B256, RpcError> {
+    pub(super) async fn send_raw_transaction(&self, bytes: Bytes) -> Result<B256, RpcError> {
         (bytes.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
         // A transaction that is invalid in any state is refused here, where it costs no fuel.
         let chain_id = self.read(|state| Ok(blocks::head(state)?.chain_id)).await?;
@@ -81,9 +82,9 @@ impl Rpc {
             );
             return is_final().await?.then_some(hash).ok_or(RpcError::new(Code::Rejected, why));
         }
-        let _in_flight = InFlight::new(self, sender, nonce);
+        let _in_flight = InFlightTxGuard::new(self, sender, nonce);
         self.chain.cache_sender(hash, sender);
-        match within(TIMEOUT, self.call_in_order(&bytes, sender, nonce)).await {
+        match within(REQUEST_TIMEOUT, self.submit_in_nonce_order(&bytes, sender, nonce)).await {
             Ok(_) => Ok(hash),
             // Another member may have submitted the same transaction first.
             Err(Error::Refused(_)) if is_final().await? => Ok(hash),
@@ -96,7 +97,7 @@ impl Rpc {
     }
 
     /// Writes a transaction, and again if it overtook an earlier one that had to wait for fuel.
-    async fn call_in_order(
+    async fn submit_in_nonce_order(
         &self,
         bytes: &[u8],
         sender: Address,
@@ -113,9 +114,9 @@ impl Rpc {
                 let moved = self.space.wait_for(move |state| {
                     Ok(Some(next_nonce(state, sender)?).filter(|it| *it != known))
                 });
-                let Ok(now) = within(FUEL_WAIT, moved).await else { return result };
+                let Ok(now) = within(FUEL_RETRY_WAIT, moved).await else { return result };
                 known = now;
-                if nonce < known + RESEND_WINDOW {
+                if nonce < known + RESEND_NONCE_WINDOW {
                     break;
                 }
             }
@@ -126,15 +127,15 @@ impl Rpc {
     /// one.
     async fn wait_for_turn(&self, sender: Address, nonce: u64) -> Result<Option<u64>, RpcError> {
         let ((wake, woken), mut next) = (channel::bounded(1), 0);
-        self.nonces.borrow_mut().waiting.insert((sender, nonce), wake.clone());
-        let _waiting = Waiting(self, (sender, nonce));
-        for turn in 0..WAITS_MAX {
+        self.nonces.borrow_mut().awaiting_previous_nonce.insert((sender, nonce), wake.clone());
+        let _waiting = NonceWaitGuard(self, (sender, nonce));
+        for turn in 0..NONCE_WAITS_MAX {
             next = self.read(move |state| Ok(next_nonce(state, sender)?)).await?;
             let known =
                 self.nonces.borrow().in_flight.get(&sender).map_or(next, |it| it.1.max(next));
             // The previous nonce may come through another member, so we also poll the state.
             let timeout = async {
-                Timer::after(FIRST_WAIT * (1 << turn)).await;
+                Timer::after(FIRST_NONCE_WAIT * (1 << turn)).await;
                 false
             };
             if nonce <= known || async { woken.recv().await.is_ok() }.or(timeout).await {
@@ -146,5 +147,5 @@ impl Rpc {
 }
 
 fn next_nonce(state: &State<'_>, sender: Address) -> Result<u64, Fault> {
-    Ok(World { state, block: None }.account(sender)?.map_or(0, |it| it.nonce))
+    Ok(WorldState { state, block: None }.account(sender)?.map_or(0, |it| it.nonce))
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
-use hypernode_runner::{CALL_FUEL_MAX, Delivery, News, Sealed, Snapshot};
+use hypernode_runner::{CALL_FUEL_MAX, ChainStreamItem, News, Sealed, Snapshot};
 
 use crate::model::{self, BURN, Model, TestStore};
 use crate::{Rng, TICK_MS};
@@ -214,15 +214,15 @@ pub fn deliveries(
     switch: u64,
     after: Option<&str>,
     member: Option<&str>,
-) -> Vec<Delivery> {
+) -> Vec<ChainStreamItem> {
     let to = blocks.len() as u64;
     let (from, passed) = after.map_or((1, 0), parse_id);
-    let mut all = Vec::from_iter((to >= switch).then_some(Delivery::Switch(switch)));
+    let mut all = Vec::from_iter((to >= switch).then_some(ChainStreamItem::Switch(switch)));
     for height in from..=to {
         let Block { hash, time_ms, writes } = &*blocks[usize::try_from(height).unwrap() - 1];
-        all.push(Delivery::Block { height, hash: hash.clone() });
+        all.push(ChainStreamItem::Block { height, hash: hash.clone() });
         for (write, number) in writes.iter().zip(1..).filter(|it| height > from || it.1 > passed) {
-            all.push(Delivery::News(News::Record(Sealed {
+            all.push(ChainStreamItem::News(News::Record(Sealed {
                 id: format!("{height}-{number}"),
                 height,
                 sender: write.sender.to_owned(),

@@ -5,7 +5,7 @@ use hypernode_kv::messages::{
     PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use hypernode_runner::CALL_BYTES_MAX;
-use hypernode_runner::ranges::{self, CallGroup, GroupResult, Outcome, RangeKey};
+use hypernode_runner::ranges::{self, CallGroup, GatewaySigningKey, GroupResult, Outcome};
 use hypernode_runner::simulation::{Entry, Reply};
 use prost::Message;
 
@@ -37,7 +37,7 @@ struct Holder {
 }
 
 struct Gateway {
-    key: RangeKey,
+    key: GatewaySigningKey,
     /// The group that it sends until it has run.
     group: CallGroup,
     waits_for: Option<u64>,
@@ -47,7 +47,7 @@ impl Clients {
     pub fn new(rng: &mut Rng) -> Clients {
         let (range, seed) =
             (rng.below(1 << 40), std::array::from_fn(|_| rng.below(255).to_le_bytes()[0]));
-        let key = RangeKey::from_seed(seed);
+        let key = GatewaySigningKey::from_seed(seed);
         let group = CallGroup { range, owner: key.owner(), first: 0, calls: Vec::new() };
         let holder = |number| Holder {
             id: i64::try_from(range * 4).unwrap() + number,

@@ -4,10 +4,11 @@ use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hypernode_kv::{LeaseAction, Timers};
+use hypernode_kv::{LeaseAction, LeaseTimers};
 use hypernode_runner::simulation::{Entry, Replica};
 use hypernode_runner::{
-    Delivery, Error, Fault, Location, Log, News, Outlook, Report, Snapshot, snapshot_file,
+    ChainStreamItem, Error, Fault, FinalBlockLookup, Log, News, Outlook, Report, Snapshot,
+    snapshot_file,
 };
 
 use crate::chain::{Block, Chain, deliveries, parse_id};
@@ -21,7 +22,7 @@ pub struct Member {
     dir: PathBuf,
     store: Option<Replica<TestStore>>,
     changes_max: usize,
-    timers: Timers,
+    timers: LeaseTimers,
     /// The record tag of the pending barrier, and the time at which the timers requested it.
     barrier: Option<(u64, u64)>,
     /// The member is stalled or switched off until this time.
@@ -50,7 +51,7 @@ impl Member {
             dir,
             store: None,
             changes_max: 2 + rng.index(40),
-            timers: Timers::default(),
+            timers: LeaseTimers::default(),
             barrier: None,
             off_until_ms: 0,
         }
@@ -81,7 +82,7 @@ impl Member {
             return;
         }
         if self.store.is_none() {
-            (self.timers, self.barrier) = (Timers::new(rng.below(u64::MAX)), None);
+            (self.timers, self.barrier) = (LeaseTimers::new(rng.below(u64::MAX)), None);
         }
         let commits = if is_calm || rng.one_in(2) { u64::MAX } else { rng.below(60) };
         match self.follow(chain, commits, coverage) {
@@ -162,9 +163,12 @@ impl Member {
 }
 
 impl Log for Node {
-    async fn locate(&self, height: u64) -> Result<Location, Error> {
+    async fn locate(&self, height: u64) -> Result<FinalBlockLookup, Error> {
         let hash = self.blocks.get(usize::try_from(height).unwrap() - 1).map(|it| it.hash.clone());
-        Ok(hash.map_or(Location::NodeIsLower(self.blocks.len() as u64), Location::Block))
+        Ok(hash.map_or(
+            FinalBlockLookup::NodeIsLower(self.blocks.len() as u64),
+            FinalBlockLookup::Block,
+        ))
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
@@ -183,7 +187,7 @@ impl Log for Node {
         &self,
         _: &str,
         after: Option<&str>,
-        mut deliver: impl AsyncFnMut(Delivery),
+        mut deliver: impl AsyncFnMut(ChainStreamItem),
     ) -> Error {
         if after.map_or(1, |id| parse_id(id).0) < self.pruned_below {
             return Error::Gone;

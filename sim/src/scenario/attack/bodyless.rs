@@ -19,14 +19,14 @@ use crate::scenario::runner::{self, Observations};
 use crate::script::{Script, ScriptContext};
 
 /// The round of the attack. Its jurors are drawn from genesis, so they are known from the start.
-const ROUND: Round = Round(1);
+const ATTACK_ROUND: Round = Round(1);
 /// Rounds of a run.
 const ROUNDS: u64 = 5;
 /// One in this many slots belongs to an attacker.
 const ATTACKER_SLOT_INTERVAL: u32 = 3;
 /// How soon after the start of a slot a late header is sent. That is before the slot's juror
 /// forges.
-const EARLY_MS: u64 = 300;
+const SEND_AFTER_SLOT_START_MS: u64 = 300;
 
 /// When an attacker announces headers without bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,14 +62,14 @@ pub struct Bodyless {
 }
 
 /// The hashes of the headers that the attackers have announced.
-type Announced = Rc<RefCell<Vec<BlockHash>>>;
+type AnnouncedHashes = Rc<RefCell<Vec<BlockHash>>>;
 
 struct HeaderSender {
     key: SecretKey,
     bait: Bait,
     /// The announcements to send, by time.
     scheduled: BTreeMap<u64, Rc<Message>>,
-    shown: Announced,
+    announced_hashes: AnnouncedHashes,
     has_scheduled: bool,
 }
 
@@ -99,7 +99,7 @@ impl HeaderSender {
         let clock = participants.network.clock;
         let into =
             context.view.now.wall.since(clock.start_of(header.header.round, header.header.slot));
-        let next = context.view.time - into + clock.slot_ms + EARLY_MS;
+        let next = context.view.time - into + clock.slot_ms + SEND_AFTER_SLOT_START_MS;
         let times = match self.bait {
             Bait::InTime => vec![context.view.time],
             Bait::Late => vec![next],
@@ -132,7 +132,7 @@ impl Script for HeaderSender {
                 continue;
             };
             let own = |header: &SignedHeader| {
-                header.header.forger == self.key.public() && header.header.round == ROUND
+                header.header.forger == self.key.public() && header.header.round == ATTACK_ROUND
             };
             if let Message::NewBlock { header, ids } = &**message {
                 if own(header) {
@@ -143,7 +143,9 @@ impl Script for HeaderSender {
                 }
             } else if let Message::Tip(tip) = &**message {
                 let hidden = context.view.oracle.get(&tip.point.hash);
-                if hidden.is_some_and(|it| it.forger == self.key.public() && it.round == ROUND) {
+                if hidden
+                    .is_some_and(|it| it.forger == self.key.public() && it.round == ATTACK_ROUND)
+                {
                     continue;
                 }
             } else if let Message::Headers { headers, .. } = &**message {
@@ -158,7 +160,7 @@ impl Script for HeaderSender {
         {
             let message = entry.remove();
             if let Message::NewBlock { header, .. } = &*message {
-                self.shown.borrow_mut().push(header.hash());
+                self.announced_hashes.borrow_mut().push(header.hash());
             }
             tampered.push(Effect::Send { peers: context.ready.clone(), message });
         }
@@ -169,39 +171,52 @@ impl Script for HeaderSender {
 /// Runs ten members, nine of which have one slot each in round 1. Every third slot belongs to an
 /// attacker, who announces only headers. The attackers are fewer than a third of the voters.
 pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
-    let spec = runner::spec(10, 9);
-    let participants = runner::participants(seed, &spec, |_| true);
-    let (mut world, notes) = runner::world(seed, participants.clone(), 0);
-    let shown = Announced::default();
+    let spec = runner::short_slot_spec(10, 9);
+    let participants = runner::find_participants(seed, &spec, |_| true);
+    let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
+    let shown = AnnouncedHashes::default();
     for (host, key) in participants.keys.iter().enumerate() {
         let address = participants.network.address_of(&key.public());
-        let slot = participants.plan(ROUND).jurors.iter().position(|juror| *juror == address);
+        let slot = participants
+            .round_plan_from_genesis(ATTACK_ROUND)
+            .jurors
+            .iter()
+            .position(|juror| *juror == address);
         if slot.is_some_and(|slot| slot % ATTACKER_SLOT_INTERVAL as usize == 0) {
             let (scheduled, shown, key) = (BTreeMap::new(), shown.clone(), key.clone());
-            world.corrupt(
+            world.make_attacker(
                 host,
-                Box::new(HeaderSender { key, bait, scheduled, shown, has_scheduled: false }),
+                Box::new(HeaderSender {
+                    key,
+                    bait,
+                    scheduled,
+                    announced_hashes: shown,
+                    has_scheduled: false,
+                }),
             );
         }
     }
-    runner::finish(&mut world, ROUNDS);
+    runner::finish_and_check(&mut world, ROUNDS);
 
     let (notes, shown) = (notes.borrow(), shown.borrow());
     let honest: Vec<usize> = world.honest_hosts().collect();
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let is_filled = |slot: &u32| {
         let mut chain = chain.iter().flatten();
-        chain.any(|block| (block.round, block.slot) == (ROUND, Slot(*slot)))
+        chain.any(|block| (block.round, block.slot) == (ATTACK_ROUND, Slot(*slot)))
     };
     let slots: Vec<u32> = (0..participants.network.clock.slots)
         .filter(|it| it % ATTACKER_SLOT_INTERVAL != 0)
         .collect();
     let missed = world.checks.duties.iter().filter(|((host, round, _), why)| {
         let behind = why.is_some_and(|why| why.name() == "behind");
-        behind && *round == ROUND && world.hosts[*host].honest
+        behind && *round == ATTACK_ROUND && world.hosts[*host].honest
     });
-    let end = world.start_of(ROUND.0 + 1) - participants.network.clock.slot_ms;
-    let index = runner::seals(&world).iter().find(|it| it.closes(ROUND)).map_or(0, |it| it.index);
+    let end = world.round_start_time(ATTACK_ROUND.0 + 1) - participants.network.clock.slot_ms;
+    let index = runner::honest_seals(&world)
+        .iter()
+        .find(|it| it.closes(ATTACK_ROUND))
+        .map_or(0, |it| it.index);
     let last = honest.iter().map(|host| notes.sealed.get(&(*host, index)).copied());
     let last = last.map(|at| at.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
     Bodyless {
@@ -209,7 +224,7 @@ pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
         shown: shown.len() as u64,
         received: shown
             .iter()
-            .map(|hash| Observations::count_honest(notes.announced.get(hash), &world))
+            .map(|hash| Observations::count_honest(notes.announced_to.get(hash), &world))
             .min()
             .unwrap_or(0),
         slots: slots.len() as u64,
@@ -217,7 +232,7 @@ pub fn bodyless(seed: &str, bait: Bait) -> Bodyless {
         behind: missed.count() as u64,
         sealed_within: last.saturating_sub(end).div_ceil(participants.network.clock.slot_ms),
         rounds: ROUNDS,
-        sealed: runner::seals(&world).len().saturating_sub(1) as u64,
+        sealed: runner::honest_seals(&world).len().saturating_sub(1) as u64,
         violations: world.checks.violations.clone(),
     }
 }

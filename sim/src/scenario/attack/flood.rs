@@ -17,17 +17,17 @@ use hypernode_core::types::message::{IDS_MAX, Message};
 use hypernode_core::types::tx::{Body, Subject, Tx, TxKey};
 
 use crate::checks::Violation;
-use crate::honest_network::{honest_network, small};
+use crate::honest_network::{honest_network, small_spec};
 use crate::script::{Script, ScriptContext};
 
 /// For how many rounds after an offence blocks may include evidence of it.
-const EVIDENCE_ROUNDS: u64 = 24;
+const EVIDENCE_WINDOW_ROUNDS: u64 = 24;
 /// The attackers send their evidence just before this round.
 const FLOOD_ROUND: u64 = 26;
 /// The capacity of a mempool. Relative to this network, it is as small as that of the smallest
 /// board among six hundred members.
-const MEMPOOL_MESSAGES: usize = 40;
-const BLOCK_MESSAGES: u32 = 5;
+const MEMPOOL_CAPACITY: usize = 40;
+const MESSAGES_PER_BLOCK_MAX: u32 = 5;
 
 /// The result of [`flood`].
 #[derive(Debug)]
@@ -44,8 +44,8 @@ pub struct Flood {
 
 struct Flooder {
     key: SecretKey,
-    from: u64,
-    made: BTreeMap<TxId, Tx>,
+    starts_at: u64,
+    evidence_txs: BTreeMap<TxId, Tx>,
 }
 
 impl Flooder {
@@ -54,7 +54,7 @@ impl Flooder {
         let (network, verifier) =
             (&context.view.participants.network, &context.view.participants.verifier);
         let round = Round(FLOOD_ROUND - 1);
-        for offence in round.0 - EVIDENCE_ROUNDS..=round.0 {
+        for offence in round.0 - EVIDENCE_WINDOW_ROUNDS..=round.0 {
             let signed = |height| {
                 let header = Header {
                     height: Height(height),
@@ -72,7 +72,7 @@ impl Flooder {
             let evidence = Evidence::of_blocks(&signed(1), &signed(2)).expect("they differ");
             let body = Body::Equivocation(Box::new(evidence));
             let tx = Tx::sign(round, body, &self.key, network, verifier);
-            self.made.insert(tx.id(), tx);
+            self.evidence_txs.insert(tx.id(), tx);
         }
     }
 }
@@ -80,7 +80,7 @@ impl Flooder {
 impl Script for Flooder {
     fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
-        matches!(&**message, Message::Want(ids) if ids.iter().any(|id| self.made.contains_key(id)))
+        matches!(&**message, Message::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
     }
 
     fn tamper(
@@ -89,9 +89,9 @@ impl Script for Flooder {
         mut effects: Vec<Effect>,
         context: &ScriptContext,
     ) -> Vec<Effect> {
-        if context.view.time >= self.from && self.made.is_empty() {
+        if context.view.time >= self.starts_at && self.evidence_txs.is_empty() {
             self.make_evidence(context);
-            let ids: Vec<TxId> = self.made.keys().copied().collect();
+            let ids: Vec<TxId> = self.evidence_txs.keys().copied().collect();
             effects.extend(ids.chunks(IDS_MAX).map(|ids| Effect::Send {
                 peers: context.ready.clone(),
                 message: Rc::new(Message::Have(ids.to_vec())),
@@ -99,7 +99,8 @@ impl Script for Flooder {
         }
         let Event::Received { peer, message, .. } = event else { return effects };
         if let Message::Want(ids) = &**message {
-            let asked: Vec<Tx> = ids.iter().filter_map(|id| self.made.get(id).cloned()).collect();
+            let asked: Vec<Tx> =
+                ids.iter().filter_map(|id| self.evidence_txs.get(id).cloned()).collect();
             if !asked.is_empty() {
                 let message = Rc::new(Message::Messages(asked));
                 effects.push(Effect::Send { peers: vec![*peer], message });
@@ -112,18 +113,18 @@ impl Script for Flooder {
 /// Runs a network in which the first `attackers` members send all their evidence in the seal slot
 /// before a round.
 pub fn flood(seed: &str, nodes: usize, attackers: usize) -> Flood {
-    let mut spec = small(nodes);
-    (spec.slots, spec.slot_seconds, spec.messages_max) = (5, 20, BLOCK_MESSAGES);
+    let mut spec = small_spec(nodes);
+    (spec.slots, spec.slot_seconds, spec.messages_max) = (5, 20, MESSAGES_PER_BLOCK_MAX);
     let mut world = honest_network(seed, &spec);
-    world.limits = Limits { messages: MEMPOOL_MESSAGES, ..Limits::default() };
-    let from = world.start_of(FLOOD_ROUND) - 10_000;
+    world.limits = Limits { messages: MEMPOOL_CAPACITY, ..Limits::default() };
+    let starts_at = world.round_start_time(FLOOD_ROUND) - 10_000;
     for host in 0..attackers {
-        let (key, made) = (world.hosts[host].key.clone(), BTreeMap::new());
-        world.corrupt(host, Box::new(Flooder { key, from, made }));
+        let (key, evidence_txs) = (world.hosts[host].key.clone(), BTreeMap::new());
+        world.make_attacker(host, Box::new(Flooder { key, starts_at, evidence_txs }));
     }
-    world.run_until(world.start_of(FLOOD_ROUND + 1));
+    world.run_until(world.round_start_time(FLOOD_ROUND + 1));
     let honest: BTreeSet<PublicKey> =
-        world.hosts[attackers..].iter().map(|host| host.public()).collect();
+        world.hosts[attackers..].iter().map(|host| host.public_key()).collect();
     let chain = world.checks.oracle.chain(&world.checks.tips[nodes - 1].hash);
     let heard = |round: Round| {
         let blocks = chain.iter().filter(|block| block.round == round);

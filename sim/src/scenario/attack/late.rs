@@ -54,13 +54,13 @@ pub struct LateBlocks {
 }
 
 /// The withheld blocks that were published, with their rounds and bodies.
-type Published = Rc<RefCell<Vec<(Point, Round, Vec<Tx>)>>>;
+type PublishedBlocks = Rc<RefCell<Vec<(Point, Round, Vec<Tx>)>>>;
 
 struct Withholder {
-    own: PublicKey,
-    moment: Moment,
+    own_key: PublicKey,
+    publish_when: Moment,
     held: Option<WithheldBlock>,
-    shown: Published,
+    published: PublishedBlocks,
 }
 
 struct WithheldBlock {
@@ -77,7 +77,7 @@ impl Withholder {
             let (fields, point) = (&header.header, header.point());
             let last = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
             // Skip the last round, since the run would end before the consequences show.
-            if fields.forger != self.own || !last || fields.round.0 + 1 == ROUNDS {
+            if fields.forger != self.own_key || !last || fields.round.0 + 1 == ROUNDS {
                 return true;
             }
             if self.held.as_ref().is_none_or(|held| held.point != point) {
@@ -94,12 +94,12 @@ impl Withholder {
             return held.is_none() || headers.iter().all(|header| Some(header.point()) != held);
         }
         // The attacker's own votes would reveal the withheld block.
-        !message.votes().iter().any(|vote| vote.voter == self.own)
+        !message.votes().iter().any(|vote| vote.voter == self.own_key)
     }
 
     /// Whether this event is the moment to publish the withheld block of `round`.
     fn is_time_to_publish(&self, event: &Event, effects: &[Effect], round: Round) -> bool {
-        match self.moment {
+        match self.publish_when {
             Moment::Sealed => effects.iter().any(|effect| {
                 matches!(effect, Effect::Note(Note::Sealed { round: of, .. }) if *of == round)
             }),
@@ -116,7 +116,7 @@ impl Script for Withholder {
     fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
         let Message::WantBodies { points, .. } = &**message else { return false };
-        self.shown.borrow().iter().any(|(point, ..)| points.contains(point))
+        self.published.borrow().iter().any(|(point, ..)| points.contains(point))
     }
 
     fn tamper(
@@ -141,13 +141,13 @@ impl Script for Withholder {
         }
         if let Some(held) = self.held.take_if(|_| due) {
             let body = held.body.unwrap_or_default();
-            self.shown.borrow_mut().push((held.point, held.round, body));
+            self.published.borrow_mut().push((held.point, held.round, body));
             tampered
                 .push(Effect::Send { peers: context.ready.clone(), message: held.announcement });
         }
         if let Event::Received { peer, message, .. } = event {
             if let Message::WantBodies { request, points } = &**message {
-                let shown = self.shown.borrow();
+                let shown = self.published.borrow();
                 let body = shown.iter().find(|(point, ..)| points.first() == Some(point));
                 if let Some((.., body)) = body {
                     let answer = Message::Bodies { request: *request, bodies: vec![body.clone()] };
@@ -161,22 +161,25 @@ impl Script for Withholder {
 
 /// Runs seven members. The last forger of round 0 withholds each block that it forges in a last
 /// slot, until the round is sealed without it.
-pub fn late_block(seed: &str, moment: Moment) -> LateBlocks {
-    let spec = runner::spec(7, 7);
-    let participants = runner::participants(seed, &spec, |_| true);
+pub fn late_block(seed: &str, publish_when: Moment) -> LateBlocks {
+    let spec = runner::short_slot_spec(7, 7);
+    let participants = runner::find_participants(seed, &spec, |_| true);
     let last = Slot(participants.network.clock.slots - 1);
-    let plan = participants.plan(Round(0));
+    let plan = participants.round_plan_from_genesis(Round(0));
     let is_last = |host: &usize| plan.juror(last) == Some(&participants.address(*host));
     let attacker = (0..spec.nodes).find(is_last).expect("every slot has a juror");
-    let (mut world, notes) = runner::world(seed, participants.clone(), 0);
-    let shown = Published::default();
-    let own = participants.keys[attacker].public();
-    world.corrupt(attacker, Box::new(Withholder { own, moment, held: None, shown: shown.clone() }));
-    runner::finish(&mut world, ROUNDS);
+    let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
+    let shown = PublishedBlocks::default();
+    let own_key = participants.keys[attacker].public();
+    world.make_attacker(
+        attacker,
+        Box::new(Withholder { own_key, publish_when, held: None, published: shown.clone() }),
+    );
+    runner::finish_and_check(&mut world, ROUNDS);
 
     let (notes, shown) = (notes.borrow(), shown.borrow());
     let count = |of: &dyn Fn(&Point) -> u64| shown.iter().map(|(point, ..)| of(point)).sum();
-    let seals = runner::seals(&world);
+    let seals = runner::honest_seals(&world);
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let chain = chain.unwrap_or_default();
     let went_on = |(point, round, _): &&(Point, Round, Vec<Tx>)| {
@@ -196,7 +199,7 @@ pub fn late_block(seed: &str, moment: Moment) -> LateBlocks {
         followed: count(&|point| {
             Observations::count_honest(notes.followed.get(&point.hash), &world)
         }),
-        charges: notes.charges(&world),
+        charges: notes.count_punishments(&world),
         in_chain: count(&|point| chain.iter().filter(|block| block.point == *point).count() as u64),
         went_on: shown.iter().filter(went_on).count() as u64,
         rounds: ROUNDS,

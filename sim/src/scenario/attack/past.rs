@@ -21,18 +21,18 @@ use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 /// The number of rounds before the attack.
-const ROUNDS_BEFORE: u64 = 30;
+const ROUNDS_BEFORE_ATTACK: u64 = 30;
 const ROUNDS: u64 = 36;
 /// The attacker forges the seals up to this index, which is far below the newest one.
 const FORGED_SEALS: u64 = 5;
 /// Rounds in which a newcomer hears of nobody but the attacker.
 const ISOLATED_ROUNDS: u64 = 2;
 /// Index of the checkpoint that a newcomer's network file may list.
-const LISTED_INDEX: u64 = 20;
+const LISTED_CHECKPOINT_INDEX: u64 = 20;
 const ATTACKER: usize = 0;
 const NEWCOMER: usize = 1;
 /// The seal index that the attacker claims to have, so that every peer asks it for seals.
-const CLAIMED_INDEX: u64 = 1_000;
+const CLAIMED_SEAL_INDEX: u64 = 1_000;
 
 /// Whether a node without seals joins, and meets the attacker first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,16 +68,16 @@ pub struct Past {
 
 /// Serves the false certificates from a time on.
 struct FalseSealServer {
-    from: u64,
+    starts_at: u64,
     seals: Vec<Seal>,
-    answered: Rc<Cell<(u64, u64)>>,
+    answers_total_and_newcomer: Rc<Cell<(u64, u64)>>,
 }
 
 impl FalseSealServer {
     fn seal_request(&self, event: &Event, context: &ScriptContext) -> Option<(PeerId, u32, u64)> {
         let Event::Received { peer, message, .. } = event else { return None };
         let Message::WantSeals { request, after } = &**message else { return None };
-        (context.view.time >= self.from).then_some((*peer, *request, *after))
+        (context.view.time >= self.starts_at).then_some((*peer, *request, *after))
     }
 }
 
@@ -93,11 +93,11 @@ impl Script for FalseSealServer {
         context: &ScriptContext,
     ) -> Vec<Effect> {
         let mut tampered = effects;
-        for effect in tampered.iter_mut().filter(|_| context.view.time >= self.from) {
+        for effect in tampered.iter_mut().filter(|_| context.view.time >= self.starts_at) {
             let Effect::Send { message, .. } = effect else { continue };
             if let Message::Tip(tip) = &**message {
                 let mut tip = *tip;
-                tip.seal.index = CLAIMED_INDEX;
+                tip.seal.index = CLAIMED_SEAL_INDEX;
                 *message = Rc::new(Message::Tip(tip));
             }
         }
@@ -106,9 +106,9 @@ impl Script for FalseSealServer {
             let skipped =
                 usize::try_from(if after < FORGED_SEALS { after } else { 0 }).unwrap_or(0);
             let seals = self.seals[skipped..].to_vec();
-            let (all, newcomer) = self.answered.get();
-            let is_newcomer = context.view.net.host_of(peer) == NEWCOMER;
-            self.answered.set((all + 1, newcomer + u64::from(is_newcomer)));
+            let (all, newcomer) = self.answers_total_and_newcomer.get();
+            let is_newcomer = context.view.net.remote_host(peer) == NEWCOMER;
+            self.answers_total_and_newcomer.set((all + 1, newcomer + u64::from(is_newcomer)));
             let message = Rc::new(Message::Seals { request, seals });
             tampered.push(Effect::Send { peers: vec![peer], message });
         }
@@ -140,7 +140,7 @@ fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
 }
 
 /// Counts the false certificates on a host's disk.
-fn count_held(world: &World, host: usize, of: &[Seal]) -> u64 {
+fn count_stored_seals(world: &World, host: usize, of: &[Seal]) -> u64 {
     let rows = world.hosts[host].disk.rows(Table::Seals);
     let held = rows.filter_map(|(_, row)| tables::parse::<StoredSeal>(row));
     held.filter(|held| of.iter().any(|it| it.certificate.checkpoint == *held.checkpoint())).count()
@@ -148,13 +148,13 @@ fn count_held(world: &World, host: usize, of: &[Seal]) -> u64 {
 }
 
 /// The index of the newest seal whose state is on a host's disk.
-fn adopted(world: &World, host: usize) -> u64 {
+fn stored_state_index(world: &World, host: usize) -> u64 {
     let last = world.hosts[host].disk.rows(Table::States).last();
     last.and_then(|(key, _)| key.as_slice().try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 
 /// Cuts or heals the newcomer's paths to everybody but the attacker.
-fn isolate(world: &mut World, alone: bool) {
+fn set_newcomer_isolated(world: &mut World, alone: bool) {
     for host in NEWCOMER + 1..world.participants.nodes {
         for (from, to) in [(NEWCOMER, host), (host, NEWCOMER)] {
             if alone {
@@ -168,34 +168,37 @@ fn isolate(world: &mut World, alone: bool) {
 
 /// Runs eight members, one of which has obtained the old keys of all.
 pub fn old_keys(seed: &str, newcomer: Newcomer) -> Past {
-    let mut spec = runner::spec(8, 3);
+    let mut spec = runner::short_slot_spec(8, 3);
     (spec.slot_seconds, spec.activity_rounds) = (6, 1_000);
-    let participants = runner::participants(seed, &spec, |_| true);
-    let (mut world, notes) = runner::world(seed, participants.clone(), NEWCOMER + 1);
+    let participants = runner::find_participants(seed, &spec, |_| true);
+    let (mut world, notes) = runner::observed_world(seed, participants.clone(), NEWCOMER + 1);
     world.start_at(ATTACKER, 0);
     world.hosts[NEWCOMER].honest = false;
-    world.checks.distrust(&participants.keys[NEWCOMER].public());
-    world.checks.seals.may_break = newcomer != Newcomer::Nobody;
-    world.run_until(world.start_of(ROUNDS_BEFORE));
-    let past = runner::seals(&world);
+    world.checks.mark_dishonest(&participants.keys[NEWCOMER].public());
+    world.checks.seals.may_break_agreement = newcomer != Newcomer::Nobody;
+    world.run_until(world.round_start_time(ROUNDS_BEFORE_ATTACK));
+    let past = runner::honest_seals(&world);
     let (seals, answered) = (false_seals(&participants, &past), Rc::new(Cell::new((0, 0))));
-    let forger =
-        FalseSealServer { from: world.now, seals: seals.clone(), answered: answered.clone() };
-    world.corrupt(ATTACKER, Box::new(forger));
+    let forger = FalseSealServer {
+        starts_at: world.now,
+        seals: seals.clone(),
+        answers_total_and_newcomer: answered.clone(),
+    };
+    world.make_attacker(ATTACKER, Box::new(forger));
     if newcomer != Newcomer::Nobody {
-        isolate(&mut world, true);
+        set_newcomer_isolated(&mut world, true);
         if newcomer == Newcomer::Listed {
-            let checkpoint = past[usize::try_from(LISTED_INDEX).expect("few")];
+            let checkpoint = past[usize::try_from(LISTED_CHECKPOINT_INDEX).expect("few")];
             let mut network = (*participants.network).clone();
             network.checkpoints.push(Listed::new(checkpoint));
             world.hosts[NEWCOMER].network = Some(Rc::new(network));
         }
         world.start_at(NEWCOMER, world.now);
-        world.run_until(world.start_of(ROUNDS_BEFORE + ISOLATED_ROUNDS));
-        isolate(&mut world, false);
+        world.run_until(world.round_start_time(ROUNDS_BEFORE_ATTACK + ISOLATED_ROUNDS));
+        set_newcomer_isolated(&mut world, false);
     }
     let seals_before = past.last().map_or(0, |seal| seal.index);
-    runner::finish(&mut world, ROUNDS);
+    runner::finish_and_check(&mut world, ROUNDS);
 
     let notes = notes.borrow();
     let above = NEWCOMER + 1..world.participants.nodes;
@@ -207,14 +210,14 @@ pub fn old_keys(seed: &str, newcomer: Newcomer) -> Past {
         answered_newcomer: answered.get().1,
         noticed: above.clone().filter(noticed).count() as u64,
         halted: above.clone().filter(halted).count() as u64,
-        deceived: above.map(|host| count_held(&world, host, &seals)).sum(),
+        deceived: above.map(|host| count_stored_seals(&world, host, &seals)).sum(),
         seals_before,
-        seals: world.seals(),
-        held: count_held(&world, NEWCOMER, &seals),
+        seals: world.common_seal_index(),
+        held: count_stored_seals(&world, NEWCOMER, &seals),
         newcomer_noticed: noticed(&NEWCOMER),
         newcomer_halted: halted(&NEWCOMER),
         newcomer_follows: Some(world.checks.tips[NEWCOMER]) == tip
-            && adopted(&world, NEWCOMER) == world.seals(),
+            && stored_state_index(&world, NEWCOMER) == world.common_seal_index(),
         violations: world.checks.violations.clone(),
     }
 }

@@ -50,26 +50,26 @@ pub struct PrivateBlocks {
 }
 
 /// A proposal of a private block: the seal index, the view and the checkpoint.
-type Attempt = (u64, u32, Checkpoint);
+type PrivateProposal = (u64, u32, Checkpoint);
 
 /// Keeps its early blocks to itself and proposes them.
 struct PrivateProposer {
     key: SecretKey,
     blocks: BTreeMap<BlockHash, PrivateBlock>,
-    attempts: Rc<RefCell<Vec<Attempt>>>,
+    attempts: Rc<RefCell<Vec<PrivateProposal>>>,
 }
 
 struct PrivateBlock {
     point: Point,
     round: Round,
     announcement: Rc<Message>,
-    shown: bool,
+    is_published: bool,
 }
 
 impl PrivateProposer {
     /// Whether this is a private block that has not been published yet.
     fn is_hidden(&self, hash: &BlockHash) -> bool {
-        self.blocks.get(hash).is_some_and(|block| !block.shown)
+        self.blocks.get(hash).is_some_and(|block| !block.is_published)
     }
 
     fn send(
@@ -86,7 +86,8 @@ impl PrivateProposer {
             if fields.forger == own && early && !self.blocks.contains_key(&hash) {
                 let (point, round) = (header.point(), fields.round);
                 let announcement = message.clone();
-                self.blocks.insert(hash, PrivateBlock { point, round, announcement, shown: false });
+                self.blocks
+                    .insert(hash, PrivateBlock { point, round, announcement, is_published: false });
             }
             if self.is_hidden(&hash) {
                 return Vec::new();
@@ -138,7 +139,7 @@ impl PrivateProposer {
         let oracle = context.view.oracle;
         let before = oracle.seals_at(index.checked_sub(1)?).next()?.checkpoint.id();
         let checkpoint = oracle.compute_checkpoint(&block.point.hash, &before)?;
-        block.shown = true;
+        block.is_published = true;
         let announcement = block.announcement.clone();
         let vote = self.sign((index, view, Step::Propose), checkpoint.id(), context);
         let forged = Proposal { vote, checkpoint, prepared: None };
@@ -179,27 +180,27 @@ impl Script for PrivateProposer {
 /// Seven members, each forging one block of a round. The first proposer keeps its blocks to itself,
 /// while at least two others forge beside each, and proposes them when it is its turn.
 pub fn private_block(seed: &str) -> PrivateBlocks {
-    let spec = runner::spec(7, 7);
-    let participants = runner::participants(seed, &spec, |participants| {
+    let spec = runner::short_slot_spec(7, 7);
+    let participants = runner::find_participants(seed, &spec, |participants| {
         let attacker = participants.address(runner::first_proposer(participants));
-        let plan = participants.plan(Round(0));
+        let plan = participants.round_plan_from_genesis(Round(0));
         let slot = plan.jurors.iter().position(|juror| *juror == attacker);
         slot.is_some_and(|slot| slot + (COMPETING_BLOCKS as usize) < plan.jurors.len())
     });
     let attacker = runner::first_proposer(&participants);
-    let (mut world, notes) = runner::world(seed, participants.clone(), 0);
-    let attempts: Rc<RefCell<Vec<Attempt>>> = Rc::default();
+    let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
+    let attempts: Rc<RefCell<Vec<PrivateProposal>>> = Rc::default();
     let key = participants.keys[attacker].clone();
     let keeper = PrivateProposer { key, blocks: BTreeMap::new(), attempts: attempts.clone() };
-    world.corrupt(attacker, Box::new(keeper));
-    runner::finish(&mut world, ROUNDS);
+    world.make_attacker(attacker, Box::new(keeper));
+    runner::finish_and_check(&mut world, ROUNDS);
 
     let (notes, attempts) = (notes.borrow(), attempts.borrow());
-    let fewest = |of: &dyn Fn(&Attempt) -> u64| attempts.iter().map(of).min().unwrap_or(0);
+    let fewest = |of: &dyn Fn(&PrivateProposal) -> u64| attempts.iter().map(of).min().unwrap_or(0);
     let prepared = |index: &u64, view: &u32, value: Option<Hash>| {
         Observations::count_honest(notes.prepares.get(&(*index, *view, value)), &world)
     };
-    let block = |(.., checkpoint): &Attempt| checkpoint.block;
+    let block = |(.., checkpoint): &PrivateProposal| checkpoint.block;
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
     let is_private = |hash: &BlockHash| attempts.iter().any(|attempt| block(attempt) == *hash);
     PrivateBlocks {
@@ -221,7 +222,7 @@ pub fn private_block(seed: &str) -> PrivateBlocks {
         in_chain: chain.into_iter().flatten().filter(|it| is_private(&it.point.hash)).count()
             as u64,
         rounds: ROUNDS,
-        sealed: runner::seals(&world).len().saturating_sub(1) as u64,
+        sealed: runner::honest_seals(&world).len().saturating_sub(1) as u64,
         violations: world.checks.violations.clone(),
     }
 }

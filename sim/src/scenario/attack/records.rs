@@ -11,7 +11,7 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed_round, honest_network, small};
+use crate::honest_network::{all_sealed_round, honest_network, small_spec};
 use crate::script::{Script, ScriptContext};
 
 /// The result of [`crowded`].
@@ -32,16 +32,16 @@ pub struct Crowded {
 /// than all blocks of a round, and than a mempool.
 pub fn crowded(seed: &str, orders: usize) -> Crowded {
     const NODES: usize = 5;
-    let mut spec = small(NODES);
+    let mut spec = small_spec(NODES);
     (spec.slots, spec.messages_max, spec.record_bytes) = (3, 16, 8_000);
     let mut world = honest_network(seed, &spec);
     world.net.set_latency(30);
     world.limits = Limits { messages: 40, ..Limits::default() };
     let (rounds, mut are_seals_prompt) = (1..5, true);
     for round in rounds.clone() {
-        world.run_until(world.start_of(round) - 10_000);
+        world.run_until(world.round_start_time(round) - 10_000);
         world.write_texts(0, Round(round - 1), orders);
-        world.run_until(world.start_of(round) + 30_000);
+        world.run_until(world.round_start_time(round) + 30_000);
         world.vote_on_a_name(1, Round(round), 2);
         world.run_until(world.end_of_forging(round) + 2_000);
         are_seals_prompt &= all_sealed_round(&world, 0..NODES, round);
@@ -75,13 +75,13 @@ pub struct Censored {
 /// build a fork of their own in each round, without the records. If that fork is the better one,
 /// honest members follow it.
 struct Censor {
-    attackers: usize,
+    attacker_count: usize,
 }
 
 impl Script for Censor {
     fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { peer, message, .. } = event else { return false };
-        if context.view.net.host_of(*peer) < self.attackers {
+        if context.view.net.remote_host(*peer) < self.attacker_count {
             return false;
         }
         if let Message::Tip(tip) = &**message {
@@ -96,20 +96,23 @@ impl Script for Censor {
 /// Runs a network in which just under a third of the members censor. The last member writes a
 /// record in the middle of each round.
 pub fn censored(seed: &str, nodes: usize, slots: u32, rounds: u64) -> Censored {
-    let (attackers, victim) = ((nodes - 1) / 3, nodes - 1);
-    let mut spec = small(nodes);
+    let (attacker_count, victim) = ((nodes - 1) / 3, nodes - 1);
+    let mut spec = small_spec(nodes);
     (spec.slots, spec.slot_seconds, spec.record_bytes) = (slots, 10, 65_536);
     let mut world = honest_network(seed, &spec);
-    (0..attackers).for_each(|host| world.corrupt(host, Box::new(Censor { attackers })));
+    (0..attacker_count)
+        .for_each(|host| world.make_attacker(host, Box::new(Censor { attacker_count })));
     for round in 1..rounds {
-        world.run_until((world.start_of(round) + world.end_of_forging(round)) / 2);
+        world.run_until((world.round_start_time(round) + world.end_of_forging(round)) / 2);
         world.write_texts(victim, Round(round), 1);
     }
-    world.run_until(world.start_of(rounds + 1));
+    world.run_until(world.round_start_time(rounds + 1));
     let network = &world.participants.network;
-    let hostile: BTreeSet<_> =
-        world.hosts[..attackers].iter().map(|host| network.address_of(&host.public())).collect();
-    let sealed = world.checks.seals.adopted(victim).expect("rounds were sealed");
+    let hostile: BTreeSet<_> = world.hosts[..attacker_count]
+        .iter()
+        .map(|host| network.address_of(&host.public_key()))
+        .collect();
+    let sealed = world.checks.seals.newest_adopted(victim).expect("rounds were sealed");
     let (tip, last) = (sealed.block, sealed.round);
     let honest_rounds = (0..=last.0).map(Round).filter(|round| {
         let draw = world.checks.oracle.draw(&tip, *round).expect("its anchor is sealed");

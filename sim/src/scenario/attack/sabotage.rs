@@ -7,7 +7,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed_round, honest_network, run_while, small};
+use crate::honest_network::{all_sealed_round, honest_network, run_while, small_spec};
 use crate::script::{Script, ScriptContext};
 
 /// How the attackers sabotage every second seal.
@@ -36,7 +36,7 @@ pub struct Sabotage {
 
 struct Saboteur {
     trick: Trick,
-    own: PublicKey,
+    own_key: PublicKey,
 }
 
 impl Script for Saboteur {
@@ -49,10 +49,10 @@ impl Script for Saboteur {
         let tamper = |effect: Effect| {
             let Effect::Send { mut peers, message } = effect else { return effect };
             let mut votes = message.votes().iter();
-            if votes.any(|vote| vote.voter == self.own && vote.index % 2 == 0) {
+            if votes.any(|vote| vote.voter == self.own_key && vote.index % 2 == 0) {
                 let half = usize::from(matches!(*message, Message::Proposal(_)));
                 peers.retain(|peer| {
-                    self.trick == Trick::Halves && context.view.net.host_of(*peer) % 2 == half
+                    self.trick == Trick::Halves && context.view.net.remote_host(*peer) % 2 == half
                 });
             }
             Effect::Send { peers, message }
@@ -68,22 +68,22 @@ pub fn sabotage(
     (nodes, attackers): (usize, usize),
     rounds: u64,
 ) -> Sabotage {
-    let mut world = honest_network(seed, &small(nodes));
+    let mut world = honest_network(seed, &small_spec(nodes));
     for host in 0..attackers {
-        let own = world.hosts[host].public();
-        world.corrupt(host, Box::new(Saboteur { trick, own }));
+        let own_key = world.hosts[host].public_key();
+        world.make_attacker(host, Box::new(Saboteur { trick, own_key }));
     }
     let slot_ms = world.participants.network.clock.slot_ms;
     let (mut sealed, mut slowest_ms) = (0, 0);
     for round in 0..rounds {
         let end = world.end_of_forging(round);
         world.run_until(end);
-        let late = world.start_of(round + 1) + (end - world.start_of(round)) / 2;
+        let late = world.round_start_time(round + 1) + (end - world.round_start_time(round)) / 2;
         let goes_on = |world: &_| !all_sealed_round(world, attackers..nodes, round);
         sealed += u64::from(run_while(&mut world, late, 500, goes_on));
         slowest_ms = slowest_ms.max(world.now - end);
     }
-    let views = world.checks.seals.views();
+    let views = world.checks.seals.total_views();
     let violations = world.checks.violations;
     Sabotage { rounds, sealed, slowest_ms, slot_ms, views, violations }
 }

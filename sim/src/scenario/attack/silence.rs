@@ -16,18 +16,18 @@ use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::{IDS_MAX, Message};
 
 use crate::checks::Violation;
-use crate::honest_network::{self, shares};
+use crate::honest_network::{self, vote_and_slot_percent};
 use crate::script::{ObservedEvent, Script, ScriptContext};
 use crate::world::World;
 
 /// The attack begins before this round.
-const FIRST_ROUND: u64 = 2;
+const FIRST_ATTACK_ROUND: u64 = 2;
 /// Frames with made-up ids that each honest peer gets at first: as many ids as a registry has
 /// members.
-const FRAMES_AT_FIRST: usize = 64;
+const INITIAL_FLOOD_FRAMES: usize = 64;
 /// The frames of made-up ids that each honest peer gets after every pause.
-const FRAMES_MORE: usize = 10;
-const PAUSE_MS: u64 = 5_000;
+const REPEAT_FLOOD_FRAMES: usize = 10;
+const FLOOD_INTERVAL_MS: u64 = 5_000;
 
 /// How the attackers keep honest nodes waiting for messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,35 +61,35 @@ type AcceptTimes = Rc<RefCell<BTreeMap<TxId, BTreeMap<usize, u64>>>>;
 
 struct Silencer {
     trick: Trick,
-    attackers: usize,
-    from: u64,
+    attacker_count: usize,
+    starts_at: u64,
     /// When each peer gets the next made-up ids.
-    next: BTreeMap<PeerId, u64>,
-    number: u64,
+    next_flood_at: BTreeMap<PeerId, u64>,
+    fake_id_counter: u64,
     announced: BTreeSet<TxId>,
 }
 
 impl Silencer {
     fn announce_fake_ids(&mut self) -> Rc<Message> {
         let ids = (0..IDS_MAX).map(|_| {
-            self.number += 1;
-            TxId(hash("nothing", &[&self.number.to_be_bytes()]))
+            self.fake_id_counter += 1;
+            TxId(hash("nothing", &[&self.fake_id_counter.to_be_bytes()]))
         });
         Rc::new(Message::Have(ids.collect()))
     }
 
     fn flood(&mut self, to: &[PeerId], now: u64, effects: &mut Vec<Effect>) {
         for peer in to {
-            let next = self.next.get(peer).copied();
+            let next = self.next_flood_at.get(peer).copied();
             if next.is_some_and(|next| now < next) {
                 continue;
             }
-            let frames = if next.is_none() { FRAMES_AT_FIRST } else { FRAMES_MORE };
+            let frames = if next.is_none() { INITIAL_FLOOD_FRAMES } else { REPEAT_FLOOD_FRAMES };
             for _ in 0..frames {
                 effects
                     .push(Effect::Send { peers: vec![*peer], message: self.announce_fake_ids() });
             }
-            self.next.insert(*peer, now + PAUSE_MS);
+            self.next_flood_at.insert(*peer, now + FLOOD_INTERVAL_MS);
         }
     }
 }
@@ -97,7 +97,8 @@ impl Silencer {
 impl Script for Silencer {
     fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
-        context.view.time >= self.from && matches!(**message, Message::Have(_) | Message::Want(_))
+        context.view.time >= self.starts_at
+            && matches!(**message, Message::Have(_) | Message::Want(_))
     }
 
     fn tamper(
@@ -107,10 +108,10 @@ impl Script for Silencer {
         context: &ScriptContext,
     ) -> Vec<Effect> {
         let now = context.view.time;
-        if now < self.from {
+        if now < self.starts_at {
             return effects;
         }
-        let is_victim = |peer: &PeerId| context.view.net.host_of(*peer) >= self.attackers;
+        let is_victim = |peer: &PeerId| context.view.net.remote_host(*peer) >= self.attacker_count;
         let victims: Vec<PeerId> = context.ready.iter().copied().filter(is_victim).collect();
         if self.trick == Trick::MadeUp {
             self.flood(&victims, now, &mut effects);
@@ -139,15 +140,26 @@ pub fn silence(
     (nodes, attackers, dials): (usize, usize, u32),
     rounds: u64,
 ) -> Silence {
-    let mut spec = honest_network::small(nodes);
+    let mut spec = honest_network::small_spec(nodes);
     (spec.slots, spec.slot_seconds, spec.dial_count) = (3, 20, dials);
     // Whoever is not heard for two rounds has no vote any more.
     (spec.activity_rounds, spec.voting_rounds) = (1, 2);
     let mut world = honest_network::honest_network(seed, &spec);
-    let from = world.start_of(FIRST_ROUND) - 5_000;
+    let starts_at = world.round_start_time(FIRST_ATTACK_ROUND) - 5_000;
     for host in 0..attackers {
-        let (next, announced, number) = (BTreeMap::new(), BTreeSet::new(), (host as u64) << 40);
-        world.corrupt(host, Box::new(Silencer { trick, attackers, from, next, number, announced }));
+        let (next_flood_at, announced, fake_id_counter) =
+            (BTreeMap::new(), BTreeSet::new(), (host as u64) << 40);
+        world.make_attacker(
+            host,
+            Box::new(Silencer {
+                trick,
+                attacker_count: attackers,
+                starts_at,
+                next_flood_at,
+                fake_id_counter,
+                announced,
+            }),
+        );
     }
     let heard = AcceptTimes::default();
     let notes = heard.clone();
@@ -157,13 +169,14 @@ pub fn silence(
             notes.borrow_mut().entry(*id).or_default().entry(seen.host).or_insert(seen.time);
         }
     }));
-    world.run_until(from);
-    let votes = |world: &World| shares(world, nodes - 1, attackers).map(|[votes, _]| votes);
+    world.run_until(starts_at);
+    let votes =
+        |world: &World| vote_and_slot_percent(world, nodes - 1, attackers).map(|[votes, _]| votes);
     let before = votes(&world);
-    world.run_until(world.start_of(FIRST_ROUND + rounds));
+    world.run_until(world.round_start_time(FIRST_ATTACK_ROUND + rounds));
 
     let (honest, round_ms) = (nodes - attackers, honest_network::round_ms(&world));
-    let last = world.start_of(FIRST_ROUND + rounds - 1);
+    let last = world.round_start_time(FIRST_ATTACK_ROUND + rounds - 1);
     let mut it = Silence {
         heartbeats: 0,
         hosts: honest as u64 - 1,
@@ -174,7 +187,7 @@ pub fn silence(
     };
     for times in heard.borrow().values() {
         let Some((sender, sent)) = times.iter().min_by_key(|(_, time)| **time) else { continue };
-        if *sender < attackers || *sent < from || *sent >= last {
+        if *sender < attackers || *sent < starts_at || *sent >= last {
             continue;
         }
         let in_time =

@@ -30,9 +30,9 @@ const STALL_ROUND: u64 = 3;
 const STALLED_ROUNDS: u64 = 200;
 /// The private chain forks off this many rounds into the stall. Earlier blocks would have to reveal
 /// secrets.
-const REVEAL_ROUNDS: u64 = 2;
+const FORK_DELAY_ROUNDS: u64 = 2;
 /// For how many rounds the private chain is published before voting resumes.
-const PUBLISHED_ROUNDS: u64 = 2;
+const PUBLISH_TO_RESUME_ROUNDS: u64 = 2;
 const RESUMED_ROUNDS: u64 = 3;
 
 /// What became of a private chain.
@@ -100,13 +100,13 @@ impl Script for VoteWithholder {
 }
 
 /// The attackers' chain from height 1 on. It is empty until they publish it.
-type Published = Rc<RefCell<Vec<SignedHeader>>>;
+type PublishedChain = Rc<RefCell<Vec<SignedHeader>>>;
 
 /// Claims the private chain as its own best one, and serves it to whoever asks.
 struct ChainServer {
-    mute: VoteWithholder,
-    chain: Published,
-    claimed: BTreeSet<PeerId>,
+    vote_withholder: VoteWithholder,
+    chain: PublishedChain,
+    tip_announced_to: BTreeSet<PeerId>,
 }
 
 impl ChainServer {
@@ -131,7 +131,7 @@ impl ChainServer {
 impl Script for ChainServer {
     fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { message, .. } = event else { return false };
-        self.mute.withholds(message, context) || self.answer(message).is_some()
+        self.vote_withholder.withholds(message, context) || self.answer(message).is_some()
     }
 
     fn tamper(
@@ -140,7 +140,7 @@ impl Script for ChainServer {
         effects: Vec<Effect>,
         context: &ScriptContext,
     ) -> Vec<Effect> {
-        let mut tampered = self.mute.tamper(event, effects, context);
+        let mut tampered = self.vote_withholder.tamper(event, effects, context);
         if let Event::Received { peer, message, .. } = event {
             let answer = self.answer(message).map(Rc::new);
             tampered.extend(answer.map(|message| Effect::Send { peers: vec![*peer], message }));
@@ -149,10 +149,10 @@ impl Script for ChainServer {
         // From now on the attacker announces nothing of the public chain.
         tampered.retain(|effect| !announces_tip(effect));
         let fields = &last.header;
-        let new = context.ready.iter().filter(|peer| !self.claimed.contains(peer));
+        let new = context.ready.iter().filter(|peer| !self.tip_announced_to.contains(peer));
         let peers: Vec<_> = new.copied().collect();
         if !peers.is_empty() {
-            self.claimed.extend(&peers);
+            self.tip_announced_to.extend(&peers);
             let (point, round, slot) = (last.point(), fields.round, fields.slot);
             // Claim more than the real weight, or nobody would ask for the chain.
             let weight = u64::from(u32::MAX);
@@ -169,7 +169,7 @@ fn announces_tip(effect: &Effect) -> bool {
 }
 
 /// Forges a chain on `root` with a block in each slot of `rounds` that belongs to one of `keys`.
-fn forge(
+fn forge_private_chain(
     world: &mut World,
     keys: &[SecretKey],
     root: Point,
@@ -177,10 +177,10 @@ fn forge(
 ) -> Vec<SignedHeader> {
     let participants = world.participants.clone();
     let Participants { network, verifier, .. } = &*participants;
-    let seal = world.checks.oracle.named_by(&root.hash);
+    let seal = world.checks.oracle.seal_named_by(&root.hash);
     let mut chain: Vec<SignedHeader> = Vec::new();
     let mut parent = root;
-    for (round, slot, juror) in slots(world, root, rounds) {
+    for (round, slot, juror) in slot_jurors(world, root, rounds) {
         let Some(key) = keys.iter().find(|key| key.public() == juror) else { continue };
         let header = Header {
             height: parent.height.next(),
@@ -202,7 +202,7 @@ fn forge(
 }
 
 /// The juror of each slot of `rounds` on the chain of `tip`.
-fn slots(
+fn slot_jurors(
     world: &mut World,
     tip: Point,
     rounds: std::ops::Range<u64>,
@@ -220,11 +220,17 @@ fn slots(
 
 /// Asks every honest host in the middle of each slot who the juror is. Returns the numbers of
 /// questions and of wrong answers.
-fn poll_jurors(world: &mut World, tip: Point, rounds: std::ops::Range<u64>) -> (u64, u64) {
+fn count_juror_polls_and_errors(
+    world: &mut World,
+    tip: Point,
+    rounds: std::ops::Range<u64>,
+) -> (u64, u64) {
     let clock = world.participants.network.clock;
     let (mut asked, mut otherwise) = (0, 0);
-    for (round, slot, juror) in slots(world, tip, rounds) {
-        world.run_until(world.start_of(round.0) + clock.slot_ms * (2 * u64::from(slot.0) + 1) / 2);
+    for (round, slot, juror) in slot_jurors(world, tip, rounds) {
+        world.run_until(
+            world.round_start_time(round.0) + clock.slot_ms * (2 * u64::from(slot.0) + 1) / 2,
+        );
         for host in world.honest_hosts() {
             let said = world.status(host).and_then(|status| status.juror);
             asked += 1;
@@ -235,7 +241,7 @@ fn poll_jurors(world: &mut World, tip: Point, rounds: std::ops::Range<u64>) -> (
 }
 
 /// The seals that honest hosts would draw a round from.
-fn anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
+fn honest_anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
     let tips = world.honest_hosts().map(|host| world.checks.tips[host].hash);
     tips.map(|tip| world.checks.oracle.anchor(&tip, round)).collect()
 }
@@ -243,51 +249,56 @@ fn anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
 /// One in five members forges in private, as many withhold their votes for 200 rounds; then the
 /// private chain is shown.
 pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
-    let mut spec = runner::spec(nodes, 4);
+    let mut spec = runner::short_slot_spec(nodes, 4);
     // Short slots keep 200 rounds fast. The long activity window keeps the private forgers in the
     // draw.
     (spec.slot_seconds, spec.activity_rounds) = (4, 1_000);
-    let participants = runner::participants(seed, &spec, |_| true);
+    let participants = runner::find_participants(seed, &spec, |_| true);
     let fifth = nodes / 5;
-    let (mut world, notes) = runner::world(seed, participants.clone(), fifth);
+    let (mut world, notes) = runner::observed_world(seed, participants.clone(), fifth);
     let back = STALL_ROUND + STALLED_ROUNDS;
     let slot_ms = participants.network.clock.slot_ms;
-    let until = world.start_of(back + PUBLISHED_ROUNDS);
-    let shown = Published::default();
+    let until = world.round_start_time(back + PUBLISH_TO_RESUME_ROUNDS);
+    let shown = PublishedChain::default();
     for host in 0..fifth {
-        let mute = VoteWithholder { from: world.start_of(STALL_ROUND), until };
-        let (chain, claimed) = (shown.clone(), BTreeSet::new());
-        world.corrupt(host, Box::new(ChainServer { mute, chain, claimed }));
+        let vote_withholder = VoteWithholder { from: world.round_start_time(STALL_ROUND), until };
+        let (chain, tip_announced_to) = (shown.clone(), BTreeSet::new());
+        world.make_attacker(
+            host,
+            Box::new(ChainServer { vote_withholder, chain, tip_announced_to }),
+        );
         // Until then the attacker is offline, and only its key is used.
-        world.start_at(host, world.start_of(back - 1));
-        world.corrupt(fifth + host, Box::new(mute));
+        world.start_at(host, world.round_start_time(back - 1));
+        world.make_attacker(fifth + host, Box::new(vote_withholder));
     }
-    world.run_until(world.start_of(back) - slot_ms / 2);
+    world.run_until(world.round_start_time(back) - slot_ms / 2);
     let tip = world.honest_tip().expect("somebody is honest");
-    let before = anchors(&world, Round(back));
-    let sealed = world.checks.seals.adopted(nodes - 1).map_or(0, |seal| seal.round.0);
-    let rounds = STALL_ROUND + REVEAL_ROUNDS..back;
+    let before = honest_anchors(&world, Round(back));
+    let sealed = world.checks.seals.newest_adopted(nodes - 1).map_or(0, |seal| seal.round.0);
+    let rounds = STALL_ROUND + FORK_DELAY_ROUNDS..back;
     let oracle = &world.checks.oracle;
     let root = oracle.last_before(&tip.hash, Round(rounds.start)).map(|block| block.point);
     let root = root.expect("rounds went by");
     let public = oracle.ancestors(&tip.hash).filter(|block| block.round.0 >= rounds.start).count();
     let keys = &participants.keys[..fifth];
-    let chain = forge(&mut world, keys, root, rounds.clone());
+    let chain = forge_private_chain(&mut world, keys, root, rounds.clone());
     let own = |owner: &PublicKey| keys.iter().any(|key| key.public() == *owner);
-    let owned = slots(&mut world, tip, rounds).iter().filter(|(.., owner)| own(owner)).count();
+    let owned =
+        slot_jurors(&mut world, tip, rounds).iter().filter(|(.., owner)| own(owner)).count();
     let (below, disk) = (world.checks.oracle.chain(&root.hash), &world.hosts[nodes - 1].disk);
     let below = below.iter().filter_map(|block| tables::header(disk, &block.point));
     let whole = below.map(|stored| stored.header).chain(chain.iter().cloned()).collect();
     *shown.borrow_mut() = whole;
-    let (asked, drawn_otherwise) = poll_jurors(&mut world, tip, back..back + PUBLISHED_ROUNDS);
-    let same_anchor =
-        before.len() == 1 && anchors(&world, Round(back + PUBLISHED_ROUNDS)) == before;
+    let (asked, drawn_otherwise) =
+        count_juror_polls_and_errors(&mut world, tip, back..back + PUBLISH_TO_RESUME_ROUNDS);
+    let same_anchor = before.len() == 1
+        && honest_anchors(&world, Round(back + PUBLISH_TO_RESUME_ROUNDS)) == before;
     world.run_until(until);
     while world.now < until + 10 * 5 * slot_ms && !world.all_have_sealed(Round(back)) {
         world.run_until(world.now + slot_ms);
     }
     let resumed_within = (world.now - until).div_ceil(5 * slot_ms);
-    runner::finish(&mut world, back + PUBLISHED_ROUNDS + RESUMED_ROUNDS);
+    runner::finish_and_check(&mut world, back + PUBLISH_TO_RESUME_ROUNDS + RESUMED_ROUNDS);
 
     let notes = notes.borrow();
     let last = chain.last().map(SignedHeader::hash);
@@ -310,7 +321,7 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
         asked,
         drawn_otherwise,
         resumed_within,
-        seals: runner::seals(&world).len().saturating_sub(1) as u64,
+        seals: runner::honest_seals(&world).len().saturating_sub(1) as u64,
         violations: world.checks.violations.clone(),
     }
 }

@@ -17,7 +17,7 @@ use crate::script::{Script, ScriptContext};
 
 const NODES: usize = 10;
 /// The host that starts late.
-const LATE: usize = 0;
+const LATE_HOST: usize = 0;
 const START_ROUND: u64 = 12;
 /// The round in which the late node starts if it returns from a long absence.
 const RETURN_ROUND: u64 = 26;
@@ -25,9 +25,9 @@ const LEAVE_ROUND: u64 = 2;
 /// How soon a stranger dials again after the late node has disconnected it.
 const REDIAL_MS: u64 = 100;
 /// The rounds within which the late node must catch up.
-const ROUNDS_MAX: u64 = 8;
+const CATCH_UP_ROUNDS_MAX: u64 = 8;
 /// A delay just below the request timeout of 15 s.
-const JUST_BEFORE_MS: u64 = 14_000;
+const JUST_BELOW_TIMEOUT_MS: u64 = 14_000;
 
 /// How a staller deals with the questions of the late node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,16 +65,16 @@ pub struct Stalled {
 }
 
 struct Staller {
-    way: Stalling,
+    strategy: Stalling,
     /// The endpoint of the late node.
-    endpoint: Endpoint,
+    victim_endpoint: Endpoint,
     is_stranger: bool,
-    from: u64,
-    asked: u64,
+    starts_at: u64,
+    request_count: u64,
     /// When the late node sent its last request, and over which connection.
-    open: Option<(u64, PeerId)>,
+    last_request: Option<(u64, PeerId)>,
     dial_at: Option<u64>,
-    held: Vec<(u64, PeerId, Message)>,
+    delayed_answers: Vec<(u64, PeerId, Message)>,
 }
 
 fn is_sync_request(message: &Message) -> bool {
@@ -120,11 +120,15 @@ impl Staller {
         if is_keepalive {
             return Some(message.clone());
         }
-        match self.way {
+        match self.strategy {
             Stalling::Silent | Stalling::HangsUp => None,
-            Stalling::OneInTwenty => (self.asked % 20 == 0).then(|| message.clone()),
+            Stalling::OneInTwenty => (self.request_count % 20 == 0).then(|| message.clone()),
             Stalling::Crumbs => {
-                self.held.push((now + JUST_BEFORE_MS, peer, truncate_answer(message)));
+                self.delayed_answers.push((
+                    now + JUST_BELOW_TIMEOUT_MS,
+                    peer,
+                    truncate_answer(message),
+                ));
                 None
             }
         }
@@ -133,17 +137,19 @@ impl Staller {
     /// Returns the disconnects, dials and delayed answers whose time has come.
     fn take_timed_effects(&mut self, now: u64) -> Vec<Effect> {
         let mut effects = Vec::new();
-        let hangs_up = self.way == Stalling::HangsUp;
-        let late = self.open.filter(|(at, _)| hangs_up && now >= at + JUST_BEFORE_MS);
+        let hangs_up = self.strategy == Stalling::HangsUp;
+        let late =
+            self.last_request.filter(|(at, _)| hangs_up && now >= at + JUST_BELOW_TIMEOUT_MS);
         if let Some((_, peer)) = late {
             effects.push(Effect::Close { peer, reason: ByeReason::Stopping });
-            (self.open, self.dial_at) = (None, Some(now + 500));
+            (self.last_request, self.dial_at) = (None, Some(now + 500));
         }
         if self.dial_at.take_if(|at| now >= *at).is_some() {
-            effects.push(Effect::Dial { endpoint: self.endpoint });
+            effects.push(Effect::Dial { endpoint: self.victim_endpoint });
         }
-        let (due, held): (Vec<_>, _) = self.held.drain(..).partition(|(at, ..)| now >= *at);
-        self.held = held;
+        let (due, held): (Vec<_>, _) =
+            self.delayed_answers.drain(..).partition(|(at, ..)| now >= *at);
+        self.delayed_answers = held;
         effects.extend(due.into_iter().map(|(_, peer, message)| Effect::Send {
             peers: vec![peer],
             message: Rc::new(message),
@@ -160,15 +166,15 @@ impl Script for Staller {
         context: &ScriptContext,
     ) -> Vec<Effect> {
         let now = context.view.time;
-        let is_late_one = |peer: &PeerId| context.view.net.host_of(*peer) == LATE;
+        let is_late_one = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
         if let Event::Received { peer, message, .. } = event {
             if is_late_one(peer) && is_sync_request(message) {
-                self.asked += 1;
-                self.open = Some((now, *peer));
+                self.request_count += 1;
+                self.last_request = Some((now, *peer));
             }
         }
         let is_apart = self.is_stranger && !context.ready.iter().any(is_late_one);
-        if is_apart && self.dial_at.is_none() && now >= self.from {
+        if is_apart && self.dial_at.is_none() && now >= self.starts_at {
             self.dial_at = Some(now + REDIAL_MS);
         }
         let mut tampered = self.take_timed_effects(now);
@@ -191,35 +197,44 @@ impl Script for Staller {
 }
 
 /// Runs a network in which one node starts late and attackers stall its requests.
-pub fn stallers(seed: &str, way: Stalling, attackers: Attackers) -> Stalled {
+pub fn stallers(seed: &str, strategy: Stalling, attackers: Attackers) -> Stalled {
     let Attackers { members, strangers, returns } = attackers;
-    let mut spec = runner::spec(NODES, 4);
+    let mut spec = runner::short_slot_spec(NODES, 4);
     spec.strangers = strangers;
-    let participants = runner::participants(seed, &spec, |_| true);
-    let (mut world, _) = runner::world(seed, participants, LATE + 1);
-    let endpoint = world.hosts[LATE].endpoint;
-    let start = world.start_of(if returns { RETURN_ROUND } else { START_ROUND });
-    for host in (LATE + 1..=members).chain(NODES..NODES + strangers) {
-        let (asked, open, dial_at, held) = (0, None, None, Vec::new());
-        let (is_stranger, from) = (host >= NODES, start);
-        let staller = Staller { way, endpoint, is_stranger, from, asked, open, dial_at, held };
-        world.corrupt(host, Box::new(staller));
+    let participants = runner::find_participants(seed, &spec, |_| true);
+    let (mut world, _) = runner::observed_world(seed, participants, LATE_HOST + 1);
+    let victim_endpoint = world.hosts[LATE_HOST].endpoint;
+    let start = world.round_start_time(if returns { RETURN_ROUND } else { START_ROUND });
+    for host in (LATE_HOST + 1..=members).chain(NODES..NODES + strangers) {
+        let (asked, last_request, dial_at, delayed_answers) = (0, None, None, Vec::new());
+        let (is_stranger, starts_at) = (host >= NODES, start);
+        let staller = Staller {
+            strategy,
+            victim_endpoint,
+            is_stranger,
+            starts_at,
+            request_count: asked,
+            last_request,
+            dial_at,
+            delayed_answers,
+        };
+        world.make_attacker(host, Box::new(staller));
         if is_stranger {
             world.start_at(host, start - honest_network::round_ms(&world));
         }
     }
     if returns {
-        world.start_at(LATE, 0);
-        world.run_until(world.start_of(LEAVE_ROUND));
-        world.switch_off(LATE);
+        world.start_at(LATE_HOST, 0);
+        world.run_until(world.round_start_time(LEAVE_ROUND));
+        world.switch_off(LATE_HOST);
     }
     world.run_until(start);
-    world.start_at(LATE, start);
+    world.start_at(LATE_HOST, start);
     let is_behind = |world: &crate::world::World| {
-        let newest = honest_network::adopted(world, NODES - 1);
-        honest_network::adopted(world, LATE) < newest
+        let newest = honest_network::adopted_seal_index(world, NODES - 1);
+        honest_network::adopted_seal_index(world, LATE_HOST) < newest
     };
-    let until = start + ROUNDS_MAX * honest_network::round_ms(&world);
+    let until = start + CATCH_UP_ROUNDS_MAX * honest_network::round_ms(&world);
     let caught_up = honest_network::run_while(&mut world, until, 100, is_behind);
     let questions = [
         Message::WantSeals { request: 0, after: 0 },
@@ -233,7 +248,7 @@ pub fn stallers(seed: &str, way: Stalling, attackers: Attackers) -> Stalled {
     Stalled {
         took_ms: caught_up.then(|| world.now - start),
         round_ms: honest_network::round_ms(&world),
-        asked_stallers: (LATE + 1..=members).chain(NODES..NODES + strangers).map(asked).sum(),
+        asked_stallers: (LATE_HOST + 1..=members).chain(NODES..NODES + strangers).map(asked).sum(),
         asked_others: (members + 1..NODES).map(asked).sum(),
         violations: world.checks.violations.clone(),
     }

@@ -13,12 +13,14 @@ use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
-use crate::honest_network::{adopted, honest_network, shares, small, state_of};
+use crate::honest_network::{
+    adopted_seal_index, honest_network, small_spec, state_of, vote_and_slot_percent,
+};
 use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 /// Rounds after the attack, in which all are heard again.
-const ROUNDS_AFTER: u64 = 3;
+const ROUNDS_AFTER_ATTACK: u64 = 3;
 
 /// The result of [`unheard`].
 #[derive(Debug)]
@@ -60,20 +62,20 @@ impl Script for Attacker {
     fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { peer, message, .. } = event else { return false };
         matches!(**message, Message::Have(_))
-            && !self.coalition.contains(&context.view.net.host_of(*peer))
+            && !self.coalition.contains(&context.view.net.remote_host(*peer))
     }
 }
 
 /// Runs a network in which the first `attackers` members silence the last `victims` members for
 /// `rounds` rounds, from round 2 on.
 pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, rounds: u64) -> Unheard {
-    let mut spec = small(nodes);
+    let mut spec = small_spec(nodes);
     (spec.slots, spec.slot_seconds, spec.voting_rounds) = (3, 20, 20);
     let mut world = honest_network(seed, &spec);
     let coalition: Rc<BTreeSet<usize>> = Rc::new((0..attackers).collect());
-    world.run_until(world.start_of(2) - 1_000);
+    world.run_until(world.round_start_time(2) - 1_000);
     for host in 0..attackers {
-        world.corrupt(host, Box::new(Attacker { coalition: coalition.clone() }));
+        world.make_attacker(host, Box::new(Attacker { coalition: coalition.clone() }));
     }
     // The victims still count as honest. Their script stands for the attack on them.
     for host in &mut world.hosts[nodes - victims..] {
@@ -81,13 +83,15 @@ pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, round
     }
     let (mut votes, mut tickets) = ([0; 2], [0; 2]);
     for round in 2..2 + rounds {
-        let Some([voting, drawing]) = shares(&world, nodes - 1, attackers) else { break };
+        let Some([voting, drawing]) = vote_and_slot_percent(&world, nodes - 1, attackers) else {
+            break;
+        };
         for (highest, now) in [(&mut votes, voting), (&mut tickets, drawing)] {
             *highest = if round == 2 { [now; 2] } else { [highest[0], highest[1].max(now)] };
         }
-        world.run_until(world.start_of(round + 1) - 1_000);
+        world.run_until(world.round_start_time(round + 1) - 1_000);
     }
-    let sealed = adopted(&world, nodes - 1);
+    let sealed = adopted_seal_index(&world, nodes - 1);
     let voting = |world: &World| {
         let voters = state_of(world, nodes - 1).map_or(Vec::new(), |state| state.voters);
         let hosts = voters.iter().filter_map(|voter| world.participants.host_of(&voter.public_key));
@@ -95,7 +99,7 @@ pub fn unheard(seed: &str, nodes: usize, attackers: usize, victims: usize, round
     };
     let silenced = voting(&world);
     world.hosts.iter_mut().for_each(|host| host.script = None);
-    world.run_until(world.start_of(2 + rounds + ROUNDS_AFTER) - 1_000);
+    world.run_until(world.round_start_time(2 + rounds + ROUNDS_AFTER_ATTACK) - 1_000);
     let victims = [silenced, voting(&world)];
     Unheard { votes, tickets, victims, sealed, violations: world.checks.violations }
 }

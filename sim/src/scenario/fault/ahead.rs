@@ -6,17 +6,17 @@ use hypernode_core::contract::tables::{DutyRecord, Table, parse, parse_duty_key}
 use hypernode_core::types::clock::Round;
 
 use crate::checks::Violation;
-use crate::honest_network::{honest_network, round_ms, small};
+use crate::honest_network::{honest_network, round_ms, small_spec};
 use crate::world::World;
 
 /// The host whose clock is wrong.
-const HOST: usize = 0;
+const WRONG_CLOCK_HOST: usize = 0;
 /// The round in which the clock is set ahead.
-const AHEAD_ROUND: u64 = 3;
+const CLOCK_JUMP_ROUND: u64 = 3;
 /// The rounds that run after the clock is corrected. The first of them is not measured.
-const ROUNDS: u64 = 5;
+const ROUNDS_AFTER_CORRECTION: u64 = 5;
 /// How far ahead the clock is.
-const AHEAD_MS: i64 = 8 * 3_600_000;
+const CLOCK_AHEAD_MS: i64 = 8 * 3_600_000;
 
 /// Whom the host can ask about its clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,35 +40,35 @@ pub struct Ahead {
 
 /// The host starts with a clock that is ahead, which is set right within a round.
 pub fn ahead(seed: &str, nodes: usize, company: Company) -> Ahead {
-    let mut world = honest_network(seed, &small(nodes));
-    let from = world.start_of(AHEAD_ROUND);
+    let mut world = honest_network(seed, &small_spec(nodes));
+    let from = world.round_start_time(CLOCK_JUMP_ROUND);
     world.run_until(from);
-    let sides: Vec<_> = (0..nodes).map(|host| usize::from(host == HOST)).collect();
+    let sides: Vec<_> = (0..nodes).map(|host| usize::from(host == WRONG_CLOCK_HOST)).collect();
     if company == Company::Nobody {
-        world.split(&sides, false);
+        world.partition(&sides, false);
     }
-    world.switch_off(HOST);
-    world.hosts[HOST].clock.step(AHEAD_MS);
-    world.start_at(HOST, from + 1);
+    world.switch_off(WRONG_CLOCK_HOST);
+    world.hosts[WRONG_CLOCK_HOST].clock.step_wall_clock(CLOCK_AHEAD_MS);
+    world.start_at(WRONG_CLOCK_HOST, from + 1);
     // A founder who is alone would seal the round at its end, and what is sealed stays.
     let until = from + round_ms(&world) / if nodes == 1 { 2 } else { 1 };
     world.run_until(until);
-    let signed = world.hosts[HOST].disk.signed.block;
-    let signed_ahead = signed.is_some_and(|block| block.round > Round(AHEAD_ROUND + 1));
-    world.step_clock(HOST, -AHEAD_MS);
+    let signed = world.hosts[WRONG_CLOCK_HOST].disk.signed.block;
+    let signed_ahead = signed.is_some_and(|block| block.round > Round(CLOCK_JUMP_ROUND + 1));
+    world.step_clock(WRONG_CLOCK_HOST, -CLOCK_AHEAD_MS);
     if company == Company::Nobody {
-        world.rejoin(&sides);
+        world.heal_partition(&sides);
     }
-    world.run_until(world.start_of(AHEAD_ROUND + 1 + ROUNDS));
+    world.run_until(world.round_start_time(CLOCK_JUMP_ROUND + 1 + ROUNDS_AFTER_CORRECTION));
     world.check_disks();
-    let (forged, slots) = count_duties(&world);
+    let (forged, slots) = count_blocks_and_slots(&world);
     Ahead { signed_ahead, forged, slots, violations: world.checks.violations }
 }
 
 /// The numbers of the host's blocks and of its slots in the measured rounds.
-fn count_duties(world: &World) -> (u64, u64) {
-    let rounds = AHEAD_ROUND + 2..AHEAD_ROUND + 1 + ROUNDS;
-    let rows = world.hosts[HOST].disk.rows(Table::Duties);
+fn count_blocks_and_slots(world: &World) -> (u64, u64) {
+    let rounds = CLOCK_JUMP_ROUND + 2..CLOCK_JUMP_ROUND + 1 + ROUNDS_AFTER_CORRECTION;
+    let rows = world.hosts[WRONG_CLOCK_HOST].disk.rows(Table::Duties);
     let duties = rows.filter_map(|(key, value)| Some((parse_duty_key(key)?, parse(value)?)));
     let duties = duties.filter(|((round, _), _)| rounds.contains(&round.0));
     let done: Vec<DutyRecord> = duties.map(|(_, record)| record).collect();
@@ -81,11 +81,11 @@ mod tests {
     use hypernode_core::monitor::health::{Health, judge};
 
     use super::*;
-    use crate::host::{Crash, CrashTrigger};
+    use crate::host::{CrashTrigger, ScheduledCrash};
 
     /// The host's health, and the codes of its reasons.
     fn health(world: &World) -> (Health, Vec<String>) {
-        let verdict = judge(&world.status(HOST).expect("it runs"));
+        let verdict = judge(&world.status(WRONG_CLOCK_HOST).expect("it runs"));
         (verdict.health, verdict.reasons.into_iter().map(|reason| reason.code).collect())
     }
 
@@ -93,20 +93,20 @@ mod tests {
     /// healthy meanwhile.
     #[test]
     fn lone_founder_that_sealed_hours_ahead_recovers_from_an_older_copy() {
-        let mut world = honest_network("alone ahead", &small(1));
-        world.run_until(world.start_of(AHEAD_ROUND));
-        world.hosts[HOST].disk.back_up();
-        world.step_clock(HOST, AHEAD_MS);
+        let mut world = honest_network("alone ahead", &small_spec(1));
+        world.run_until(world.round_start_time(CLOCK_JUMP_ROUND));
+        world.hosts[WRONG_CLOCK_HOST].disk.back_up();
+        world.step_clock(WRONG_CLOCK_HOST, CLOCK_AHEAD_MS);
         world.run_until(world.now + round_ms(&world));
-        world.step_clock(HOST, -AHEAD_MS);
+        world.step_clock(WRONG_CLOCK_HOST, -CLOCK_AHEAD_MS);
         world.run_until(world.now + 2 * round_ms(&world));
         assert_eq!(health(&world), (Health::Degraded, vec!["sealed_ahead".to_owned()]));
 
         // The way out when that time is too far away: a copy of the database from before, and a
         // listed checkpoint.
-        world.switch_off(HOST);
-        world.hosts[HOST].disk.restore();
-        world.start_at(HOST, world.now);
+        world.switch_off(WRONG_CLOCK_HOST);
+        world.hosts[WRONG_CLOCK_HOST].disk.restore();
+        world.start_at(WRONG_CLOCK_HOST, world.now);
         world.run_until(world.now + 2 * round_ms(&world));
         world.recover_by_operators();
         world.run_until(world.now + 2 * round_ms(&world));
@@ -115,24 +115,34 @@ mod tests {
     }
 
     /// The round that `prepared_ahead` leaves prepared.
-    const PREPARED: Round = Round(AHEAD_ROUND + 10);
+    const PREPARED: Round = Round(CLOCK_JUMP_ROUND + 10);
 
     /// A lone founder with its clock ahead loses its power between the prepare and the commit, and
     /// comes back with the right time. Three rounds pass. Seed 20869 leads to this situation.
     fn prepared_ahead() -> World {
-        let mut world = honest_network("prepared ahead", &small(1));
+        let mut world = honest_network("prepared ahead", &small_spec(1));
         let ahead_ms =
-            i64::try_from((PREPARED.0 - AHEAD_ROUND) * round_ms(&world)).expect("some hours");
-        world.run_until(world.start_of(AHEAD_ROUND));
-        world.step_clock(HOST, ahead_ms);
-        let until = world.start_of(AHEAD_ROUND + 1);
+            i64::try_from((PREPARED.0 - CLOCK_JUMP_ROUND) * round_ms(&world)).expect("some hours");
+        world.run_until(world.round_start_time(CLOCK_JUMP_ROUND));
+        world.step_clock(WRONG_CLOCK_HOST, ahead_ms);
+        let until = world.round_start_time(CLOCK_JUMP_ROUND + 1);
         let (trigger, down_ms) = (CrashTrigger::Locking, round_ms(&world));
-        let crash = Crash { trigger, effects_left: 1, until, down_ms, power: true, restore: false };
-        world.schedule_crash(HOST, crash);
+        let crash = ScheduledCrash {
+            trigger,
+            effects_left: 1,
+            until,
+            down_ms,
+            power: true,
+            restore: false,
+        };
+        world.schedule_crash(WRONG_CLOCK_HOST, crash);
         world.run_until(until);
-        world.step_clock(HOST, -ahead_ms);
-        world.run_until(world.start_of(AHEAD_ROUND + 5) - 1);
-        assert_eq!(world.checks.prepared_round(HOST, &world.hosts[HOST]), Some(PREPARED));
+        world.step_clock(WRONG_CLOCK_HOST, -ahead_ms);
+        world.run_until(world.round_start_time(CLOCK_JUMP_ROUND + 5) - 1);
+        assert_eq!(
+            world.checks.prepared_round(WRONG_CLOCK_HOST, &world.hosts[WRONG_CLOCK_HOST]),
+            Some(PREPARED)
+        );
         world
     }
 
@@ -142,18 +152,21 @@ mod tests {
     fn lone_founder_that_prepared_a_round_ahead_says_so_and_seals_it_in_its_time() {
         let mut world = prepared_ahead();
         assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
-        world.check_progress(Round(AHEAD_ROUND + 4));
-        let meanwhile = world.checks.tips[HOST];
+        world.check_progress(Round(CLOCK_JUMP_ROUND + 4));
+        let meanwhile = world.checks.tips[WRONG_CLOCK_HOST];
 
         // The wait lasts until the prepared round is over, not until it begins.
         world.run_until(world.end_of_forging(PREPARED.0) - 1_000);
         assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
-        world.check_seals_or_reason(PREPARED.previous());
+        world.check_sealed_or_explained(PREPARED.previous());
 
-        world.run_until(world.start_of(PREPARED.0 + 3));
+        world.run_until(world.round_start_time(PREPARED.0 + 3));
         world.check_seals(Round(PREPARED.0 + 2));
         assert_eq!(health(&world), (Health::Healthy, vec![]));
-        let is_kept = world.checks.oracle.goes_through(&world.checks.tips[HOST].hash, &meanwhile);
+        let is_kept = world
+            .checks
+            .oracle
+            .chain_contains(&world.checks.tips[WRONG_CLOCK_HOST].hash, &meanwhile);
         assert!(!is_kept, "the manual warns that these blocks are taken back");
         assert_eq!(world.checks.violations, []);
     }
@@ -161,18 +174,23 @@ mod tests {
     #[test]
     fn listed_checkpoint_ends_the_wait_for_a_round_prepared_ahead() {
         let mut world = prepared_ahead();
-        let (host, last) = (&world.hosts[HOST], Round(AHEAD_ROUND + 4));
+        let (host, last) = (&world.hosts[WRONG_CLOCK_HOST], Round(CLOCK_JUMP_ROUND + 4));
         let listed =
-            host.node().expect("it runs").listing(last, Round(AHEAD_ROUND), &[], &host.disk);
+            host.node().expect("it runs").listing(last, Round(CLOCK_JUMP_ROUND), &[], &host.disk);
         let listed = listed.expect("the round has blocks");
-        let meanwhile = world.checks.tips[HOST];
-        world.checks.oracle.list(&listed);
-        world.restart_with_checkpoint(HOST, &listed);
+        let meanwhile = world.checks.tips[WRONG_CLOCK_HOST];
+        world.checks.oracle.add_listed_checkpoint(&listed);
+        world.restart_with_checkpoint(WRONG_CLOCK_HOST, &listed);
 
-        world.run_until(world.start_of(last.0 + 3));
+        world.run_until(world.round_start_time(last.0 + 3));
         world.check_seals(Round(last.0 + 2));
         assert_eq!(health(&world), (Health::Healthy, vec![]));
-        assert!(world.checks.oracle.goes_through(&world.checks.tips[HOST].hash, &meanwhile));
+        assert!(
+            world
+                .checks
+                .oracle
+                .chain_contains(&world.checks.tips[WRONG_CLOCK_HOST].hash, &meanwhile)
+        );
         assert_eq!(world.checks.violations, []);
     }
 }

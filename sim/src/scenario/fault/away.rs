@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed_round, honest_network, round_ms, small};
+use crate::honest_network::{all_sealed_round, honest_network, round_ms, small_spec};
 
 const NODES: usize = 4;
 
@@ -25,7 +25,7 @@ pub struct Away {
 
 /// Runs four members for `rounds` rounds. Each is away once, for `absence` rounds.
 pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
-    let mut spec = small(NODES);
+    let mut spec = small_spec(NODES);
     (spec.slots, spec.slot_seconds) = (3, 20);
     // An absence is long enough to lose the vote.
     (spec.activity_rounds, spec.voting_rounds) = (1, u32::try_from(absence / 2).unwrap_or(1));
@@ -36,14 +36,14 @@ pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
     let mut before: BTreeSet<usize> = BTreeSet::new();
     for round in 1..=rounds {
         // Whoever goes or comes does so in the middle of a round, when the one before is sealed.
-        world.run_until(world.start_of(round) + round_ms(&world) / 2);
+        world.run_until(world.round_start_time(round) + round_ms(&world) / 2);
         let gone = |host: &usize| (starts[*host]..starts[*host] + absence).contains(&round);
         let now: BTreeSet<usize> = (0..NODES).filter(gone).collect();
         now.difference(&before).for_each(|host| world.switch_off(*host));
         before.difference(&now).for_each(|host| world.start_at(*host, world.now));
         let (least, there) = (NODES - 1, NODES - before.union(&now).count());
         before = now;
-        world.run_until(world.start_of(round + 1) + round_ms(&world) / 2 - 1);
+        world.run_until(world.round_start_time(round + 1) + round_ms(&world) / 2 - 1);
         if there < least {
             stalled += 1;
             continue;

@@ -4,14 +4,14 @@ use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed, honest_network, run_while, seal_of, small};
-use crate::world::Loss;
+use crate::honest_network::{all_sealed, honest_network, run_while, seal_of, small_spec};
+use crate::world::VoteDropRule;
 
 /// The number of hosts.
 pub const NODES: usize = 12;
 /// The index of the seal of round 1.
-const INDEX: u64 = 2;
-const ROUND: u64 = 1;
+const TARGET_SEAL_INDEX: u64 = 2;
+const TARGET_ROUND: u64 = 1;
 /// How long a cut lasts.
 const CUT_MS: u64 = 4_000;
 
@@ -47,37 +47,46 @@ pub struct Cut {
 
 /// Runs a network that loses the votes of `step` once `voted` voters have sent theirs.
 pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
-    let mut world = honest_network(seed, &small(NODES));
-    let end = world.end_of_forging(ROUND);
+    let mut world = honest_network(seed, &small_spec(NODES));
+    let end = world.end_of_forging(TARGET_ROUND);
     world.run_until(end - 1_000);
     let base_ms = world.participants.network.clock.slot_ms / 12;
     let (sides, lasts_ms) = match how {
-        How::Halves => (halves(&mut Rng::from_text(seed)), CUT_MS),
+        How::Halves => (random_halves(&mut Rng::from_text(seed)), CUT_MS),
         How::Everyone => ((0..NODES).collect(), CUT_MS),
         How::Silently => (vec![0; NODES], base_ms / 2),
     };
     if how == How::Silently {
         let (to, for_ms) = (vec![true; NODES], lasts_ms);
-        world.losses.push(Loss { index: INDEX, step, to, for_ms, since: None });
+        world.vote_drop_rules.push(VoteDropRule {
+            index: TARGET_SEAL_INDEX,
+            step,
+            to,
+            for_ms,
+            since: None,
+        });
     }
-    run_while(&mut world, end + 60_000, 1, |world| world.checks.votes_in(INDEX, 0, step) < voted);
-    let voted = world.checks.votes_in(INDEX, 0, step);
-    let sealed_before = (0..NODES).any(|host| seal_of(&world, host, INDEX).is_some());
-    world.split(&sides, true);
+    run_while(&mut world, end + 60_000, 1, |world| {
+        world.checks.count_voters_in_step(TARGET_SEAL_INDEX, 0, step) < voted
+    });
+    let voted = world.checks.count_voters_in_step(TARGET_SEAL_INDEX, 0, step);
+    let sealed_before = (0..NODES).any(|host| seal_of(&world, host, TARGET_SEAL_INDEX).is_some());
+    world.partition(&sides, true);
     world.run_until(world.now + lasts_ms);
-    world.rejoin(&sides);
+    world.heal_partition(&sides);
     let (healed_at, votes_lost) = (world.now, world.votes_lost);
     let late = healed_at + 20 * base_ms;
-    let sealed = run_while(&mut world, late, 50, |world| !all_sealed(world, 0..NODES, INDEX));
+    let sealed =
+        run_while(&mut world, late, 50, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
     let took_ms = sealed.then_some(world.now - healed_at);
-    let seal = seal_of(&world, 0, INDEX);
+    let seal = seal_of(&world, 0, TARGET_SEAL_INDEX);
     let decided = seal.and_then(|seal| world.checks.seals.decided.get(&seal.id()));
     Cut {
         voted,
         votes_lost,
         sealed_before,
         view: decided.map(|(view, _)| *view),
-        same_round: seal.is_some_and(|seal| seal.round.0 == ROUND),
+        same_round: seal.is_some_and(|seal| seal.round.0 == TARGET_ROUND),
         took_ms,
         base_ms,
         violations: world.checks.violations,
@@ -85,7 +94,7 @@ pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
 }
 
 /// Splits the hosts into two random halves.
-fn halves(rng: &mut Rng) -> Vec<usize> {
+fn random_halves(rng: &mut Rng) -> Vec<usize> {
     let mut sides = vec![0; NODES];
     while sides.iter().sum::<usize>() < NODES / 2 {
         sides[rng.index(NODES)] = 1;

@@ -9,15 +9,15 @@ use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
 use crate::honest_network::{
-    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small,
+    adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, small_spec,
 };
-use crate::world::{Loss, World};
+use crate::world::{VoteDropRule, World};
 
 /// The number of hosts. The first half learns the seal at once.
 pub const NODES: usize = 14;
 /// The index of the seal of round 2.
-const INDEX: u64 = 3;
-const ROUND: u64 = 2;
+const TARGET_SEAL_INDEX: u64 = 3;
+const TARGET_ROUND: u64 = 2;
 
 /// The result of [`halves`].
 #[derive(Debug)]
@@ -49,30 +49,37 @@ pub struct Halves {
 
 /// Runs a network whose second half misses a seal and is then cut off for `slots` slots.
 pub fn halves(seed: &str, slots: u64) -> Halves {
-    let mut world = honest_network(seed, &small(NODES));
+    let mut world = honest_network(seed, &small_spec(NODES));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let end = world.end_of_forging(ROUND);
+    let end = world.end_of_forging(TARGET_ROUND);
     world.run_until(end - 1_000);
     let is_second = |host: usize| host >= NODES / 2;
     let (to, for_ms) = ((0..NODES).map(is_second).collect(), slot_ms / 2);
-    world.losses.push(Loss { index: INDEX, step: Step::Commit, to, for_ms, since: None });
-    let has_seal = |world: &World, host: usize| seal_of(world, host, INDEX).is_some();
+    world.vote_drop_rules.push(VoteDropRule {
+        index: TARGET_SEAL_INDEX,
+        step: Step::Commit,
+        to,
+        for_ms,
+        since: None,
+    });
+    let has_seal = |world: &World, host: usize| seal_of(world, host, TARGET_SEAL_INDEX).is_some();
     let nobody = |world: &World| !(0..NODES).any(|host| has_seal(world, host));
     run_while(&mut world, end + slot_ms / 2, 1, nobody);
     let sides: Vec<_> = (0..NODES).map(|host| usize::from(is_second(host))).collect();
-    world.split(&sides, true);
+    world.partition(&sides, true);
     let votes_lost = world.votes_lost;
     // Let the messages in flight within the first half arrive.
     world.run_until(world.now + 2_000);
     let parted = count_adopters(&world);
     world.run_until(world.now + slots * slot_ms);
     let met = count_adopters(&world);
-    let made = [0, NODES - 1].map(|host| named_seals(&world, host));
-    let anchors_differ = anchors_differ(&world, 0, NODES - 1);
-    world.rejoin(&sides);
+    let made = [0, NODES - 1].map(|host| seal_index_per_block(&world, host));
+    let anchors_differ = count_differing_anchors(&world, 0, NODES - 1);
+    world.heal_partition(&sides);
     let healed_at = world.now;
     let late = healed_at + 2 * round_ms(&world);
-    let learnt = run_while(&mut world, late, 200, |world| !all_sealed(world, 0..NODES, INDEX));
+    let learnt =
+        run_while(&mut world, late, 200, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
     let learnt_ms = learnt.then_some(world.now - healed_at);
     let differ = |world: &World| (1..NODES).any(|it| world.checks.tips[it] != world.checks.tips[0]);
     let agreed = run_while(&mut world, late, 200, differ);
@@ -83,7 +90,7 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
     world.check_agreement(Round(last_round));
     world.check_seals(Round(last_round));
     world.check_disks();
-    let sealed = world.checks.seals.adopted(0);
+    let sealed = world.checks.seals.newest_adopted(0);
     let status = (0..NODES).filter_map(|host| world.status(host));
     Halves {
         votes_lost,
@@ -93,7 +100,7 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
         anchors_differ,
         learnt_ms,
         agreed_ms,
-        seals: world.seals(),
+        seals: world.common_seal_index(),
         sealed_round: sealed.map_or(0, |seal| seal.round.0),
         last_round,
         banned: status.map(|status| status.peers.banned).sum(),
@@ -104,21 +111,24 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
 
 /// Hosts of each half that have adopted the seal.
 fn count_adopters(world: &World) -> [usize; 2] {
-    [0..NODES / 2, NODES / 2..NODES]
-        .map(|half| half.filter(|host| adopted(world, *host) >= INDEX).count())
+    [0..NODES / 2, NODES / 2..NODES].map(|half| {
+        half.filter(|host| adopted_seal_index(world, *host) >= TARGET_SEAL_INDEX).count()
+    })
 }
 
-/// The seal index that each block after `ROUND` names, on a host's chain.
-fn named_seals(world: &World, host: usize) -> Vec<u64> {
+/// The seal index that each block after `TARGET_ROUND` names, on a host's chain.
+fn seal_index_per_block(world: &World, host: usize) -> Vec<u64> {
     let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
-    let since = chain.take_while(|block| block.round.0 > ROUND);
+    let since = chain.take_while(|block| block.round.0 > TARGET_ROUND);
     since.map(|block| block.seal.index).collect()
 }
 
 /// Counts the rounds for which the chains of two hosts have different anchors.
-fn anchors_differ(world: &World, one: usize, other: usize) -> usize {
+fn count_differing_anchors(world: &World, one: usize, other: usize) -> usize {
     let anchor = |host: usize, round: u64| {
         world.checks.oracle.anchor(&world.checks.tips[host].hash, Round(round))
     };
-    (ROUND..ROUND + 8).filter(|round| anchor(one, *round) != anchor(other, *round)).count()
+    (TARGET_ROUND..TARGET_ROUND + 8)
+        .filter(|round| anchor(one, *round) != anchor(other, *round))
+        .count()
 }

@@ -11,13 +11,13 @@ use hypernode_core::types::network::Listed;
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::honest_network::{honest_network, round_ms, small};
-use crate::host::{Crash, CrashTrigger};
+use crate::honest_network::{honest_network, round_ms, small_spec};
+use crate::host::{CrashTrigger, ScheduledCrash};
 use crate::world::World;
 
 /// The most hosts that stay. The network begins with twice as many, and the other half is switched
 /// off for good.
-const STAY_MAX: usize = 4;
+const REMAINING_HOSTS_MAX: usize = 4;
 /// The round in which half of the hosts are switched off.
 const LEAVE_ROUND: u64 = 2;
 /// The most outages and partitions that the remaining hosts go through.
@@ -29,17 +29,17 @@ const RECOVERY_ROUNDS: u64 = 4;
 /// checkpoint. Returns the violations.
 pub fn after_mishaps(seed: &str) -> Vec<Violation> {
     let mut rng = Rng::from_text(seed).fork("listing");
-    let stay = 1 + rng.index(STAY_MAX);
-    let mut world = honest_network(seed, &small(2 * stay));
-    world.run_until(world.start_of(LEAVE_ROUND) + rng.below(round_ms(&world)));
+    let stay = 1 + rng.index(REMAINING_HOSTS_MAX);
+    let mut world = honest_network(seed, &small_spec(2 * stay));
+    world.run_until(world.round_start_time(LEAVE_ROUND) + rng.below(round_ms(&world)));
     (stay..2 * stay).for_each(|host| world.switch_off(host));
-    world.run_until(world.start_of(LEAVE_ROUND + 2));
+    world.run_until(world.round_start_time(LEAVE_ROUND + 2));
     for _ in 0..rng.below(DISRUPTIONS_MAX + 1) {
         disrupt(&mut world, stay, &mut rng);
     }
 
     let listed = choose_checkpoint(&world, &mut rng);
-    world.checks.oracle.list(&listed);
+    world.checks.oracle.add_listed_checkpoint(&listed);
     for host in 0..stay {
         restart(&mut world, host, &listed, &mut rng);
     }
@@ -66,9 +66,9 @@ fn disrupt(world: &mut World, stay: usize, rng: &mut Rng) {
     } else {
         let sides: Vec<_> =
             (0..world.hosts.len()).map(|host| usize::from(hit.contains(&host))).collect();
-        world.split(&sides, rng.one_in(2));
+        world.partition(&sides, rng.one_in(2));
         world.run_until(until);
-        world.rejoin(&sides);
+        world.heal_partition(&sides);
     }
     world.run_until(until + 1 + rng.below(2 * round_ms(world)));
 }
@@ -95,8 +95,14 @@ fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
     if rng.one_in(2) {
         let (trigger, effects_left, until) =
             (CrashTrigger::Any, rng.below(20), world.now + slot_ms);
-        let crash =
-            Crash { trigger, effects_left, until, down_ms: 5_000, power: true, restore: false };
+        let crash = ScheduledCrash {
+            trigger,
+            effects_left,
+            until,
+            down_ms: 5_000,
+            power: true,
+            restore: false,
+        };
         world.schedule_crash(host, crash);
     }
     world.run_until(world.now + rng.below(2 * slot_ms));

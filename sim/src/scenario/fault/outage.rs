@@ -4,7 +4,7 @@
 
 use crate::checks::Violation;
 use crate::honest_network::{
-    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
+    adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
 };
 use crate::participants::NetworkSpec;
 use crate::world::World;
@@ -12,9 +12,9 @@ use crate::world::World;
 /// The number of hosts that keep running.
 const SURVIVORS: usize = 3;
 /// The rounds before the outage. They are more than `activity_rounds`.
-const ROUNDS_BEFORE: u64 = 4;
+const ROUNDS_BEFORE_OUTAGE: u64 = 4;
 /// The length of the outage in rounds. It is more than `activity_rounds`.
-const ROUNDS: u64 = 4;
+const OUTAGE_ROUNDS: u64 = 4;
 
 /// What happens to the hosts that the outage hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,24 +55,25 @@ pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
     // Make the outage long enough for absent members to lose their vote.
     spec.voting_rounds = spec.activity_rounds;
     let mut world = honest_network(seed, &spec);
-    let from = world.start_of(ROUNDS_BEFORE);
+    let from = world.round_start_time(ROUNDS_BEFORE_OUTAGE);
     world.run_until(from);
     let before = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
-    let first = adopted(&world, 0);
+    let first = adopted_seal_index(&world, 0);
     // The three stay together, everybody else is alone.
     let sides: Vec<_> = (0..nodes).map(|host| (host + 1).saturating_sub(SURVIVORS)).collect();
     match away {
         Away::Off => (SURVIVORS..nodes).for_each(|host| world.switch_off(host)),
-        Away::Alone => world.split(&sides, false),
+        Away::Alone => world.partition(&sides, false),
     }
-    let end = world.start_of(ROUNDS_BEFORE + ROUNDS);
+    let end = world.round_start_time(ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS);
     world.run_until(end);
-    let last = adopted(&world, 0);
-    let blocks = blocks(&world);
-    let last_round = (ROUNDS_BEFORE..).zip(&blocks).filter(|(_, blocks)| **blocks > 0).last();
+    let last = adopted_seal_index(&world, 0);
+    let blocks = blocks_per_outage_round(&world);
+    let last_round =
+        (ROUNDS_BEFORE_OUTAGE..).zip(&blocks).filter(|(_, blocks)| **blocks > 0).last();
     match away {
         Away::Off => (SURVIVORS..nodes).for_each(|host| world.start_at(host, end)),
-        Away::Alone => world.rejoin(&sides),
+        Away::Alone => world.heal_partition(&sides),
     }
     let round_ms = round_ms(&world);
     let resumed = run_while(&mut world, end + 3 * round_ms, 1_000, |world| {
@@ -80,7 +81,7 @@ pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
     });
     let resumed_ms = resumed.then_some(world.now - end);
     let after = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
-    world.run_until(world.start_of(ROUNDS_BEFORE + ROUNDS + 3));
+    world.run_until(world.round_start_time(ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS + 3));
     world.check_disks();
     let later = state_of(&world, 0).map_or(0, |state| state.voters.len());
     let rounds = (first + 1..).map_while(|index| seal_of(&world, 0, index));
@@ -100,8 +101,8 @@ pub fn outage(seed: &str, nodes: usize, away: Away) -> Outage {
 }
 
 /// Blocks of each round of the outage on the chain of the first host.
-fn blocks(world: &World) -> Vec<u64> {
+fn blocks_per_outage_round(world: &World) -> Vec<u64> {
     let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
     let of = |round: u64| chain.iter().filter(|block| block.round.0 == round).count() as u64;
-    (ROUNDS_BEFORE..ROUNDS_BEFORE + ROUNDS).map(of).collect()
+    (ROUNDS_BEFORE_OUTAGE..ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS).map(of).collect()
 }

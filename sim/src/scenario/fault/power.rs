@@ -5,15 +5,15 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small};
-use crate::host::{Crash, CrashTrigger};
-use crate::world::{Loss, World};
+use crate::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small_spec};
+use crate::host::{CrashTrigger, ScheduledCrash};
+use crate::world::{VoteDropRule, World};
 
 /// The number of hosts.
 pub const NODES: usize = 10;
 /// The index of the seal of round 1.
-const INDEX: u64 = 2;
-const ROUND: u64 = 1;
+const TARGET_SEAL_INDEX: u64 = 2;
+const TARGET_ROUND: u64 = 1;
 
 /// Who loses power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,9 +51,9 @@ pub struct Power {
 /// Cuts the power of voters after `effects_left` effects, counted from the event in which each
 /// stores its prepare quorum.
 pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
-    let mut world = honest_network(seed, &small(NODES));
+    let mut world = honest_network(seed, &small_spec(NODES));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let (end, round_ms) = (world.end_of_forging(ROUND), round_ms(&world));
+    let (end, round_ms) = (world.end_of_forging(TARGET_ROUND), round_ms(&world));
     world.run_until(end - 1_000);
     let (struck, down_ms) = match cut {
         Cut::All => (0..NODES, slot_ms / 2),
@@ -61,29 +61,41 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
     };
     for host in struck.clone() {
         let (trigger, until) = (CrashTrigger::Locking, end + slot_ms);
-        let crash = Crash { trigger, effects_left, until, down_ms, power: true, restore: false };
+        let crash =
+            ScheduledCrash { trigger, effects_left, until, down_ms, power: true, restore: false };
         world.schedule_crash(host, crash);
     }
     if cut == Cut::Third {
         let to: Vec<bool> = (0..NODES).map(|host| !struck.contains(&host)).collect();
         let (step, for_ms) = (Step::Prepare, slot_ms);
-        world.losses.push(Loss { index: INDEX, step, to, for_ms, since: None });
+        world.vote_drop_rules.push(VoteDropRule {
+            index: TARGET_SEAL_INDEX,
+            step,
+            to,
+            for_ms,
+            since: None,
+        });
     }
     let is_up = |world: &World, host: usize| world.hosts[host].node().is_some();
     run_while(&mut world, end + 20_000, 500, |world| struck.clone().any(|host| is_up(world, host)));
     let down: Vec<usize> = struck.clone().filter(|host| !is_up(&world, *host)).collect();
-    let prepared =
-        down.iter().filter(|host| world.hosts[**host].disk.prepared(INDEX).is_some()).count();
-    let locks: Vec<Lock> = down.iter().filter_map(|host| lock_on(&world, *host)).collect();
+    let prepared = down
+        .iter()
+        .filter(|host| world.hosts[**host].disk.prepare_quorum(TARGET_SEAL_INDEX).is_some())
+        .count();
+    let locks: Vec<Lock> = down.iter().filter_map(|host| stored_lock(&world, *host)).collect();
     let votes_lost = world.votes_lost;
     world.run_until(world.now + down_ms);
     let back = world.now;
     let finished_round = finished_round(&world, NODES - 1);
     let late = back + 2 * round_ms;
-    let sealed = run_while(&mut world, late, 500, |world| !all_sealed(world, 0..NODES, INDEX));
+    let sealed =
+        run_while(&mut world, late, 500, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
     let took_ms = sealed.then_some(world.now - back);
-    let went_on = run_while(&mut world, late, 500, |world| !all_sealed(world, 0..NODES, INDEX + 1));
-    let seal = seal_of(&world, 0, INDEX);
+    let went_on = run_while(&mut world, late, 500, |world| {
+        !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX + 1)
+    });
+    let seal = seal_of(&world, 0, TARGET_SEAL_INDEX);
     let kept = |lock: &Lock| seal.is_some_and(|seal| seal.id() == lock.value);
     Power {
         crashed: down.len(),
@@ -107,7 +119,7 @@ fn finished_round(world: &World, host: usize) -> u64 {
 }
 
 /// The lock in a host's sign state.
-fn lock_on(world: &World, host: usize) -> Option<Lock> {
-    let vote = world.hosts[host].disk.signed.vote.filter(|vote| vote.index == INDEX);
+fn stored_lock(world: &World, host: usize) -> Option<Lock> {
+    let vote = world.hosts[host].disk.signed.vote.filter(|vote| vote.index == TARGET_SEAL_INDEX);
     vote.and_then(|vote| vote.lock)
 }

@@ -9,7 +9,8 @@ use hypernode_core::types::network::Listed;
 
 use crate::checks::Violation;
 use crate::honest_network::{
-    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small, state_of,
+    adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, small_spec,
+    state_of,
 };
 use crate::world::World;
 
@@ -18,11 +19,11 @@ pub const STAY: usize = 5;
 /// The number of hosts that leave. Together with one that stays, they are a quorum.
 pub const GONE: usize = 8;
 const NODES: usize = STAY + GONE;
-const LATE: usize = STAY - 1;
+const LATE_HOST: usize = STAY - 1;
 /// The round in which the `GONE` hosts are switched off.
 const LEAVE_ROUND: u64 = 3;
 /// The round whose last block is listed.
-const LISTED_ROUND: u64 = 5;
+const CHECKPOINT_ROUND: u64 = 5;
 
 /// The result of [`recovery`].
 #[derive(Debug)]
@@ -85,30 +86,31 @@ pub fn recovery(seed: &str) -> Recovery {
 pub fn old_voters(seed: &str) -> OldVoters {
     let (mut world, listed, mut recovery) = run_until_checkpoint(seed);
     let index = listed.checkpoint.index;
-    restart(&mut world, &listed, LATE, &mut recovery);
-    let mut sealed = [adopted(&world, 0); 3];
+    restart(&mut world, &listed, LATE_HOST, &mut recovery);
+    let mut sealed = [adopted_seal_index(&world, 0); 3];
     (STAY..NODES).for_each(|host| world.start_at(host, world.now));
     let until = world.now + 3 * round_ms(&world);
-    run_while(&mut world, until, 1_000, |world| seal_of(world, LATE, index).is_none());
+    run_while(&mut world, until, 1_000, |world| seal_of(world, LATE_HOST, index).is_none());
     world.run_until(world.now + world.participants.network.clock.slot_ms);
-    let held = seal_of(&world, LATE, index);
-    sealed[1] = adopted(&world, 0);
+    let held = seal_of(&world, LATE_HOST, index);
+    sealed[1] = adopted_seal_index(&world, 0);
     (STAY..NODES).for_each(|host| world.switch_off(host));
     world.run_until(world.now + round_ms(&world));
-    sealed[2] = adopted(&world, 0);
-    let is_ignored = (0..LATE).all(|host| seal_of(&world, host, index) == Some(listed.checkpoint));
-    let halted = (0..LATE).any(|host| world.checks.seals.halted.contains(&host));
+    sealed[2] = adopted_seal_index(&world, 0);
+    let is_ignored =
+        (0..LATE_HOST).all(|host| seal_of(&world, host, index) == Some(listed.checkpoint));
+    let halted = (0..LATE_HOST).any(|host| world.checks.seals.halted.contains(&host));
     // The late host gets the new file, and keeps its database.
-    world.checks.may_halt.insert(LATE);
-    world.restart_with_checkpoint(LATE, &listed);
+    world.checks.hosts_allowed_to_halt.insert(LATE_HOST);
+    world.restart_with_checkpoint(LATE_HOST, &listed);
     world.run_until(world.now + 30_000);
-    let reason = halt::read(&world.hosts[LATE].disk).map(|record| record.reason);
+    let reason = halt::read(&world.hosts[LATE_HOST].disk).map(|record| record.reason);
     let has_evidence =
         reason.as_ref().is_some_and(|reason| is_expected_halt(reason, held, &listed));
-    wipe_and_restart(&mut world, LATE, &listed);
+    wipe_and_restart(&mut world, LATE_HOST, &listed);
     world.run_until(world.now + world.participants.network.clock.slot_ms);
-    let caught_up = (index..=adopted(&world, 0))
-        .all(|index| seal_of(&world, LATE, index) == seal_of(&world, 0, index));
+    let caught_up = (index..=adopted_seal_index(&world, 0))
+        .all(|index| seal_of(&world, LATE_HOST, index) == seal_of(&world, 0, index));
     (STAY..NODES).for_each(|host| wipe_and_restart(&mut world, host, &listed));
     world.run_until(world.now + 2 * round_ms(&world));
     OldVoters {
@@ -145,18 +147,18 @@ fn wipe_and_restart(world: &mut World, host: usize, listed: &Listed) {
 /// Runs until most voters have left, sealing has stalled, and the others have made a checkpoint to
 /// list.
 fn run_until_checkpoint(seed: &str) -> (World, Listed, Recovery) {
-    let mut world = honest_network(seed, &small(NODES));
-    world.run_until(world.start_of(LEAVE_ROUND));
-    let before = adopted(&world, 0);
+    let mut world = honest_network(seed, &small_spec(NODES));
+    world.run_until(world.round_start_time(LEAVE_ROUND));
+    let before = adopted_seal_index(&world, 0);
     (STAY..NODES).for_each(|host| world.switch_off(host));
     // In the middle of the round after the one whose last block is listed.
-    world.run_until(world.end_of_forging(LISTED_ROUND) + round_ms(&world) / 2);
-    let stalled = [before, adopted(&world, 0)];
+    world.run_until(world.end_of_forging(CHECKPOINT_ROUND) + round_ms(&world) / 2);
+    let stalled = [before, adopted_seal_index(&world, 0)];
     let host = &world.hosts[0];
     let node = host.node().expect("who stays runs");
-    let listed = node.listing(Round(LISTED_ROUND), Round(LEAVE_ROUND), &[], &host.disk);
+    let listed = node.listing(Round(CHECKPOINT_ROUND), Round(LEAVE_ROUND), &[], &host.disk);
     let listed = listed.expect("those who stay were seen, and have made blocks");
-    let is_right = world.checks.oracle.list(&listed) == Some(listed.checkpoint);
+    let is_right = world.checks.oracle.add_listed_checkpoint(&listed) == Some(listed.checkpoint);
     let lost_blocks = world.checks.tips[0].height.0 - listed.checkpoint.height.0;
     let recovery = Recovery {
         stalled,
@@ -199,7 +201,7 @@ fn finish(world: &mut World, hosts: usize, recovery: Recovery) -> Recovery {
     let tip = world.checks.tips[0];
     let chain = world.checks.oracle.ancestors(&tip.hash);
     let last_blocks = chain.take_while(|block| block.round.0 == last_round).count();
-    let sealed = world.checks.seals.adopted(0);
+    let sealed = world.checks.seals.newest_adopted(0);
     Recovery {
         sealed: sealed.map_or(0, |seal| seal.index),
         sealed_round: sealed.map_or(0, |seal| seal.round.0),

@@ -8,12 +8,12 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{ProtectionState, SignState};
 
 use crate::checks::Violation;
-use crate::host::{Crash, CrashTrigger};
+use crate::host::{CrashTrigger, ScheduledCrash};
 use crate::scenario::runner;
 
 const NODES: usize = 7;
 /// The host whose backup is restored.
-const HOST: usize = 2;
+const RESTORED_HOST: usize = 2;
 const BACKUP_ROUND: u64 = 2;
 const CRASH_ROUND: u64 = 4;
 const ROUNDS: u64 = 10;
@@ -43,18 +43,19 @@ fn last_vote(signed: &SignState) -> Option<(u64, u32, Step)> {
 /// state gets `protection`. With `Proven`, only the sign state is restored, as if its file were
 /// overwritten in place.
 pub fn restored(seed: &str, effects: u64, protection: ProtectionState) -> Restored {
-    let participants = runner::participants(seed, &runner::spec(NODES, 5), |_| true);
-    let (mut world, _) = runner::world(seed, participants, 0);
-    let round_ms = world.start_of(1) - world.start_of(0);
-    world.run_until(world.start_of(BACKUP_ROUND) + round_ms / 2);
-    world.checks.may_be_unproven.insert(HOST);
-    let disk = &mut world.hosts[HOST].disk;
+    let participants =
+        runner::find_participants(seed, &runner::short_slot_spec(NODES, 5), |_| true);
+    let (mut world, _) = runner::observed_world(seed, participants, 0);
+    let round_ms = world.round_start_time(1) - world.round_start_time(0);
+    world.run_until(world.round_start_time(BACKUP_ROUND) + round_ms / 2);
+    world.checks.unproven_sign_state_hosts.insert(RESTORED_HOST);
+    let disk = &mut world.hosts[RESTORED_HOST].disk;
     disk.back_up();
-    disk.restores_signed = Some(protection);
+    disk.sign_state_restore_mode = Some(protection);
     let backed_up = last_vote(&disk.signed);
-    world.run_until(world.start_of(CRASH_ROUND));
+    world.run_until(world.round_start_time(CRASH_ROUND));
     let until = world.now + round_ms;
-    world.hosts[HOST].crash = Some(Crash {
+    world.hosts[RESTORED_HOST].crash = Some(ScheduledCrash {
         trigger: CrashTrigger::Voting,
         effects_left: effects,
         until,
@@ -63,16 +64,16 @@ pub fn restored(seed: &str, effects: u64, protection: ProtectionState) -> Restor
         restore: true,
     });
     let mut last = None;
-    while world.now < until && world.hosts[HOST].disk.restores == 0 {
-        last = last_vote(&world.hosts[HOST].disk.signed);
+    while world.now < until && world.hosts[RESTORED_HOST].disk.restore_count == 0 {
+        last = last_vote(&world.hosts[RESTORED_HOST].disk.signed);
         world.run_until(world.now + 20);
     }
     let older = backed_up < last;
     let lost_at = world.now;
     let mut signs_after = None;
-    while world.now < world.start_of(ROUNDS) && !world.checks.should_stop() {
+    while world.now < world.round_start_time(ROUNDS) && !world.checks.should_stop() {
         world.run_until(world.now + round_ms / 10);
-        let signed = world.hosts[HOST].disk.signed;
+        let signed = world.hosts[RESTORED_HOST].disk.signed;
         if signed.protection == ProtectionState::Proven
             && last_vote(&signed) > last
             && signs_after.is_none()
@@ -80,12 +81,12 @@ pub fn restored(seed: &str, effects: u64, protection: ProtectionState) -> Restor
             signs_after = Some((world.now - lost_at) / round_ms);
         }
     }
-    let others = (0..NODES).filter(|host| *host != HOST);
-    let sealed = others.map(|host| world.checks.seals.adopted(host).map(|seal| seal.round));
+    let others = (0..NODES).filter(|host| *host != RESTORED_HOST);
+    let sealed = others.map(|host| world.checks.seals.newest_adopted(host).map(|seal| seal.round));
     Restored {
-        restored: world.hosts[HOST].disk.restores == 1,
+        restored: world.hosts[RESTORED_HOST].disk.restore_count == 1,
         older,
-        protection: world.hosts[HOST].disk.signed.protection,
+        protection: world.hosts[RESTORED_HOST].disk.signed.protection,
         signs_after,
         sealed: sealed.min().flatten(),
         violations: world.checks.violations,

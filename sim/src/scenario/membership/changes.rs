@@ -17,16 +17,16 @@ use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, P
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::honest_network::{LEAD_MS, all_sealed_round, small, start_hosts, state_of};
+use crate::honest_network::{WARM_UP_MS, all_sealed_round, small_spec, start_hosts, state_of};
 use crate::participants::{Participants, endpoint};
 use crate::world::World;
 
 /// The time between two blocks of the ledger.
-const BLOCK_MS: u64 = 30_000;
+const POW_BLOCK_INTERVAL_MS: u64 = 30_000;
 /// Most rounds for which a member is away: long enough to lose its vote.
-const AWAY_MAX: u64 = 8;
+const AWAY_ROUNDS_MAX: u64 = 8;
 /// Most rounds by which a node learns the ledger late.
-const LATE_MAX: u64 = 3;
+const LEDGER_LAG_ROUNDS_MAX: u64 = 3;
 
 /// The result of [`changes`].
 #[derive(Debug)]
@@ -67,27 +67,28 @@ impl Ledger {
         let nodes = self.participants.nodes;
         let rows = match height {
             1 => (0..nodes).map(|host| collateral_row(host, 1 + host as i128 % 3)).collect(),
-            _ if self.rng.one_in(2) => vec![self.order(height)],
+            _ if self.rng.one_in(2) => vec![self.toggle_random_registration(height)],
             _ => Vec::new(),
         };
-        let mined_at =
-            Timestamp(self.participants.network.clock.origin.0 - LEAD_MS + height * BLOCK_MS);
+        let mined_at = Timestamp(
+            self.participants.network.clock.origin.0 - WARM_UP_MS + height * POW_BLOCK_INTERVAL_MS,
+        );
         let block = pow_block(height, mined_at, rows);
         self.registry.apply(&block);
         self.blocks.push(block);
     }
 
     /// Makes a ledger row that registers a random member, or unregisters it if it is registered.
-    fn order(&mut self, height: u64) -> PowRow {
+    fn toggle_random_registration(&mut self, height: u64) -> PowRow {
         let host = self.rng.index(self.participants.nodes);
-        let is_registered = self.registry.by_owner().any(|hn| hn.owner == owner(host));
+        let is_registered = self.registry.by_owner().any(|hn| hn.owner == owner_address(host));
         let kind = if is_registered { OrderKind::Unregister } else { OrderKind::Register };
-        order_row(&self.participants, host, kind, height)
+        registration_row(&self.participants, host, kind, height)
     }
 }
 
 /// The ledger address that owns a host's collateral.
-pub(super) fn owner(host: usize) -> PowAddress {
+pub(super) fn owner_address(host: usize) -> PowAddress {
     let digest = hash("sim-owner", &[&(host as u64).to_be_bytes()]);
     PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
 }
@@ -95,11 +96,11 @@ pub(super) fn owner(host: usize) -> PowAddress {
 /// A ledger row that pays a host's owner the collateral for `weight`.
 pub(super) fn collateral_row(host: usize, weight: i128) -> PowRow {
     let received = weight * 10_000 * COIN;
-    PowRow { sender: None, recipient: Some(owner(host)), sent: 0, received, order: None }
+    PowRow { sender: None, recipient: Some(owner_address(host)), sent: 0, received, order: None }
 }
 
 /// A ledger row that registers or unregisters a host.
-pub(super) fn order_row(
+pub(super) fn registration_row(
     participants: &Participants,
     host: usize,
     kind: OrderKind,
@@ -107,8 +108,9 @@ pub(super) fn order_row(
 ) -> PowRow {
     let data = format!("{}:{}", endpoint(host), participants.address(host));
     let height = i64::try_from(height).expect("few blocks");
-    let order = Some(Box::new(Order { height, sender: owner(host).to_string(), kind, data }));
-    PowRow { sender: Some(owner(host)), recipient: None, sent: 0, received: 0, order }
+    let order =
+        Some(Box::new(Order { height, sender: owner_address(host).to_string(), kind, data }));
+    PowRow { sender: Some(owner_address(host)), recipient: None, sent: 0, received: 0, order }
 }
 
 pub(super) fn pow_block(height: u64, mined_at: Timestamp, rows: Vec<PowRow>) -> PowBlock {
@@ -149,14 +151,15 @@ fn rotate_absence(
         return Some(host);
     }
     if away.is_none() && round > 0 {
-        *away = pick_spare_host(world, rng).map(|host| (host, round + 1 + rng.below(AWAY_MAX)));
+        *away =
+            pick_spare_host(world, rng).map(|host| (host, round + 1 + rng.below(AWAY_ROUNDS_MAX)));
         away.iter().for_each(|(host, _)| world.switch_off(*host));
     }
     None
 }
 
 /// In one round of three, all running hosts vote to void a member or, more often, to reinstate one.
-fn vote(world: &mut World, round: u64, rng: &mut Rng) {
+fn maybe_vote_on_voiding(world: &mut World, round: u64, rng: &mut Rng) {
     if !rng.one_in(3) {
         return;
     }
@@ -174,7 +177,7 @@ fn vote(world: &mut World, round: u64, rng: &mut Rng) {
 pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     let mut rng = Rng::from_text(seed);
     let nodes = 1 + rng.index(8);
-    let mut spec = small(nodes);
+    let mut spec = small_spec(nodes);
     (spec.slots, spec.slot_seconds, spec.ledger) = (3, 20, true);
     (spec.activity_rounds, spec.voting_rounds, spec.forge_peers_min) = (1, 4, 2);
     let mut world = start_hosts(&spec, 0..nodes, &mut rng);
@@ -183,7 +186,7 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     // force when two thirds know it.
     let late = (0..nodes).map(|_| match rng.below(12) {
         0 => None,
-        1 => Some(1 + rng.below(LATE_MAX)),
+        1 => Some(1 + rng.below(LEDGER_LAG_ROUNDS_MAX)),
         _ => Some(0),
     });
     let late: Vec<Option<u64>> = late.collect();
@@ -195,16 +198,18 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     let mut away: Option<(usize, u64)> = None;
     for round in 0..rounds {
         let until = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
-        while (ledger.blocks.len() as u64 + 1) * BLOCK_MS <= until {
+        while (ledger.blocks.len() as u64 + 1) * POW_BLOCK_INTERVAL_MS <= until {
             ledger.mine();
-            world.run_until((ledger.blocks.len() as u64 * BLOCK_MS).max(LEAD_MS / 2));
+            world.run_until(
+                (ledger.blocks.len() as u64 * POW_BLOCK_INTERVAL_MS).max(WARM_UP_MS / 2),
+            );
             let registry = sealable(ledger.registry.by_owner());
             if !world.checks.oracle.ledger.contains(&registry) {
                 world.checks.oracle.ledger.push(registry);
             }
             for (host, late) in late.iter().enumerate() {
                 let Some(late) = late else { continue };
-                let behind = late * participants.network.clock.round_ms() / BLOCK_MS;
+                let behind = late * participants.network.clock.round_ms() / POW_BLOCK_INTERVAL_MS;
                 let behind = usize::try_from(behind).expect("a few rounds");
                 let known = ledger.blocks.len().saturating_sub(behind);
                 if known > delivered[host] && world.hosts[host].node().is_some() {
@@ -229,7 +234,7 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
             voids += usize::from(state.voids != before.voids);
             before = state;
         }
-        vote(&mut world, round, &mut opinions);
+        maybe_vote_on_voiding(&mut world, round, &mut opinions);
         if absences == Absences::OneAtATime {
             let back = rotate_absence(&mut world, &mut away, round, &mut rng);
             // A restarted node reads the ledger from the beginning.

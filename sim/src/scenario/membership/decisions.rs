@@ -12,7 +12,7 @@ use hypernode_core::types::network::{Parameter, Setting};
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed_round, small, start_hosts, state_of};
+use crate::honest_network::{all_sealed_round, small_spec, start_hosts, state_of};
 use crate::participants::Participants;
 
 /// The result of [`decisions`].
@@ -39,7 +39,7 @@ pub struct Decisions {
 pub fn decisions(seed: &str, rounds: u64) -> Decisions {
     let mut rng = Rng::from_text(seed);
     let nodes = 1 + rng.index(8);
-    let mut spec = small(nodes);
+    let mut spec = small_spec(nodes);
     (spec.slots, spec.slot_seconds) = (3, 2);
     (spec.activity_rounds, spec.voting_rounds) = (1, 4);
     let mut world = start_hosts(&spec, 0..nodes, &mut rng);
@@ -49,11 +49,12 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
     let mut before = participants.anchor.state.clone();
     for round in 0..rounds {
         world.run_until(
-            world.start_of(round) + rng.below(participants.network.clock.round_ms() / 2),
+            world.round_start_time(round) + rng.below(participants.network.clock.round_ms() / 2),
         );
-        let topic = decision(&participants, &mut rng);
+        let topic = random_decision(&participants, &mut rng);
         for host in 0..nodes {
-            let own = if host < stubborn { decision(&participants, &mut rng) } else { topic };
+            let own =
+                if host < stubborn { random_decision(&participants, &mut rng) } else { topic };
             let is_for = rng.below(10) > 0;
             world.vote(host, Round(round), own, is_for);
         }
@@ -93,7 +94,7 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
 
 /// Draws a decision: to admit, drop or rename a member, or to set a parameter, perhaps out of
 /// bounds.
-fn decision(participants: &Participants, rng: &mut Rng) -> Decision {
+fn random_decision(participants: &Participants, rng: &mut Rng) -> Decision {
     if rng.one_in(3) {
         let parameter = Parameter::ALL[rng.index(Parameter::ALL.len())];
         let values = match parameter {

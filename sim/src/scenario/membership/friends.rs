@@ -13,47 +13,51 @@ use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::watch::{Notice, Occasion, Told, WatchCall, WatchMessage};
 
-use crate::honest_network::{honest_network, small};
+use crate::honest_network::{honest_network, small_spec};
 use crate::script::ObservedEvent;
 use crate::world::World;
 
 /// How often the watch clients poll their nodes.
 const POLL_MS: u64 = 5_000;
 /// The id of the requests that ask a node which alerts to send.
-const ASKED: RequestId = RequestId(1 << 60);
-const REPORTED: RequestId = RequestId(1 << 61);
+const ALERT_POLL_REQUEST: RequestId = RequestId(1 << 60);
+const ALERT_REPORT_REQUEST: RequestId = RequestId(1 << 61);
 
 /// A network whose members watch each other, with a log of their alerts.
 pub struct Friends {
     world: World,
     /// The hosts that run a watch client, which sends alerts to owners.
     pub writers: BTreeSet<usize>,
-    seen: Rc<RefCell<AlertLog>>,
+    alert_log: Rc<RefCell<AlertLog>>,
 }
 
 #[derive(Default)]
 struct AlertLog {
     /// Each time that a member was reported as away: when, by which host, and the member's key.
-    away: Vec<(u64, usize, PublicKey)>,
+    away_reports: Vec<(u64, usize, PublicKey)>,
     /// The alerts that nodes asked their clients to send, with the times.
     notices: Vec<(u64, Notice)>,
     /// The number of batches that wrote to the table `Watched`.
-    writes: usize,
-    frames: usize,
+    disk_writes: usize,
+    frames_sent: usize,
 }
 
 impl AlertLog {
     fn record(&mut self, event: &ObservedEvent) {
         for effect in event.effects {
             if let Effect::Note(Note::MemberAway { member, .. }) = effect {
-                self.away.push((event.time, event.host, *member));
+                self.away_reports.push((event.time, event.host, *member));
             } else if let Effect::Persist(batch) = effect {
                 let is_about = batch.0.keys().any(|(table, _)| *table == Table::Watched);
-                self.writes += usize::from(is_about);
+                self.disk_writes += usize::from(is_about);
             } else if let Effect::Send { peers, message } = effect {
                 let is_about = matches!(&**message, Message::Watch(_));
-                self.frames += if is_about { peers.len() } else { 0 };
-            } else if let Effect::Reply { id: ASKED, answer: Answer::Watched(notices) } = effect {
+                self.frames_sent += if is_about { peers.len() } else { 0 };
+            } else if let Effect::Reply {
+                id: ALERT_POLL_REQUEST,
+                answer: Answer::Watched(notices),
+            } = effect
+            {
                 self.notices.extend(notices.iter().map(|notice| (event.time, notice.clone())));
             }
         }
@@ -63,11 +67,11 @@ impl AlertLog {
 impl Friends {
     /// Creates a network in which `writers` send alerts, and runs it for an hour.
     pub fn new(seed: &str, nodes: usize, writers: &[usize]) -> Friends {
-        let mut world = honest_network(seed, &small(nodes));
-        let seen: Rc<RefCell<AlertLog>> = Rc::default();
-        let taken = seen.clone();
+        let mut world = honest_network(seed, &small_spec(nodes));
+        let alert_log: Rc<RefCell<AlertLog>> = Rc::default();
+        let taken = alert_log.clone();
         world.event_observer = Some(Box::new(move |event| taken.borrow_mut().record(event)));
-        let mut friends = Friends { world, writers: writers.iter().copied().collect(), seen };
+        let mut friends = Friends { world, writers: writers.iter().copied().collect(), alert_log };
         friends.pass(60 * 60);
         friends
     }
@@ -87,21 +91,25 @@ impl Friends {
                 if self.world.hosts[host].node().is_none() {
                     continue;
                 }
-                let before = self.seen.borrow().notices.len();
-                self.ask(host, ASKED, WatchCall { can_tell: true, ..WatchCall::default() });
-                let written = self.seen.borrow().notices[before..]
+                let before = self.alert_log.borrow().notices.len();
+                self.send_watch_call(
+                    host,
+                    ALERT_POLL_REQUEST,
+                    WatchCall { can_tell: true, ..WatchCall::default() },
+                );
+                let written = self.alert_log.borrow().notices[before..]
                     .iter()
                     .map(|(_, notice)| (notice.member, notice.occasion))
                     .collect::<Vec<_>>();
                 if !written.is_empty() {
                     let call = WatchCall { can_tell: true, sent: written, ..WatchCall::default() };
-                    self.ask(host, REPORTED, call);
+                    self.send_watch_call(host, ALERT_REPORT_REQUEST, call);
                 }
             }
         }
     }
 
-    fn ask(&mut self, host: usize, id: RequestId, call: WatchCall) {
+    fn send_watch_call(&mut self, host: usize, id: RequestId, call: WatchCall) {
         let request = Request::Watch(Box::new(call));
         self.world.deliver(host, Event::Request { id, request }, 0);
     }
@@ -146,22 +154,22 @@ impl Friends {
     /// The times at which other hosts reported host `of` as away, in seconds after `since`.
     pub fn called_away(&self, of: usize, since: u64) -> Vec<u64> {
         let key = self.key(of).public();
-        let seen = self.seen.borrow();
-        let found = seen.away.iter().filter(|it| it.2 == key && it.0 / 1000 >= since);
+        let seen = self.alert_log.borrow();
+        let found = seen.away_reports.iter().filter(|it| it.2 == key && it.0 / 1000 >= since);
         found.map(|it| it.0 / 1000 - since).collect()
     }
 
     /// The alerts to the owner of host `to`, with their times in seconds after `since`.
     pub fn mails(&self, to: usize, since: u64) -> Vec<(u64, Occasion)> {
         let key = self.key(to).public();
-        let seen = self.seen.borrow();
+        let seen = self.alert_log.borrow();
         let found = seen.notices.iter().filter(|it| it.1.member == key && it.0 / 1000 >= since);
         found.map(|it| (it.0 / 1000 - since, it.1.occasion)).collect()
     }
 
     /// The disk writes and the frames that watching has cost all hosts together.
     pub fn effort(&self) -> (usize, usize) {
-        let seen = self.seen.borrow();
-        (seen.writes, seen.frames)
+        let seen = self.alert_log.borrow();
+        (seen.disk_writes, seen.frames_sent)
     }
 }

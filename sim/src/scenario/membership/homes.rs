@@ -24,10 +24,10 @@ use crate::world::World;
 /// A network of hosts with changing addresses. Host 0 has a dynamic DNS name.
 pub struct Homes {
     world: World,
-    name: HostPort,
-    moves: u16,
+    founder_dns_name: HostPort,
+    address_changes: u16,
     /// How often each address was dialled.
-    dials: Rc<RefCell<BTreeMap<IpAddr, u64>>>,
+    dial_counts: Rc<RefCell<BTreeMap<IpAddr, u64>>>,
 }
 
 /// Answers every port probe with the same state, and reports a wrong address to every peer.
@@ -68,10 +68,11 @@ impl Homes {
             "homes",
             &NetworkSpec { slots, slot_seconds, ..NetworkSpec::new(nodes) },
         );
-        let name: HostPort = "anna.example.org:6969".parse().expect("it is a name with a port");
-        world.hosts[0].public_host = Some(name.clone());
-        let dials = Rc::<RefCell<BTreeMap<IpAddr, u64>>>::default();
-        let counted = dials.clone();
+        let founder_dns_name: HostPort =
+            "anna.example.org:6969".parse().expect("it is a name with a port");
+        world.hosts[0].public_host = Some(founder_dns_name.clone());
+        let dial_counts = Rc::<RefCell<BTreeMap<IpAddr, u64>>>::default();
+        let counted = dial_counts.clone();
         world.event_observer = Some(Box::new(move |event| {
             for output in event.outputs {
                 if let Some(Effect::Dial { endpoint }) = output.clone().into_effect() {
@@ -79,7 +80,7 @@ impl Homes {
                 }
             }
         }));
-        Homes { world, name, moves: 0, dials }
+        Homes { world, founder_dns_name, address_changes: 0, dial_counts }
     }
 
     /// Runs the network for `seconds`. Panics if a rule of the protocol is broken.
@@ -90,11 +91,11 @@ impl Homes {
 
     /// A host gets a new address. Its connections fall silent, and nobody is told.
     pub fn change_address(&mut self, host: usize) {
-        self.moves += 1;
-        let [high, low] = self.moves.to_be_bytes();
+        self.address_changes += 1;
+        let [high, low] = self.address_changes.to_be_bytes();
         let ip = [10, 128 + high, low, 1].into();
         self.world.change_address(host, ip);
-        if let Some(name) = self.name.name().filter(|_| host == 0) {
+        if let Some(name) = self.founder_dns_name.name().filter(|_| host == 0) {
             self.world.names.insert(name.clone(), vec![ip]);
         }
     }
@@ -116,7 +117,7 @@ impl Homes {
 
     /// Makes a host report wrong addresses to its peers, and answer every port probe with `claim`.
     pub fn corrupt(&mut self, host: usize, claim: PortState) {
-        self.world.corrupt(host, Box::new(Liar(claim)));
+        self.world.make_attacker(host, Box::new(Liar(claim)));
     }
 
     /// Signs a peer record with these addresses, with the key and the current time of `host`.
@@ -142,13 +143,15 @@ impl Homes {
     }
 
     /// How many members a host that runs is connected with, not counting relayed connections.
-    pub fn direct_members(&self, host: usize) -> usize {
-        (0..self.world.hosts.len()).filter(|to| self.world.route(host, *to) == Some(None)).count()
+    pub fn count_direct_members(&self, host: usize) -> usize {
+        (0..self.world.hosts.len())
+            .filter(|to| self.world.relay_between(host, *to) == Some(None))
+            .count()
     }
 
     /// How often an address was dialled since this was last asked, by all hosts together.
     pub fn take_dials(&mut self, ip: IpAddr) -> u64 {
-        self.dials.borrow_mut().remove(&ip).unwrap_or(0)
+        self.dial_counts.borrow_mut().remove(&ip).unwrap_or(0)
     }
 
     /// The bytes of messages about addresses that a host has received so far, on average.

@@ -67,7 +67,7 @@ pub struct Answered {
 impl Script for Behaviour {
     fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
         let Event::Received { peer, message, .. } = event else { return false };
-        let is_odd = context.view.net.host_of(*peer) % 2 == 1;
+        let is_odd = context.view.net.remote_host(*peer) % 2 == 1;
         matches!(**message, Message::Test(TestMessage::Question(_)))
             && (*self == Behaviour::PraiseEachOther || *self == Behaviour::AnswersSome && is_odd)
     }
@@ -109,10 +109,10 @@ pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u
     world.net.set_latency(30);
     world.hosts[0].is_metered = behaviour == Behaviour::Metered;
     if behaviour == Behaviour::ClockBehind {
-        world.hosts[0].clock.step(-4_000);
+        world.hosts[0].clock.step_wall_clock(-4_000);
     }
     let scripted = if behaviour == Behaviour::PraiseEachOther { 2 } else { 1 };
-    (0..scripted).for_each(|host| world.corrupt(host, Box::new(behaviour)));
+    (0..scripted).for_each(|host| world.make_attacker(host, Box::new(behaviour)));
     let received = Rc::new(RefCell::new(Vec::new()));
     let noted = received.clone();
     world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
@@ -122,7 +122,7 @@ pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u
         }
     }));
     for round in 0..ROUNDS {
-        world.run_until(world.start_of(round + 1) - 1_000);
+        world.run_until(world.round_start_time(round + 1) - 1_000);
         if behaviour == Behaviour::Off {
             world.switch_off(0);
         } else if behaviour == Behaviour::Slanders {
@@ -135,10 +135,10 @@ pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u
     }
     let state = state_of(&world, NODES - 1).expect("rounds were sealed");
     let addresses =
-        world.hosts.iter().map(|it| world.participants.network.address_of(&it.public()));
+        world.hosts.iter().map(|it| world.participants.network.address_of(&it.public_key()));
     let figures = addresses.filter_map(|address| state.figures.of(&address).copied()).collect();
     let answers = received.take().into_iter().map(|(peer, to, nonce, has_bandwidth_data)| {
-        Answered { from: world.net.host_of(peer), to, nonce, has_bandwidth_data }
+        Answered { from: world.net.remote_host(peer), to, nonce, has_bandwidth_data }
     });
     Tested { figures, answers: answers.collect(), violations: world.checks.violations }
 }

@@ -1,7 +1,7 @@
 //! Reads the list of outages from a member of a [`Village`], so that a test can compare it with the
 //! outages that it has caused.
 
-use hypernode_core::monitor::outages::Cause;
+use hypernode_core::monitor::outages::OutageCause;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::village::Village;
@@ -14,7 +14,7 @@ pub struct ListedOutage {
     pub from: u64,
     /// When the outage ended. `None` while it lasts.
     pub to: Option<u64>,
-    pub cause: Cause,
+    pub cause: OutageCause,
     /// Whether the outage is confirmed, and both its start and its end are known.
     pub is_certain: bool,
 }

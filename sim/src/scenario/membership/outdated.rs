@@ -9,9 +9,9 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{Network, Setting};
 
 /// A parameter that means nothing to any version.
-const PARAMETER: u16 = 60;
+const UNKNOWN_PARAMETER: u16 = 60;
 use crate::checks::Violation;
-use crate::honest_network::{all_sealed_round, honest_network, round_ms, small};
+use crate::honest_network::{all_sealed_round, honest_network, round_ms, small_spec};
 use crate::world::World;
 
 const HOSTS: usize = 5;
@@ -43,48 +43,48 @@ pub struct Outdated {
 
 /// A network of five, of which one is not updated in time.
 pub fn outdated(seed: &str) -> Outdated {
-    let mut world = honest_network(seed, &small(HOSTS));
+    let mut world = honest_network(seed, &small_spec(HOSTS));
     let mut newer = Network::clone(&world.participants.network);
-    newer.parameters_known = PARAMETER + 1;
+    newer.parameters_known = UNKNOWN_PARAMETER + 1;
     let newer = Rc::new(newer);
     for host in (0..HOSTS).filter(|host| *host != OLD_HOST) {
         world.hosts[host].network = Some(newer.clone());
     }
-    let decision = Decision::Set(Setting { parameter: PARAMETER, value: 7 });
+    let decision = Decision::Set(Setting { parameter: UNKNOWN_PARAMETER, value: 7 });
     run_to_middle(&mut world, VOTE_ROUND);
     (OLD_HOST + 1..HOSTS).for_each(|host| world.vote(host, Round(VOTE_ROUND), decision, true));
 
     run_to_middle(&mut world, FIRST_ROUND - 1);
     let starts = world.participants.network.clock.start_of(Round(FIRST_ROUND), Default::default());
     let said = world.status(OLD_HOST).expect("it runs").update.and_then(|update| update.since);
-    let warned = said == Some(starts) && messages_since(&world, FIRST_ROUND - 1) > 0;
-    world.run_until(world.start_of(FIRST_ROUND));
+    let warned = said == Some(starts) && old_host_messages_since(&world, FIRST_ROUND - 1) > 0;
+    world.run_until(world.round_start_time(FIRST_ROUND));
     let before = world.hosts[OLD_HOST].disk.signed;
 
     run_to_middle(&mut world, UPDATE_ROUND);
     let after = world.hosts[OLD_HOST].disk.signed;
     let signed = usize::from(before.block != after.block) + usize::from(before.vote != after.vote);
-    let signed = signed + messages_since(&world, FIRST_ROUND);
+    let signed = signed + old_host_messages_since(&world, FIRST_ROUND);
     let sealed = all_sealed_round(&world, OLD_HOST + 1..HOSTS, UPDATE_ROUND - 1);
     let connected = world.status(OLD_HOST).expect("it runs").peers.masternodes;
 
     world.hosts[OLD_HOST].network = Some(newer);
     world.restart(OLD_HOST, 3_000);
     world.run_until(world.end_of_forging(LAST_ROUND) + round_ms(&world) / 2);
-    let went_on =
-        all_sealed_round(&world, 0..HOSTS, LAST_ROUND) && messages_since(&world, LAST_ROUND) > 0;
+    let went_on = all_sealed_round(&world, 0..HOSTS, LAST_ROUND)
+        && old_host_messages_since(&world, LAST_ROUND) > 0;
     world.check_disks();
     let violations = world.checks.violations;
     Outdated { warned, signed, sealed, connected, went_on, violations }
 }
 
 fn run_to_middle(world: &mut World, round: u64) {
-    world.run_until(world.start_of(round) + round_ms(world) / 2);
+    world.run_until(world.round_start_time(round) + round_ms(world) / 2);
 }
 
 /// Messages of the old host for this round and later ones.
-fn messages_since(world: &World, round: u64) -> usize {
-    let own = world.hosts[OLD_HOST].public();
+fn old_host_messages_since(world: &World, round: u64) -> usize {
+    let own = world.hosts[OLD_HOST].public_key();
     let seen = world.checks.messages.values();
     seen.filter(|seen| seen.sender == own && seen.round.0 >= round).count()
 }

@@ -8,7 +8,7 @@ use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 
 use crate::checks::Violation;
-use crate::honest_network::{honest_network, small};
+use crate::honest_network::{honest_network, small_spec};
 
 const MINUTE_MS: u64 = 60_000;
 /// The host that loses its power.
@@ -32,22 +32,27 @@ pub struct Vanished {
 /// A host's report that a member is away or back.
 struct PresenceReport {
     time: u64,
-    by: usize,
+    reporter: usize,
     is_away: bool,
-    is_victim: bool,
+    is_about_victim: bool,
 }
 
 /// Runs a network through an hour without outages, a power cut and a partition. Each host loses
 /// `loss` of 1,000 packets.
 pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
-    let mut world = honest_network(seed, &small(nodes));
+    let mut world = honest_network(seed, &small_spec(nodes));
     let seen: Rc<RefCell<Vec<PresenceReport>>> = Rc::default();
     let (noted, victim) = (seen.clone(), world.participants.keys[VICTIM].public());
     world.event_observer = Some(Box::new(move |event| {
         for effect in event.effects {
             let note = |is_away, member| {
-                let (time, by, is_victim) = (event.time, event.host, member == victim);
-                noted.borrow_mut().push(PresenceReport { time, by, is_away, is_victim });
+                let (time, reporter, is_about_victim) = (event.time, event.host, member == victim);
+                noted.borrow_mut().push(PresenceReport {
+                    time,
+                    reporter,
+                    is_away,
+                    is_about_victim,
+                });
             };
             if let Effect::Note(Note::MemberAway { member, .. }) = effect {
                 note(true, *member);
@@ -56,8 +61,8 @@ pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
             }
         }
     }));
-    world.net.impairments.iter_mut().for_each(|impairments| impairments.loss += loss);
-    let off = world.start_of(0) + 60 * MINUTE_MS;
+    world.net.impairments.iter_mut().for_each(|impairments| impairments.loss_per_mille += loss);
+    let off = world.round_start_time(0) + 60 * MINUTE_MS;
     world.run_until(off);
     world.switch_off(VICTIM);
     let on = off + 10 * MINUTE_MS;
@@ -68,19 +73,24 @@ pub fn vanish(seed: &str, nodes: usize, loss: u64) -> Vanished {
     // The victim is on the larger side. With equal halves, nobody could tell whose connection has
     // failed.
     let few = nodes * 2 / 5;
-    world.split(&(0..nodes).map(|host| usize::from(host >= nodes - few)).collect::<Vec<_>>(), true);
+    world.partition(
+        &(0..nodes).map(|host| usize::from(host >= nodes - few)).collect::<Vec<_>>(),
+        true,
+    );
     world.run_until(cut + 2 * MINUTE_MS);
     let seen = seen.borrow();
     let of_victim = |is_away: bool, from: u64| {
-        let is_meant = move |it: &&PresenceReport| it.is_victim && it.is_away == is_away;
+        let is_meant = move |it: &&PresenceReport| it.is_about_victim && it.is_away == is_away;
         let found = seen.iter().filter(is_meant).filter(move |it| (from..cut).contains(&it.time));
         found.map(move |it| it.time - from)
     };
     let count = of_victim(true, off).count();
     assert_eq!(count, nodes - 1, "each of the others notices once");
-    let is_wrong =
-        |it: &&PresenceReport| it.is_away && it.time < cut && !(it.is_victim && it.time >= off);
-    let is_misled = |it: &&PresenceReport| it.is_away && it.time >= cut && it.by >= nodes - few;
+    let is_wrong = |it: &&PresenceReport| {
+        it.is_away && it.time < cut && !(it.is_about_victim && it.time >= off)
+    };
+    let is_misled =
+        |it: &&PresenceReport| it.is_away && it.time >= cut && it.reporter >= nodes - few;
     Vanished {
         noticed_ms: (
             of_victim(true, off).min().unwrap_or(0),

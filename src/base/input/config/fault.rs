@@ -5,7 +5,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
 /// The default advice for an invalid setting.
-const EXAMPLE: &str = "`hypernode config example` shows every key";
+const DEFAULT_ADVICE: &str = "`hypernode config example` shows every key";
 
 /// One error in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,14 +20,14 @@ pub struct Fault {
 impl Fault {
     /// The error for a line that is not valid TOML.
     pub fn syntax(source: Source, why: &str) -> Fault {
-        let action = format!("a line is `key = \"value\"`; {EXAMPLE}");
+        let action = format!("a line is `key = \"value\"`; {DEFAULT_ADVICE}");
         // Messages of a parser may span lines.
         let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
         Fault { source, key: None, why, action }
     }
 
     /// The error for an unknown key, which suggests the nearest known one.
-    pub fn unknown(source: Source, name: &str, nearest: &str) -> Fault {
+    pub fn unknown_key(source: Source, name: &str, nearest: &str) -> Fault {
         let action = format!("the nearest known key is {nearest:?}");
         Fault { source, key: Some(name.to_owned()), why: format!("unknown key {name:?}"), action }
     }
@@ -35,7 +35,7 @@ impl Fault {
     /// The error for a value of the wrong TOML type.
     pub fn wrong_type(source: Source, key: Key) -> Fault {
         let why = "the value must be a text in quotes".to_owned();
-        Fault { source, key: Some(key.name().to_owned()), why, action: EXAMPLE.to_owned() }
+        Fault { source, key: Some(key.name().to_owned()), why, action: DEFAULT_ADVICE.to_owned() }
     }
 
     /// The error for a value that could not be parsed.
@@ -43,7 +43,7 @@ impl Fault {
         // The source and the key stand at the head of some messages already.
         let head = format!("{source}: {}: ", key.name());
         let why = failure.message().strip_prefix(&head).unwrap_or(failure.message()).to_owned();
-        let action = failure.advice().unwrap_or(EXAMPLE).to_owned();
+        let action = failure.advice().unwrap_or(DEFAULT_ADVICE).to_owned();
         Fault { source, key: Some(key.name().to_owned()), why, action }
     }
 

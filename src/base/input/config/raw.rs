@@ -16,11 +16,11 @@ use crate::base::input::{file, toml_text};
 pub use super::key::{Key, Source};
 
 /// The largest configuration file that is read, in bytes.
-const FILE_MAX: u64 = 64 * 1024;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The most syntax errors that are reported for one file.
-const FAULTS_MAX: usize = 20;
+const ERRORS_PER_FILE_MAX: usize = 20;
 /// The most files that `conf.d` may hold.
-const FILES_MAX: usize = 64;
+const DROP_IN_FILES_MAX: usize = 64;
 /// The prefix of environment variables that set configuration keys.
 pub const ENVIRONMENT: &str = "HYPERNODE_";
 
@@ -46,7 +46,7 @@ impl Raw {
     /// collected in [`Raw::faults`].
     pub fn read(file: &Path) -> Result<Raw, Failure> {
         let mut raw = Raw::default();
-        for file in [vec![file.to_owned()], drop_ins(file)?].concat() {
+        for file in [vec![file.to_owned()], drop_in_files(file)?].concat() {
             raw.read_file(&file)?;
             raw.files.push(file);
         }
@@ -90,13 +90,13 @@ impl Raw {
 
     fn read_file(&mut self, path: &Path) -> Result<(), Failure> {
         let text =
-            toml_text::read(path, FILE_MAX, "configuration").map_err(|failure| {
-                match failure.exit() {
+            toml_text::read(path, FILE_BYTES_MAX, "configuration").map_err(
+                |failure| match failure.exit() {
                     Exit::Missing => failure
                         .action("name another with --config, or make it with `hypernode init`"),
                     _ => failure,
-                }
-            })?;
+                },
+            )?;
         self.read_text(path, &text);
         Ok(())
     }
@@ -110,14 +110,14 @@ impl Raw {
             let at = error.span().map_or(1, |span| line(span.start));
             let source = Source::Line(path.to_owned(), at);
             // The first error of a line is the cause of those behind it.
-            let why = || toml_text::explain(text, at, error.message());
-            if faults.len() < FAULTS_MAX {
+            let why = || toml_text::explain_parse_error(text, at, error.message());
+            if faults.len() < ERRORS_PER_FILE_MAX {
                 faults.entry(at).or_insert_with(|| Fault::syntax(source, &why()));
             }
         }
-        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| toml_text::has_control_code(it)) {
+        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| toml_text::has_control_escape(it)) {
             let source = Source::Line(path.to_owned(), at);
-            faults.entry(at).or_insert_with(|| Fault::syntax(source, toml_text::BACKSLASH));
+            faults.entry(at).or_insert_with(|| Fault::syntax(source, toml_text::BACKSLASH_ERROR));
         }
         for (name, value) in table.get_ref() {
             let at = line(name.span().start);
@@ -125,7 +125,7 @@ impl Raw {
             if faults.contains_key(&at) {
                 continue;
             }
-            match setting(name.get_ref(), value.get_ref(), source) {
+            match parse_setting(name.get_ref(), value.get_ref(), source) {
                 Ok((key, setting)) => {
                     self.settings.insert(key, setting);
                 }
@@ -139,11 +139,12 @@ impl Raw {
 }
 
 /// Converts one TOML entry into a setting.
-fn setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Setting), Fault> {
+fn parse_setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Setting), Fault> {
     let Some(key) = Key::from_name(name) else {
         let (typed, names) = (name.to_lowercase().replace('-', "_"), Key::ALL.map(Key::name));
-        let meant = Key::from_alias(&typed).map_or_else(|| nearest(&typed, &names), Key::name);
-        return Err(Fault::unknown(source, &name.chars().take(80).collect::<String>(), meant));
+        let meant =
+            Key::from_alias(&typed).map_or_else(|| most_similar_name(&typed, &names), Key::name);
+        return Err(Fault::unknown_key(source, &name.chars().take(80).collect::<String>(), meant));
     };
     let text = match (value, key) {
         (DeValue::String(text), _) => Some(text.clone().into_owned()),
@@ -164,7 +165,7 @@ fn setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Sett
     }
 }
 
-fn drop_ins(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn drop_in_files(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
     let Some(folder) = beside.parent().map(|parent| parent.join("conf.d")) else {
         return Ok(Vec::new());
     };
@@ -185,8 +186,8 @@ fn drop_ins(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
     };
     let mut files: Vec<PathBuf> =
         entries.flatten().map(|entry| entry.path()).filter(is_toml).collect();
-    if files.len() > FILES_MAX {
-        let message = format!("{} holds more than {FILES_MAX} files", folder.display());
+    if files.len() > DROP_IN_FILES_MAX {
+        let message = format!("{} holds more than {DROP_IN_FILES_MAX} files", folder.display());
         return Err(Failure::new(Exit::Configuration, "configuration", message)
             .action("put their lines together"));
     }
@@ -195,7 +196,7 @@ fn drop_ins(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 /// The name most similar to `text`. Substring matches come first, then edit distance decides.
-fn nearest<'a>(text: &str, names: &[&'a str]) -> &'a str {
+fn most_similar_name<'a>(text: &str, names: &[&'a str]) -> &'a str {
     let apart = |name: &str| !name.contains(text) && !text.contains(name);
     let nearest = names.iter().min_by_key(|name| (apart(name), edit_distance(text, name)));
     nearest.copied().unwrap_or_default()
@@ -223,10 +224,10 @@ mod tests {
     #[test]
     fn misspelt_key_is_answered_with_the_nearest_key() {
         let names = Key::ALL.map(Key::name);
-        assert_eq!(nearest("netwrok", &names), "network");
-        assert_eq!(nearest("datadir", &names), "data_dir");
-        assert_eq!(nearest("socket", &names), "api_socket");
-        assert_eq!(nearest("key_file", &names), "key");
+        assert_eq!(most_similar_name("netwrok", &names), "network");
+        assert_eq!(most_similar_name("datadir", &names), "data_dir");
+        assert_eq!(most_similar_name("socket", &names), "api_socket");
+        assert_eq!(most_similar_name("key_file", &names), "key");
         assert_eq!(edit_distance("kitten", "sitting"), 3);
         assert_eq!(edit_distance("", "abc"), 3);
     }

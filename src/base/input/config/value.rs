@@ -10,11 +10,11 @@ use hypernode_core::types::host_port::{HostPort, PEERS_MAX, PORT};
 use log::LevelFilter;
 
 use crate::base::text::duration;
-use crate::base::text::number::{size, whole};
+use crate::base::text::number::{parse_byte_size, parse_unsigned};
 use crate::shell::disk::store::MAP_MAX_BYTES;
-use crate::shell::http::api::{HTTP_PORT, HttpPort};
+use crate::shell::http::api::{HTTP_PORT, HttpPortConfig};
 use crate::shell::memory::MemoryClass;
-use crate::shell::telemetry::parts::Levels;
+use crate::shell::telemetry::parts::LogLevels;
 
 /// The value that lets the node choose a setting to suit the machine.
 pub(crate) const AUTO: &str = "auto";
@@ -22,10 +22,10 @@ pub(crate) const AUTO: &str = "auto";
 pub(crate) const ETCD_PORT: u16 = 2379;
 const MIB: u64 = 1 << 20;
 /// The smallest size in bytes that the `memory` setting accepts.
-const MEMORY_MIN: u64 = 256 * MIB;
+const MEMORY_BYTES_MIN: u64 = 256 * MIB;
 
 /// Parses `listen`. A port alone means all addresses, and an address alone the default port.
-pub(crate) fn endpoint(text: &str) -> Result<Endpoint, String> {
+pub(crate) fn parse_listen(text: &str) -> Result<Endpoint, String> {
     let named =
         text.to_ascii_lowercase().replacen("localhost", &Ipv4Addr::LOCALHOST.to_string(), 1);
     let port = named.trim_start_matches(['*', ':']);
@@ -44,16 +44,16 @@ pub(crate) fn endpoint(text: &str) -> Result<Endpoint, String> {
 
 /// The TCP port of the API. A port alone is for this machine only, and `home` is for the home
 /// network.
-pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
+pub(crate) fn parse_http_port(text: &str) -> Result<Option<HttpPortConfig>, String> {
     let lower = text.to_ascii_lowercase();
     let bare = lower.trim_start_matches("http://").trim_end_matches('/');
-    if bare.is_empty() || is_on(bare) == Ok(false) {
+    if bare.is_empty() || parse_bool(bare) == Ok(false) {
         return Ok(None);
     }
     let home = bare.strip_prefix("home");
     let at = match home {
-        Some("") => endpoint("80"),
-        Some(port) if port.starts_with(':') => endpoint(port),
+        Some("") => parse_listen("80"),
+        Some(port) if port.starts_with(':') => parse_listen(port),
         Some(_) | None => endpoint_or_localhost(bare, HTTP_PORT),
     };
     let at = at.map_err(|_| {
@@ -61,14 +61,14 @@ pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
             "{text:?}: write IP:PORT such as 127.0.0.1:{HTTP_PORT}, or home:{HTTP_PORT}, or off"
         )
     })?;
-    Ok(Some(HttpPort { at, is_home_only: home.is_some(), names: Vec::new() }))
+    Ok(Some(HttpPortConfig { at, is_home_network_only: home.is_some(), names: Vec::new() }))
 }
 
 /// The port for etcd's clients. A port alone is for this machine only.
-pub(crate) fn etcd(text: &str) -> Result<Option<Endpoint>, String> {
+pub(crate) fn parse_etcd_listen(text: &str) -> Result<Option<Endpoint>, String> {
     let lower = text.to_ascii_lowercase();
     let bare = lower.trim_start_matches("http://").trim_end_matches('/');
-    let is_off = bare.is_empty() || is_on(bare) == Ok(false);
+    let is_off = bare.is_empty() || parse_bool(bare) == Ok(false);
     let at = (!is_off).then(|| endpoint_or_localhost(bare, ETCD_PORT)).transpose();
     at.map_err(|_| format!("{text:?}: write IP:PORT such as 127.0.0.1:{ETCD_PORT}, or off"))
 }
@@ -76,16 +76,16 @@ pub(crate) fn etcd(text: &str) -> Result<Option<Endpoint>, String> {
 /// Parses an address, a port, both, or `on`. The address defaults to localhost.
 fn endpoint_or_localhost(text: &str, default_port: u16) -> Result<Endpoint, String> {
     let is_ip = text == "localhost" || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    match whole(text) {
-        _ if is_on(text) == Ok(true) => endpoint(&format!("localhost:{default_port}")),
-        Ok(port) => endpoint(&format!("localhost:{port}")),
-        Err(_) if is_ip => endpoint(text).map(|at| Endpoint { port: default_port, ..at }),
-        Err(_) => endpoint(text),
+    match parse_unsigned(text) {
+        _ if parse_bool(text) == Ok(true) => parse_listen(&format!("localhost:{default_port}")),
+        Ok(port) => parse_listen(&format!("localhost:{port}")),
+        Err(_) if is_ip => parse_listen(text).map(|at| Endpoint { port: default_port, ..at }),
+        Err(_) => parse_listen(text),
     }
 }
 
 /// Parses a list of host names, dropping any scheme, port or path.
-pub(crate) fn http_names(text: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_host_names(text: &str) -> Result<Vec<String>, String> {
     let name = |word: &str| {
         let host =
             word.rsplit("://").next().unwrap_or(word).split([':', '/']).next().unwrap_or(word);
@@ -100,12 +100,12 @@ pub(crate) fn http_names(text: &str) -> Result<Vec<String>, String> {
 }
 
 /// Parses the node's public address. An empty text lets the node discover it.
-pub(crate) fn public(text: &str) -> Result<Option<HostPort>, String> {
+pub(crate) fn parse_public_address(text: &str) -> Result<Option<HostPort>, String> {
     (!text.is_empty()).then(|| HostPort::typed(text)).transpose()
 }
 
 /// Parses a boolean such as `on`, `yes` or `0`.
-pub(crate) fn is_on(text: &str) -> Result<bool, String> {
+pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "on" | "true" | "yes" | "1" => Ok(true),
         "off" | "false" | "no" | "0" => Ok(false),
@@ -114,7 +114,7 @@ pub(crate) fn is_on(text: &str) -> Result<bool, String> {
 }
 
 /// Parses a list of hosts, which may be empty.
-pub(crate) fn peers(text: &str) -> Result<Vec<HostPort>, String> {
+pub(crate) fn parse_peers(text: &str) -> Result<Vec<HostPort>, String> {
     let list = HostPort::typed_list(text)?;
     if list.len() > PEERS_MAX {
         return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
@@ -123,7 +123,7 @@ pub(crate) fn peers(text: &str) -> Result<Vec<HostPort>, String> {
 }
 
 /// Parses `line`: whether the owner pays for internet traffic by volume.
-pub(crate) fn is_metered(text: &str) -> Result<bool, String> {
+pub(crate) fn parse_is_metered(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "metered" => Ok(true),
         "unmetered" => Ok(false),
@@ -132,7 +132,7 @@ pub(crate) fn is_metered(text: &str) -> Result<bool, String> {
 }
 
 /// Parses where alerts for the owner go. An empty text means no contact.
-pub(crate) fn contact(text: &str) -> Result<Option<Contact>, String> {
+pub(crate) fn parse_optional_contact(text: &str) -> Result<Option<Contact>, String> {
     (!text.is_empty()).then(|| parse_contact(text)).transpose()
 }
 
@@ -153,15 +153,18 @@ pub(crate) fn parse_contact(text: &str) -> Result<Contact, String> {
 }
 
 /// Parses `memory`: the name of a class, an amount of RAM, or `auto` for this machine's.
-pub(crate) fn memory(text: &str) -> Result<MemoryClass, String> {
+pub(crate) fn parse_memory_class(text: &str) -> Result<MemoryClass, String> {
     if text.eq_ignore_ascii_case(AUTO) {
         return Ok(MemoryClass::of_machine());
     }
     let joined = text.replace(' ', "");
     let named =
         MemoryClass::ALL.into_iter().find(|class| class.name().eq_ignore_ascii_case(&joined));
-    let sized =
-        || size(text).filter(|bytes| *bytes >= MEMORY_MIN).map(|it| MemoryClass::of(it, false));
+    let sized = || {
+        parse_byte_size(text)
+            .filter(|bytes| *bytes >= MEMORY_BYTES_MIN)
+            .map(|it| MemoryClass::of(it, false))
+    };
     named.or_else(sized).ok_or_else(|| {
         let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");
         format!("{text:?} is not {AUTO}, nor one of {names}")
@@ -169,11 +172,11 @@ pub(crate) fn memory(text: &str) -> Result<MemoryClass, String> {
 }
 
 /// Parses the size of LMDB's map into bytes, rounded up to whole MiB. `auto` gives `None`.
-pub(crate) fn map_size(text: &str) -> Result<Option<u64>, String> {
+pub(crate) fn parse_map_size(text: &str) -> Result<Option<u64>, String> {
     if text.eq_ignore_ascii_case(AUTO) {
         return Ok(None);
     }
-    let bytes = size(text).filter(|bytes| *bytes >= MIB);
+    let bytes = parse_byte_size(text).filter(|bytes| *bytes >= MIB);
     let bytes =
         bytes.ok_or(format!("{text:?} is neither {AUTO} nor a size such as 512MiB or 1GiB"))?;
     let what = match cfg!(target_pointer_width = "32") {
@@ -189,11 +192,11 @@ pub(crate) fn map_size(text: &str) -> Result<Option<u64>, String> {
 }
 
 /// Parses how long blocks are kept. Pruning cannot be undone, so ambiguous values are refused.
-pub(crate) fn keep(text: &str) -> Result<Keep, String> {
+pub(crate) fn parse_block_retention(text: &str) -> Result<Keep, String> {
     match text.to_ascii_lowercase().as_str() {
         AUTO | "" => Ok(Keep::Auto),
         "all" | "everything" | "forever" => Ok(Keep::All),
-        lower if lower.strip_suffix('m').is_some_and(|it| whole(it.trim()).is_ok()) => {
+        lower if lower.strip_suffix('m').is_some_and(|it| parse_unsigned(it.trim()).is_ok()) => {
             let number = lower.trim_end_matches(['m', ' ']);
             Err(format!("{text:?} may be minutes or months: write {number}min or {number}months"))
         }
@@ -213,23 +216,23 @@ pub(crate) fn keep(text: &str) -> Result<Keep, String> {
 }
 
 /// Parses `log`, and returns the level for components that have none of their own.
-pub(crate) fn level(text: &str) -> Result<LevelFilter, String> {
-    levels(text).map(|it| it.general)
+pub(crate) fn parse_default_log_level(text: &str) -> Result<LevelFilter, String> {
+    parse_log_levels(text).map(|it| it.general)
 }
 
 /// Parses log levels such as `info,mempool=debug`.
-pub(super) fn levels(text: &str) -> Result<Levels, String> {
-    let mut levels = Levels::new(LevelFilter::Info);
+pub(super) fn parse_log_levels(text: &str) -> Result<LogLevels, String> {
+    let mut levels = LogLevels::new(LevelFilter::Info);
     for word in text.trim().trim_end_matches(',').split(',') {
         match word.split_once('=') {
-            Some((part, level)) => levels.set(part.trim(), one_level(level.trim())?)?,
-            None => levels.general = one_level(word.trim())?,
+            Some((part, level)) => levels.set(part.trim(), parse_level_name(level.trim())?)?,
+            None => levels.general = parse_level_name(word.trim())?,
         }
     }
     Ok(levels)
 }
 
-fn one_level(text: &str) -> Result<LevelFilter, String> {
+fn parse_level_name(text: &str) -> Result<LevelFilter, String> {
     match text.to_ascii_lowercase().as_str() {
         "error" | "errors" | "err" => Ok(LevelFilter::Error),
         "warn" | "warning" | "warnings" => Ok(LevelFilter::Warn),
@@ -241,11 +244,11 @@ fn one_level(text: &str) -> Result<LevelFilter, String> {
 }
 
 /// Parses a process id. An empty text gives `None`.
-pub(crate) fn lives_with(text: &str) -> Result<Option<u32>, String> {
+pub(crate) fn parse_parent_pid(text: &str) -> Result<Option<u32>, String> {
     if text.is_empty() {
         return Ok(None);
     }
-    u32::try_from(whole(text)?).map(Some).map_err(|_| format!("{text} is no process"))
+    u32::try_from(parse_unsigned(text)?).map(Some).map_err(|_| format!("{text} is no process"))
 }
 
 #[cfg(test)]
@@ -261,10 +264,13 @@ mod tests {
             ("0.0.0.0", "0.0.0.0:6969"),
             ("[::1]", "[::1]:6969"),
         ] {
-            assert_eq!(endpoint(typed).unwrap().to_string(), clean);
+            assert_eq!(parse_listen(typed).unwrap().to_string(), clean);
         }
-        assert_eq!(peers("anna.local; [::1] ::2"), peers("anna.local:6969, [::1]:6969,[::2]:6969"));
-        assert_eq!(peers(""), Ok(Vec::new()));
+        assert_eq!(
+            parse_peers("anna.local; [::1] ::2"),
+            parse_peers("anna.local:6969, [::1]:6969,[::2]:6969")
+        );
+        assert_eq!(parse_peers(""), Ok(Vec::new()));
         for (typed, clean) in [
             ("anna@example.org", "mailto:anna@example.org"),
             ("Anna B <anna@example.org>", "mailto:anna@example.org"),
@@ -276,51 +282,61 @@ mod tests {
         }
         for typed in ["512MiB", "512 mb", "0.5G"] {
             assert_eq!(
-                (map_size(typed), memory(typed)),
+                (parse_map_size(typed), parse_memory_class(typed)),
                 (Ok(Some(512 << 20)), Ok(MemoryClass::Small))
             );
         }
         for class in MemoryClass::ALL {
-            assert_eq!(memory(class.name()), Ok(class));
+            assert_eq!(parse_memory_class(class.name()), Ok(class));
         }
-        assert_eq!((map_size("Auto"), memory("2 GB")), (Ok(None), Ok(MemoryClass::Medium)));
-        assert_eq!((level("WARNING"), is_on("No")), (Ok(LevelFilter::Warn), Ok(false)));
-        assert_eq!((lives_with("12"), lives_with("")), (Ok(Some(12)), Ok(None)));
+        assert_eq!(
+            (parse_map_size("Auto"), parse_memory_class("2 GB")),
+            (Ok(None), Ok(MemoryClass::Medium))
+        );
+        assert_eq!(
+            (parse_default_log_level("WARNING"), parse_bool("No")),
+            (Ok(LevelFilter::Warn), Ok(false))
+        );
+        assert_eq!((parse_parent_pid("12"), parse_parent_pid("")), (Ok(Some(12)), Ok(None)));
     }
 
     #[test]
     fn what_has_no_meaning_or_two_is_refused() {
         for bad in ["127.0.0.1:+6969", "127.0.0.1:0", "0", "70000", "example.org:1", ""] {
-            assert!(endpoint(bad).is_err(), "{bad:?}");
+            assert!(parse_listen(bad).is_err(), "{bad:?}");
         }
-        let over = map_size(&format!("{}MiB", (MAP_MAX_BYTES >> 20) + 1));
+        let over = parse_map_size(&format!("{}MiB", (MAP_MAX_BYTES >> 20) + 1));
         assert!(over.is_err_and(|why| why.contains("the most that")), "no map can be so large");
         for bad in ["", "512", "0MiB", "1.024MiB", "1,5GiB", "-1GiB", "99999999999GiB"] {
-            assert!(map_size(bad).is_err() && memory(bad).is_err(), "{bad:?}");
+            assert!(parse_map_size(bad).is_err() && parse_memory_class(bad).is_err(), "{bad:?}");
         }
         for bad in ["anna", "example.org", "http://example.org/a", "ftp://example.org/a"] {
-            assert!(contact(bad).is_err(), "{bad:?}");
+            assert!(parse_optional_contact(bad).is_err(), "{bad:?}");
         }
-        assert!(lives_with("4294967296").is_err());
+        assert!(parse_parent_pid("4294967296").is_err());
     }
 
     #[test]
     fn keep_is_a_time_or_a_word_and_is_never_guessed() {
         for text in ["30d", "30 Days", "720h"] {
-            assert_eq!(keep(text), Ok(Keep::For(30 * 86_400_000)), "{text}");
+            assert_eq!(parse_block_retention(text), Ok(Keep::For(30 * 86_400_000)), "{text}");
         }
         assert_eq!(
-            [keep("ALL"), keep("auto"), keep("5min")],
+            [
+                parse_block_retention("ALL"),
+                parse_block_retention("auto"),
+                parse_block_retention("5min")
+            ],
             [Keep::All, Keep::Auto, Keep::For(300_000)].map(Ok)
         );
         for bad in ["0", "30", "6m", "6 M", "off", "never", "true", "-1d", "1GiB"] {
-            assert!(keep(bad).is_err(), "{bad}");
+            assert!(parse_block_retention(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn etcd_port_is_open_to_others_only_where_the_text_says_so() {
-        let read = |text: &str| etcd(text).map(|it| it.map(|it| it.to_string()));
+        let read = |text: &str| parse_etcd_listen(text).map(|it| it.map(|it| it.to_string()));
         for (text, at) in [
             ("on", "127.0.0.1:2379"),
             ("2479", "127.0.0.1:2479"),
@@ -334,8 +350,10 @@ mod tests {
 
     #[test]
     fn http_port_is_open_to_others_only_where_the_text_says_so() {
-        let read =
-            |text: &str| http(text).map(|it| it.map(|it| (it.at.to_string(), it.is_home_only)));
+        let read = |text: &str| {
+            parse_http_port(text)
+                .map(|it| it.map(|it| (it.at.to_string(), it.is_home_network_only)))
+        };
         for (text, at, is_home_only) in [
             ("8081", "127.0.0.1:8081", false),
             ("on", "127.0.0.1:8080", false),
@@ -351,7 +369,7 @@ mod tests {
             assert!(read(bad).is_err(), "{bad}");
         }
         assert_eq!(
-            http_names("https://A.example:8443/, b.example").unwrap(),
+            parse_host_names("https://A.example:8443/, b.example").unwrap(),
             ["a.example", "b.example"]
         );
     }

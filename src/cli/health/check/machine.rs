@@ -15,10 +15,10 @@ use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
 use rustix::fs::{Access, access};
 
-use crate::base::check::{Finding, Level, MIB, SYS, disk, sensors};
+use crate::base::check::{Finding, Level, MIB, SYSFS_PATH, check_disk_space, sensors};
 use crate::base::failure::Failure;
 use crate::base::input::config::Config;
-use crate::cli::health::system_support::{self, Support};
+use crate::cli::health::system_support::{self, OsSupport};
 use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
@@ -29,43 +29,43 @@ use crate::shell::http::document::StatusDocument;
 use crate::shell::net::tcp;
 
 /// Less available memory than this is a warning. A node of the smallest class needs that much.
-const MEMORY_LOW: u64 = 64 * MIB;
+const LOW_MEMORY_BYTES: u64 = 64 * MIB;
 /// A lower limit on open files is a warning. It is twice what connections, database and sockets
 /// need.
-const FILES_LOW: u64 = 1024;
+const LOW_OPEN_FILES_LIMIT: u64 = 1024;
 /// The time limit for the test read of the PoW ledger.
 const LEDGER_READ_TIME: Duration = Duration::from_millis(50);
 
 /// Runs all checks of the machine.
 pub(crate) fn check(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
-    let user = Caller::detect(config, status);
-    let mut findings = vec![key(&config.key, user)];
+    let user = InvokingUser::detect(config, status);
+    let mut findings = vec![check_key_file(&config.key, user)];
     findings.push(match mount::check(&config.sign_dir, &config.data_dir) {
-        Ok(()) => directory("database", &config.data_dir, user),
+        Ok(()) => check_directory("database", &config.data_dir, user),
         Err(error) => {
             Finding::critical("database", error.to_string(), "mount it, then start the node")
         }
     });
-    findings.push(sign_state(&config.sign_dir, user));
-    findings.push(disk(&config.data_dir));
-    findings.extend(memory(config));
-    findings.extend(open_files(status));
-    findings.push(clock(config.network.constants.clock));
+    findings.push(check_sign_state(&config.sign_dir, user));
+    findings.push(check_disk_space(&config.data_dir));
+    findings.extend(check_memory(config));
+    findings.extend(check_open_files_limit(status));
+    findings.push(check_clock(config.network.constants.clock));
     // A running node occupies its own port, so the port is tested only when it is stopped.
     if !is_running(status) {
-        findings.push(port(config.listen));
+        findings.push(check_port_is_free(config.listen));
     }
     if config.network.source == Source::Ledger {
-        findings.push(ledger(config.ledger.as_deref()));
+        findings.push(check_ledger(config.ledger.as_deref()));
     }
-    findings.extend(sensors::check(Path::new(SYS)));
-    findings.extend(system());
+    findings.extend(sensors::check(Path::new(SYSFS_PATH)));
+    findings.extend(check_os_support());
     findings
 }
 
 /// Who runs `check`. This decides whether an unreadable file is a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Caller {
+enum InvokingUser {
     /// The node's own user, who must be able to read its files.
     NodeUser,
     /// Another user, while the node runs, which shows that the node can read its files.
@@ -74,19 +74,19 @@ enum Caller {
     OtherWhileStopped,
 }
 
-impl Caller {
-    fn detect(config: &Config, status: &Result<StatusDocument, Failure>) -> Caller {
+impl InvokingUser {
+    fn detect(config: &Config, status: &Result<StatusDocument, Failure>) -> InvokingUser {
         let own = rustix::process::geteuid().as_raw();
         let is_own = |path: &PathBuf| fs::metadata(path).is_ok_and(|found| found.uid() == own);
         match [&config.key, &config.data_dir, &config.sign_dir].into_iter().any(is_own) {
-            true => Caller::NodeUser,
-            false if status.is_ok() => Caller::OtherWhileRunning,
-            false => Caller::OtherWhileStopped,
+            true => InvokingUser::NodeUser,
+            false if status.is_ok() => InvokingUser::OtherWhileRunning,
+            false => InvokingUser::OtherWhileStopped,
         }
     }
 
     /// The finding for a file that this user may not read.
-    fn denied(self, subject: &'static str, path: &Path) -> Finding {
+    fn permission_finding(self, subject: &'static str, path: &Path) -> Finding {
         let own = rustix::process::geteuid().as_raw();
         if fs::metadata(path).is_ok_and(|found| found.uid() == own) {
             let message = format!("{} may not be read and written by its owner", path.display());
@@ -95,28 +95,28 @@ impl Caller {
         }
         let message = format!("{} is not for this user to see", path.display());
         match self {
-            Caller::NodeUser => Finding::critical(subject, message, file_permissions::ACTION),
-            Caller::OtherWhileRunning => {
+            InvokingUser::NodeUser => Finding::critical(subject, message, file_permissions::ACTION),
+            InvokingUser::OtherWhileRunning => {
                 Finding::good(subject, format!("{message}; the node uses it"))
             }
-            Caller::OtherWhileStopped => {
+            InvokingUser::OtherWhileStopped => {
                 Finding::warning(subject, message, file_permissions::ACTION)
             }
         }
     }
 }
 
-fn key(path: &Path, user: Caller) -> Finding {
+fn check_key_file(path: &Path, user: InvokingUser) -> Finding {
     match key_file::read_key(path) {
         Ok(_) => Finding::good("key", path.display().to_string()),
         Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
-            user.denied("key", path)
+            user.permission_finding("key", path)
         }
         Err(error) => Finding::critical("key", error.to_string(), error.action()),
     }
 }
 
-fn directory(subject: &'static str, path: &Path, user: Caller) -> Finding {
+fn check_directory(subject: &'static str, path: &Path, user: InvokingUser) -> Finding {
     let shown = path.display();
     let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
     let found = fs::metadata(path).and_then(|found| match found.is_dir() {
@@ -135,7 +135,7 @@ fn directory(subject: &'static str, path: &Path, user: Caller) -> Finding {
                 Finding::critical(subject, message, &action)
             }
         },
-        Err(error) if file_permissions::is_denied(&error) => user.denied(subject, path),
+        Err(error) if file_permissions::is_denied(&error) => user.permission_finding(subject, path),
         Err(error) if error.kind() == ErrorKind::NotADirectory => {
             let action = "move it away, or name another directory";
             Finding::critical(subject, format!("{shown} is no directory"), action)
@@ -152,8 +152,8 @@ fn directory(subject: &'static str, path: &Path, user: Caller) -> Finding {
 }
 
 /// Checks the sign state's directory, and whether the state allows the node to sign.
-fn sign_state(dir: &Path, user: Caller) -> Finding {
-    let found = directory("sign_state", dir, user);
+fn check_sign_state(dir: &Path, user: InvokingUser) -> Finding {
+    let found = check_directory("sign_state", dir, user);
     if found.level != Level::Good {
         return found;
     }
@@ -163,7 +163,7 @@ fn sign_state(dir: &Path, user: Caller) -> Finding {
         }
         Ok(ProtectionState::Proven | ProtectionState::New | ProtectionState::Waiting) => found,
         Err(SignStateError::Io { source, .. }) if file_permissions::is_denied(&source) => {
-            user.denied("sign_state", dir)
+            user.permission_finding("sign_state", dir)
         }
         // A key that was never used here has no sign state yet. The node creates it.
         Err(error @ SignStateError::Missing { .. }) => {
@@ -173,14 +173,14 @@ fn sign_state(dir: &Path, user: Caller) -> Finding {
     }
 }
 
-fn memory(config: &Config) -> Option<Finding> {
+fn check_memory(config: &Config) -> Option<Finding> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let available = available(&text)?;
+    let available = parse_available_memory(&text)?;
     let (class, most) = (config.memory.name(), config.bounds.bytes() / MIB);
     let free = available / MIB;
     let message = format!("{free} MiB available; class {class}: {most} MiB at most");
     Some(match available {
-        ..MEMORY_LOW => {
+        ..LOW_MEMORY_BYTES => {
             Finding::warning("memory", message, "stop what else runs here, or add swap")
         }
         _ => Finding::good("memory", message),
@@ -188,7 +188,7 @@ fn memory(config: &Config) -> Option<Finding> {
 }
 
 /// Parses the available bytes from the text of `/proc/meminfo`.
-fn available(text: &str) -> Option<u64> {
+fn parse_available_memory(text: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
@@ -199,7 +199,7 @@ fn is_running(status: &Result<StatusDocument, Failure>) -> bool {
 
 /// Checks the limit on open files: the running node's if it reports one, or ours if the node is
 /// stopped.
-fn open_files(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
+fn check_open_files_limit(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
     let limit = match status {
         Ok(status) => status.open_files_max?,
         Err(_) if is_running(status) => return None,
@@ -207,14 +207,14 @@ fn open_files(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
     };
     let message = format!("{limit} at most");
     Some(match limit {
-        ..FILES_LOW => {
+        ..LOW_OPEN_FILES_LIMIT => {
             Finding::warning("open_files", message, "set LimitNOFILE=4096 in the service")
         }
         _ => Finding::good("open_files", message),
     })
 }
 
-fn clock(source: ClockSource) -> Finding {
+fn check_clock(source: ClockSource) -> Finding {
     let now = SystemClock::start().now();
     let built = env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number");
     if now.wall < Timestamp::from_secs(built) {
@@ -234,7 +234,7 @@ fn clock(source: ClockSource) -> Finding {
 }
 
 /// Checks that the stopped node's port can be bound.
-fn port(listen: Endpoint) -> Finding {
+fn check_port_is_free(listen: Endpoint) -> Finding {
     match tcp::bind(listen) {
         Ok(_) => Finding::good("port", format!("{listen} is free")),
         Err(error) if error.kind() == ErrorKind::AddrNotAvailable => {
@@ -249,7 +249,7 @@ fn port(listen: Endpoint) -> Finding {
     }
 }
 
-fn ledger(path: Option<&Path>) -> Finding {
+fn check_ledger(path: Option<&Path>) -> Finding {
     let Some(path) = path else {
         let message = "none is configured: registrations come by the seals of others";
         return Finding::good("ledger", message);
@@ -267,10 +267,10 @@ fn ledger(path: Option<&Path>) -> Finding {
 }
 
 /// How long the system gets security updates.
-fn system() -> Option<Finding> {
-    let support = Support::of_machine()?;
+fn check_os_support() -> Option<Finding> {
+    let support = OsSupport::of_machine()?;
     Some(match support.ends_soon(SystemClock::start().now().wall) {
-        true => Finding::warning("system", support.sentence(), system_support::ACTION),
+        true => Finding::warning("system", support.sentence(), system_support::OS_UPGRADE_ADVICE),
         false => Finding::good("system", support.sentence()),
     })
 }
@@ -285,38 +285,47 @@ mod tests {
     #[test]
     fn available_memory_is_read_from_the_kernel_text() {
         let text = "MemTotal:  1000 kB\nMemAvailable:     70000 kB\n";
-        assert_eq!(available(text), Some(70_000 * 1024));
-        assert_eq!((available(""), available("MemAvailable: x kB")), (None, None));
+        assert_eq!(parse_available_memory(text), Some(70_000 * 1024));
+        assert_eq!(
+            (parse_available_memory(""), parse_available_memory("MemAvailable: x kB")),
+            (None, None)
+        );
     }
 
     #[test]
     fn key_that_others_may_read_and_a_port_in_use_are_critical() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("key.pem");
-        assert_eq!(key(&path, Caller::NodeUser).level, Level::Critical);
+        assert_eq!(check_key_file(&path, InvokingUser::NodeUser).level, Level::Critical);
         fs::write(&path, "x").expect("it is ours");
-        let wide = key(&path, Caller::NodeUser);
+        let wide = check_key_file(&path, InvokingUser::NodeUser);
         assert!(wide.level == Level::Critical && wide.action.is_some(), "{wide:?}");
         let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port_of = taken.local_addr().expect("it has one").port();
         let listen = Endpoint { ip: [127, 0, 0, 1].into(), port: port_of };
-        assert_eq!(port(listen).level, Level::Critical);
+        assert_eq!(check_port_is_free(listen).level, Level::Critical);
         drop(taken);
-        assert_eq!(port(listen).level, Level::Good);
-        assert_eq!(directory("database", &path, Caller::NodeUser).level, Level::Critical);
+        assert_eq!(check_port_is_free(listen).level, Level::Good);
         assert_eq!(
-            directory("database", &dir.path().join("x"), Caller::NodeUser).level,
+            check_directory("database", &path, InvokingUser::NodeUser).level,
+            Level::Critical
+        );
+        assert_eq!(
+            check_directory("database", &dir.path().join("x"), InvokingUser::NodeUser).level,
             Level::Warning
         );
-        assert_eq!(directory("database", dir.path(), Caller::NodeUser).level, Level::Good);
-        assert_eq!(ledger(Some(&path)).level, Level::Warning);
-        assert_eq!(ledger(None).level, Level::Good);
+        assert_eq!(
+            check_directory("database", dir.path(), InvokingUser::NodeUser).level,
+            Level::Good
+        );
+        assert_eq!(check_ledger(Some(&path)).level, Level::Warning);
+        assert_eq!(check_ledger(None).level, Level::Good);
     }
 
     #[test]
     fn sign_state_that_keeps_the_node_from_signing_is_not_called_good() {
         let dir = tempfile::tempdir().expect("a folder");
-        let look = || sign_state(dir.path(), Caller::NodeUser);
+        let look = || check_sign_state(dir.path(), InvokingUser::NodeUser);
         assert_eq!(look().level, Level::Warning, "there is none");
         let open = || SignStateFile::open(dir.path(), Hash([1; 32]), PublicKey([2; 32])).map(drop);
         open().expect("a new one");
@@ -335,10 +344,10 @@ mod tests {
     fn missing_permissions_and_foreign_address_are_reported_with_an_action() {
         let dir = tempfile::tempdir().expect("a folder");
         let action = |finding: Finding| finding.action.expect("there is something to do");
-        let denied = action(Caller::NodeUser.denied("database", dir.path()));
+        let denied = action(InvokingUser::NodeUser.permission_finding("database", dir.path()));
         assert!(denied.contains("chmod -R u+rwX"), "{denied}");
         let listen = Endpoint { ip: [192, 0, 2, 1].into(), port: 4000 };
-        let elsewhere = action(port(listen));
+        let elsewhere = action(check_port_is_free(listen));
         assert!(elsewhere.contains("[::]:4000"), "{elsewhere}");
     }
 }

@@ -8,13 +8,13 @@ use hypernode_core::types::peer_record::PortState;
 use crate::base::check::{Finding, Level};
 use crate::base::failure::Failure;
 use crate::base::text::duration::words;
-use crate::base::text::number::count;
-use crate::cli::health::alerts::{self, Severity, Statement};
+use crate::base::text::number::format_count;
+use crate::cli::health::alerts::{self, AlertStatement, Severity};
 use crate::cli::health::status::{reach, storage};
 use crate::shell::http::document::StatusDocument;
 
 /// A larger offset from the peers' clocks is a warning.
-const OFFSET_MS: u64 = 2_000;
+const CLOCK_OFFSET_WARN_MS: u64 = 2_000;
 
 /// Runs all checks on a node's status. `is_ready` means that no earlier check has found a reason
 /// against starting it.
@@ -30,14 +30,14 @@ pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) ->
         }
         Err(failure) => return vec![Finding::from_failure("node", failure)],
     };
-    let mut findings = health(document);
+    let mut findings = health_findings(document);
     if let Some(status) = &document.status {
         findings.extend(open_ports(status));
-        findings.extend(database(status));
-        findings.extend(readers(status));
-        findings.extend(clock(status));
-        findings.extend(duties(status));
-        findings.extend(alerts::describe(status).into_iter().map(alert));
+        findings.extend(database_size_finding(status));
+        findings.extend(read_access_finding(status));
+        findings.extend(check_clock_offset(status));
+        findings.extend(check_duties(status));
+        findings.extend(alerts::describe(status).into_iter().map(alert_finding));
     }
     findings
 }
@@ -48,7 +48,10 @@ pub(crate) fn missing_members(status: Option<Status>, mut messages: Vec<String>)
     for member in status.iter().flat_map(|it| &it.unreached) {
         let name = title(member.name, &member.address);
         if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
-            messages.push(format!("{name} is not reached: {}", reach::reasons(member).join("; ")));
+            messages.push(format!(
+                "{name} is not reached: {}",
+                reach::unreached_reasons(member).join("; ")
+            ));
         }
     }
     let action = || Some("tell its owner; `hypernode members` shows all".to_owned());
@@ -58,7 +61,7 @@ pub(crate) fn missing_members(status: Option<Status>, mut messages: Vec<String>)
 }
 
 /// The reasons that the node gives for its health, one finding each.
-fn health(document: &StatusDocument) -> Vec<Finding> {
+fn health_findings(document: &StatusDocument) -> Vec<Finding> {
     let level = |health: Health| match health {
         Health::Healthy | Health::Starting | Health::Syncing => Level::Warning,
         Health::Degraded | Health::Halted | Health::StorageFailed => Level::Critical,
@@ -82,18 +85,18 @@ fn health(document: &StatusDocument) -> Vec<Finding> {
 /// health.
 fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
     let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
-    open.map(|port| Finding::good("port", reach::port(port)))
+    open.map(|port| Finding::good("port", reach::describe_port(port)))
 }
 
 /// A note on the database's size. The warning about a nearly full one comes from the node's health.
-fn database(status: &Status) -> Option<Finding> {
-    let message = Some(storage::sentences(status).join("; ")).filter(|it| !it.is_empty())?;
+fn database_size_finding(status: &Status) -> Option<Finding> {
+    let message = Some(storage::describe_storage(status).join("; ")).filter(|it| !it.is_empty())?;
     Some(Finding { subject: "size", level: Level::Note, message, action: None })
 }
 
 /// Reports who can read records. A network with a PoW ledger is public on purpose, and gets no
 /// finding.
-fn readers(status: &Status) -> Option<Finding> {
+fn read_access_finding(status: &Status) -> Option<Finding> {
     let rules = status.rules.as_ref().filter(|_| status.ledger.is_none())?;
     if rules.private {
         return Some(Finding::good("readers", "this node serves records only to members"));
@@ -112,7 +115,7 @@ fn readers(status: &Status) -> Option<Finding> {
     })
 }
 
-fn alert((weight, message, action): Statement) -> Finding {
+fn alert_finding((weight, message, action): AlertStatement) -> Finding {
     let level = match weight {
         Severity::Good => Level::Good,
         Severity::Note => Level::Note,
@@ -121,20 +124,21 @@ fn alert((weight, message, action): Statement) -> Finding {
     Finding { subject: "alerts", level, message, action: action.map(str::to_owned) }
 }
 
-fn clock(status: &Status) -> Option<Finding> {
-    let offset = status.clock.peers_offset_ms.filter(|ms| ms.unsigned_abs() > OFFSET_MS)?;
+fn check_clock_offset(status: &Status) -> Option<Finding> {
+    let offset =
+        status.clock.peers_offset_ms.filter(|ms| ms.unsigned_abs() > CLOCK_OFFSET_WARN_MS)?;
     let way = if offset > 0 { "behind" } else { "ahead of" };
     let message = format!("it is {} {way} its peers", words(offset.unsigned_abs()));
     Some(Finding::warning("node_clock", message, "`timedatectl set-ntp true`"))
 }
 
-fn duties(status: &Status) -> Option<Finding> {
+fn check_duties(status: &Status) -> Option<Finding> {
     let missed = status.duties.recent.iter().rev().find_map(|duty| {
         let why = duty.missed?;
         Some(format!("round {} slot {}: {why}", duty.round, duty.slot))
     });
     let last = missed.filter(|_| status.duties.missed > 0)?;
-    let slots = count(status.duties.missed, "slot");
+    let slots = format_count(status.duties.missed, "slot");
     let message = format!("{slots} missed since start, the last in {last}");
     Some(Finding::warning("duties", message, "`hypernode duties` lists them"))
 }

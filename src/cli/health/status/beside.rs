@@ -9,10 +9,10 @@ use super::wrapped;
 use crate::base::failure::Failure;
 use crate::base::input::api;
 use crate::base::text::date;
-use crate::base::text::number::bytes;
+use crate::base::text::number::format_bytes;
 use crate::base::text::rules::describe_switch;
 use crate::base::text::style::Style;
-use crate::cli::health::system_support::{ACTION, Support};
+use crate::cli::health::system_support::{OS_UPGRADE_ADVICE, OsSupport};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::{AwayDocument, SpaceDocument};
@@ -28,13 +28,13 @@ struct ExtraStatus {
 }
 
 /// A sentence about each member that the JSON of a status calls away.
-pub(crate) fn away(json: &str) -> Vec<String> {
+pub(crate) fn describe_away_members(json: &str) -> Vec<String> {
     api::parse::<ExtraStatus>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
 }
 
 /// Formats upgrade, absent members, key spaces, tasks and system support. Each line starts with a
 /// newline.
-pub(crate) fn lines(json: &str, style: Style) -> Result<String, Failure> {
+pub(crate) fn format_extra_status(json: &str, style: Style) -> Result<String, Failure> {
     let (ExtraStatus { spaces, tasks, switch, away }, mut lines) =
         (api::parse(json)?, String::new());
     let mut add = |mut name: &str, (text, is_well): (String, bool)| {
@@ -45,40 +45,41 @@ pub(crate) fn lines(json: &str, style: Style) -> Result<String, Failure> {
     };
     switch.iter().filter_map(describe_switch).for_each(|it| add("upgrade", (it, true)));
     away.iter().for_each(|member| add("away", (away_sentence(member), false)));
-    spaces.iter().for_each(|space| add("space", sentence(space)));
+    spaces.iter().for_each(|space| add("space", describe_key_space(space)));
     for task in tasks {
         task.describe().into_iter().for_each(|it| add("task", (it, task.down.is_none())));
     }
     let now = SystemClock::start().now().wall;
-    if let Some(support) = Support::of_machine().filter(|support| support.ends_soon(now)) {
-        add("system", (format!("{}: {ACTION}", support.sentence()), false));
+    if let Some(support) = OsSupport::of_machine().filter(|support| support.ends_soon(now)) {
+        add("system", (format!("{}: {OS_UPGRADE_ADVICE}", support.sentence()), false));
     }
     Ok(lines)
 }
 
 fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {
     let what = if *switched_off { "switched off" } else { "offline" };
-    format!("{member} has been {what} since {}", date::in_words(*since))
+    format!("{member} has been {what} since {}", date::format_in_words(*since))
 }
 
 /// A sentence about a key space, and whether all is well with it.
-fn sentence(space: &SpaceDocument) -> (String, bool) {
+fn describe_key_space(space: &SpaceDocument) -> (String, bool) {
     let SpaceDocument { topic, height, .. } = space;
     let mut parts = vec![match (space.phase, space.reason.as_deref().map(plain)) {
         (Phase::Stopped, why) => format!("{topic} has stopped: {}", why.unwrap_or_default()),
         (Phase::Starting, Some(why)) => format!("{topic} is starting: {why}"),
         (Phase::Starting, None) => format!("{topic} is starting, at block {height}"),
-        (Phase::Running, _) => format!("{topic} runs, {}", bytes(space.bytes)),
+        (Phase::Running, _) => format!("{topic} runs, {}", format_bytes(space.bytes)),
     }];
     if let Some(root) = &space.root {
         let root_start = plain(root.hash.get(..8).unwrap_or_default());
         parts.push(format!(
             "root {root_start} at block {}, written by {}",
             root.height,
-            listed(&root.agree)
+            join_names(&root.agree)
         ));
         parts.extend(
-            (!root.differ.is_empty()).then(|| format!("another root by {}", listed(&root.differ))),
+            (!root.differ.is_empty())
+                .then(|| format!("another root by {}", join_names(&root.differ))),
         );
     } else if space.phase == Phase::Running {
         parts.push("not compared since its start".to_owned());
@@ -90,7 +91,7 @@ fn sentence(space: &SpaceDocument) -> (String, bool) {
     (parts.join("; "), space.phase == Phase::Running && !differs)
 }
 
-fn listed(members: &[String]) -> String {
+fn join_names(members: &[String]) -> String {
     match members.len() {
         0 => "no member".to_owned(),
         1..=5 => members.join(", "),

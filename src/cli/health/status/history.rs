@@ -5,32 +5,39 @@ use std::time::Duration;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;
-use crate::base::failure::Outcome;
-use crate::base::input::api::Api;
+use crate::base::failure::CommandResult;
+use crate::base::input::api::ApiClient;
 use crate::base::text::date;
 use crate::base::text::duration::words;
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
-use crate::shell::disk::status_history::{HOUR_MS, HOURS, Row};
+use crate::shell::disk::status_history::{HOUR_MS, HOURS_KEPT, Row};
 use crate::shell::http::api::HistoryDocument;
 
 const DAY_HOURS: u64 = 24;
 /// Up to this many hours, each hour has a row. Longer periods have a row for each day.
-const HOURLY_MAX: u64 = 72;
+const HOURLY_ROWS_MAX: u64 = 72;
 
 /// Prints the node's history over the `last` period, a day by default.
-pub(crate) fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Output) -> Outcome {
-    let hours = last.map_or(DAY_HOURS, |last| last.as_secs().div_ceil(3600)).clamp(1, HOURS);
+pub(crate) fn show(
+    api: &ApiClient,
+    last: Option<Duration>,
+    json: bool,
+    out: &mut Output,
+) -> CommandResult {
+    let hours = last.map_or(DAY_HOURS, |last| last.as_secs().div_ceil(3600)).clamp(1, HOURS_KEPT);
     let path = format!("/v1/history?hours={hours}");
     if json {
-        return api.print(&path, out);
+        return api.fetch_and_print(&path, out);
     }
-    let HistoryDocument { hours: rows, .. } = api.value(&path)?;
+    let HistoryDocument { hours: rows, .. } = api.fetch_json(&path)?;
     if rows.is_empty() {
-        note("there is no history yet: it begins ten seconds after the node trusts its clock");
+        print_stderr(
+            "there is no history yet: it begins ten seconds after the node trusts its clock",
+        );
         return Ok(Exit::Done);
     }
-    let (step, shown) = match hours > HOURLY_MAX {
+    let (step, shown) = match hours > HOURLY_ROWS_MAX {
         true => (DAY_HOURS * HOUR_MS, "2026-12-17".len()),
         false => (HOUR_MS, "2026-12-17 14:00".len()),
     };
@@ -49,9 +56,9 @@ pub(crate) fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Outp
     let mut table = Table::new(&heads);
     for group in rows.chunk_by(|one, next| one.at.0 / step == next.at.0 / step) {
         let mut row = Row { at: Timestamp(group[0].at.0 / step * step), ..Row::default() };
-        group.iter().for_each(|hour| row.add(hour));
-        table.row(vec![
-            date::to_second(row.at).chars().take(shown).collect(),
+        group.iter().for_each(|hour| row.merge_next_period(hour));
+        table.add_row(vec![
+            date::format_to_second(row.at).chars().take(shown).collect(),
             words(row.seconds * 1000),
             percent(row.healthy_seconds, row.seconds),
             percent(row.cpu_ms, row.seconds * 1000),
@@ -63,7 +70,7 @@ pub(crate) fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Outp
             format!("{} of {}", row.missed, row.missed + row.forged),
         ]);
     }
-    out.line(table.text_within(out.columns())).map(|()| Exit::Done)
+    out.line(table.render_to_width(out.columns())).map(|()| Exit::Done)
 }
 
 fn percent(part: u64, all: u64) -> String {

@@ -2,13 +2,13 @@
 
 use hypernode_core::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 
-use crate::base::text::number::count;
+use crate::base::text::number::format_count;
 use crate::base::text::style::Style;
 
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
 pub(crate) fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
     let block = ledger.height.map_or(String::new(), |height| format!("block {height}, "));
-    let registered = count(u64::from(ledger.registered), "member");
+    let registered = format_count(u64::from(ledger.registered), "member");
     let known = match (ledger.known_round, ledger.known_height) {
         (Some(round), Some(height)) => format!("; known for round {round}, up to block {height}"),
         _ => "; for the next round not known yet".to_owned(),

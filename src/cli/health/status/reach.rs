@@ -6,7 +6,7 @@ use hypernode_core::contract::status::{PortStatus, TriedHost, UnreachedMember};
 use hypernode_core::types::peer_record::PortState;
 
 /// One of our endpoints, and what members and router say about it.
-pub(crate) fn port(port: &PortStatus) -> String {
+pub(crate) fn describe_port(port: &PortStatus) -> String {
     let state = match port.state {
         Some(PortState::Open) => "is open",
         Some(PortState::Closed) => "is closed",
@@ -24,15 +24,15 @@ pub(crate) fn port(port: &PortStatus) -> String {
 }
 
 /// Why a member is not connected: a sentence for each place at which we look for it.
-pub(crate) fn reasons(member: &UnreachedMember) -> Vec<String> {
+pub(crate) fn unreached_reasons(member: &UnreachedMember) -> Vec<String> {
     if member.tried.is_empty() {
         return vec!["no address of it is known; it has to connect to a member first".to_owned()];
     }
-    member.tried.iter().map(reason).collect()
+    member.tried.iter().map(describe_host_failure).collect()
 }
 
 /// Why there is no connection with one host.
-pub(crate) fn reason(tried: &TriedHost) -> String {
+pub(crate) fn describe_host_failure(tried: &TriedHost) -> String {
     let TriedHost { host, message, .. } = tried;
     let message = match tried.endpoint.filter(|_| tried.code == DialFailure::NoRoute.code()) {
         Some(endpoint) => format!("{message} (no {}?)", endpoint.family()),

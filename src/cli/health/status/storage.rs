@@ -4,17 +4,19 @@ use hypernode_core::contract::status::{DiskLimit, DiskStatus, JumpState, KeptSta
 use hypernode_core::types::clock::{DAY_MS, Height, Timestamp};
 
 use crate::base::text::duration::words;
-use crate::base::text::number::bytes;
+use crate::base::text::number::format_bytes;
 
 /// One sentence on the database's size and one on its blocks. Older nodes report neither.
-pub(crate) fn sentences(status: &Status) -> Vec<String> {
-    let size = status.disk.map(|disk| size(&disk, status.time));
+pub(crate) fn describe_storage(status: &Status) -> Vec<String> {
+    let size = status.disk.map(|disk| describe_database_size(&disk, status.time));
     let will_prune = status.disk.map(|disk| disk.will_prune);
-    size.into_iter().chain(status.kept.as_ref().map(|kept| blocks(kept, will_prune))).collect()
+    size.into_iter()
+        .chain(status.kept.as_ref().map(|kept| describe_kept_blocks(kept, will_prune)))
+        .collect()
 }
 
-fn size(disk: &DiskStatus, now: Timestamp) -> String {
-    let (used, room) = (bytes(disk.used_bytes), bytes(disk.room_bytes));
+fn describe_database_size(disk: &DiskStatus, now: Timestamp) -> String {
+    let (used, room) = (format_bytes(disk.used_bytes), format_bytes(disk.room_bytes));
     let bound = match disk.limit {
         DiskLimit::Disk => "on the disk",
         DiskLimit::Map => "in the map",
@@ -27,12 +29,12 @@ fn size(disk: &DiskStatus, now: Timestamp) -> String {
     let growth = match disk.growth_bytes_per_day {
         None => "growth not measured yet".to_owned(),
         Some(0) => "not growing".to_owned(),
-        Some(growth) => format!("+{} a day{full}", bytes(growth)),
+        Some(growth) => format!("+{} a day{full}", format_bytes(growth)),
     };
     format!("{used}, {room} left {bound}; {growth}")
 }
 
-fn blocks(kept: &KeptStatus, will_prune: Option<bool>) -> String {
+fn describe_kept_blocks(kept: &KeptStatus, will_prune: Option<bool>) -> String {
     let here = match kept.first_height {
         Height(0 | 1) => "has all blocks".to_owned(),
         first => format!("has all blocks from {first} on, and all with records"),

@@ -11,18 +11,18 @@ use serde::Serialize;
 use smol::Timer;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::config::Layers;
 use crate::base::input::{file, secret};
 use crate::base::text::duration::words;
-use crate::base::text::output::{Output, note, shown};
-use crate::cli::input::cold_file::{ColdFile, too_many_orders};
+use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{ColdKeyDocument, MembersDocument, NewRecord};
 
 /// How many rounds the command waits for the seal.
-const ROUNDS_MAX: u64 = 10;
+const SEAL_WAIT_ROUNDS_MAX: u64 = 10;
 const RETRY_ADVICE: &str = "keep the file, and give the same command again later";
 
 /// Make a cold key. With it alone, `hypernode join --cold-key` gives your place to a new board.
@@ -55,10 +55,10 @@ struct Report<'a> {
 impl Cold {
     /// Makes the file before it writes the order, so that the same command goes on after an
     /// interruption.
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         // The node comes first: without a configuration, the network would be a built-in one.
-        let api = Api::choose(None, self.config.as_deref())?;
-        let members: MembersDocument = api.value("/v1/members")?;
+        let api = ApiClient::from_options(None, self.config.as_deref())?;
+        let members: MembersDocument = api.fetch_json("/v1/members")?;
         let layers = Layers::read(self.config.as_deref())?;
         let network = layers.network()?;
         if network.source == Source::Ledger {
@@ -67,25 +67,26 @@ impl Cold {
         }
         let board = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
-        let old = self.old.as_deref().map(ColdFile::read).transpose()?.map(|it| it.key);
+        let old = self.old.as_deref().map(ColdKeyFile::read).transpose()?.map(|it| it.key);
         let key = match self.existing_key(&network, &members, old.as_ref())? {
             Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
             kept => {
-                let old = old_key(present, old)?;
+                let old = old_key_and_order_number(present, old)?;
                 let peers = [&members.others[..], &layers.validate()?.peers].concat();
-                let create = || ColdFile::create(&self.file, &network, &peers).map(|it| it.key);
+                let create = || ColdKeyFile::create(&self.file, &network, &peers).map(|it| it.key);
                 let (new, id) = (kept.map_or_else(create, Ok)?, network.id());
                 let order = match &old {
                     None => ColdOrder::sign(Role::Board, 1, [&new, &board], &id),
                     Some((old, last)) => ColdOrder::sign(Role::Cold, last + 1, [old, &new], &id),
                 };
-                let unused = format!("the key in {} does not count", shown(&self.file));
-                write(&api, &order, new.public(), &network).map_err(|it| it.after(&unused))?;
+                let unused = format!("the key in {} does not count", escape_path(&self.file));
+                submit_order_and_wait(&api, &order, new.public(), &network)
+                    .map_err(|it| it.after(&unused))?;
                 new
             }
         };
-        if members.needs_own_vote() {
-            note(
+        if members.quorum_needs_this_node() {
+            print_stderr(
                 "warning: at present the other voters cannot seal without this board, and a cold key helps only when they can: back up your key, too",
             );
         }
@@ -95,7 +96,7 @@ impl Cold {
             out.line(format_args!("Your cold key is {}.", key.public()))?;
             out.line(format_args!(
                 "Take {} away from this board, and keep it safe: whoever has it can take your place.",
-                shown(&self.file)
+                escape_path(&self.file)
             ))?;
         }
         Ok(Exit::Done)
@@ -112,11 +113,11 @@ impl Cold {
             return Ok(None);
         }
         let taken = |what: &str| {
-            failed("exists", format!("{} exists, and {what}", shown(&self.file)))
+            failed("exists", format!("{} exists, and {what}", escape_path(&self.file)))
                 .action("choose another name")
         };
-        let kept = ColdFile::read(&self.file)
-            .map_err(|it| if it.is("key_format") { taken("is no cold key") } else { it })?;
+        let kept = ColdKeyFile::read(&self.file)
+            .map_err(|it| if it.has_code("key_format") { taken("is no cold key") } else { it })?;
         let key = kept.key.public();
         let mut others = known.members.iter().filter(|it| it.address != known.own);
         if kept.network.id() != network.id() {
@@ -132,36 +133,41 @@ impl Cold {
 }
 
 /// The present cold key and the number of its last order, if there is one.
-fn old_key(
+fn old_key_and_order_number(
     present: Option<ColdKeyDocument>,
     old: Option<SecretKey>,
 ) -> Result<Option<(SecretKey, u64)>, Failure> {
     match (present, old) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(Failure::usage("--old: this member has no cold key yet")),
-        (Some(it), _) if it.orders >= ORDERS_MAX => Err(too_many_orders()),
+        (Some(it), _) if it.orders >= ORDERS_MAX => Err(cold_order_limit_failure()),
         (Some(it), Some(old)) if it.public_key == old.public() => Ok(Some((old, it.orders))),
-        (Some(it), Some(_)) => Err(other_key_failure(&it).after("--old holds another key")),
-        (Some(it), None) => Err(other_key_failure(&it)),
+        (Some(it), Some(_)) => Err(cold_key_mismatch_failure(&it).after("--old holds another key")),
+        (Some(it), None) => Err(cold_key_mismatch_failure(&it)),
     }
 }
 
 /// Writes the order as a record, and waits until `key` is the member's cold key.
-fn write(api: &Api, order: &ColdOrder, key: PublicKey, network: &Network) -> Result<(), Failure> {
+fn submit_order_and_wait(
+    api: &ApiClient,
+    order: &ColdOrder,
+    key: PublicKey,
+    network: &Network,
+) -> Result<(), Failure> {
     let record = NewRecord { topic: TOPIC.to_owned(), content: order.to_text(), number: None };
     api.post("/v1/records", &record).map_err(|it| it.action(RETRY_ADVICE))?;
     let (clock, round_ms) = (SystemClock::start(), network.clock.round_ms());
-    note(format_args!(
+    print_stderr(format_args!(
         "the key counts when its round is sealed; a round takes {}",
         words(round_ms)
     ));
     loop {
-        match own_cold_key(&api.value("/v1/members")?)? {
+        match own_cold_key(&api.fetch_json("/v1/members")?)? {
             Some(it) if it.public_key == key => return Ok(()),
-            Some(it) if it.orders >= order.number => return Err(other_key_failure(&it)),
+            Some(it) if it.orders >= order.number => return Err(cold_key_mismatch_failure(&it)),
             Some(_) | None => {}
         }
-        let is_late = clock.now().mono.0 > ROUNDS_MAX * round_ms;
+        let is_late = clock.now().mono.0 > SEAL_WAIT_ROUNDS_MAX * round_ms;
         if let Some(why) = api.why_no_seal().or(is_late.then(|| "no seal has brought it".into())) {
             let message = format!("it is not sealed: {why}");
             return Err(Failure::new(Exit::Later, "not_sealed", message).action(RETRY_ADVICE));
@@ -177,7 +183,7 @@ fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Fail
     })
 }
 
-fn other_key_failure(present: &ColdKeyDocument) -> Failure {
+fn cold_key_mismatch_failure(present: &ColdKeyDocument) -> Failure {
     failed("has_cold_key", format!("this member has the cold key {}", present.public_key)).action(
         "only that key can name another: give its file with --old. If it is lost or not yours, see docs/use/members.md#replace-a-lost-key",
     )

@@ -12,17 +12,17 @@ use hypernode_core::types::name::title;
 use smol::Timer;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::config::Layers;
 use crate::base::input::{file, network_file};
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::http::document::{ListingDocument, RecoveryOrder};
 
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many rounds to wait for the node to forge the block that the checkpoint needs.
-const ROUNDS_MAX: u64 = 8;
-const RELOAD_SECONDS: u32 = 120;
+const CHECKPOINT_WAIT_ROUNDS_MAX: u64 = 8;
+const RELOAD_TIMEOUT_SECONDS: u32 = 120;
 
 /// Go on without members that will never come back, when no round can be sealed without them.
 /// Everybody who stays gives this command with the same names. Be sure that they are gone: if they
@@ -39,11 +39,11 @@ impl Gone {
     /// Adds the recovery checkpoint to the network file, and has the node reload it.
     pub(crate) fn run(
         self,
-        api: &Api,
+        api: &ApiClient,
         config: Option<&Path>,
         json: bool,
         out: &mut Output,
-    ) -> Outcome {
+    ) -> CommandResult {
         api.require_local()?;
         let gone = self.members.iter().flat_map(|word| word.split(',')).filter(|it| !it.is_empty());
         let order = RecoveryOrder { gone: gone.map(str::to_owned).collect() };
@@ -86,17 +86,17 @@ impl Gone {
 }
 
 /// The checkpoint as JSON. The node may need some rounds before it has the block for it.
-fn request_checkpoint(api: &Api, order: &RecoveryOrder) -> Result<String, Failure> {
+fn request_checkpoint(api: &ApiClient, order: &RecoveryOrder) -> Result<String, Failure> {
     let mut answer = api.post("/v1/recovery", order);
-    for second in 0..ROUNDS_MAX * api.status()?.round_ms / 1000 {
+    for second in 0..CHECKPOINT_WAIT_ROUNDS_MAX * api.status()?.round_ms / 1000 {
         match &answer {
-            Err(failure) if failure.is("not_ready") && second == 0 => {
-                note(format_args!("{}; waiting for it", failure.message()))
+            Err(failure) if failure.has_code("not_ready") && second == 0 => {
+                print_stderr(format_args!("{}; waiting for it", failure.message()))
             }
-            Err(failure) if failure.is("not_ready") => {}
+            Err(failure) if failure.has_code("not_ready") => {}
             Ok(_) | Err(_) => break,
         }
-        smol::block_on(Timer::after(PAUSE));
+        smol::block_on(Timer::after(POLL_INTERVAL));
         answer = api.post("/v1/recovery", order);
     }
     answer
@@ -111,18 +111,18 @@ fn append_checkpoint(path: &Path, listing: &ListingDocument) -> Result<(), Failu
     let text = format!("{}\n\n{}", network_file::read(path)?.trim_end(), listing.toml);
     network_file::parse(&text).map_err(|error| {
         let message = format!("{} cannot take seal {}", path.display(), listing.index);
-        let failure = Failure::new(Exit::Configuration, "network", message).because(&error);
+        let failure = Failure::new(Exit::Configuration, "network", message).with_cause(&error);
         failure.action("it lists that seal or a later one already: restart the node, so that it reads the file")
     })?;
-    file::rewrite(path, &text)
+    file::replace_keeping_mode(path, &text)
 }
 
-fn wait_for_seal(api: &Api, index: u64) -> Result<(), Failure> {
-    for _ in 0..RELOAD_SECONDS {
+fn wait_for_seal(api: &ApiClient, index: u64) -> Result<(), Failure> {
+    for _ in 0..RELOAD_TIMEOUT_SECONDS {
         if api.status().is_ok_and(|status| status.seal.adopted >= index) {
             return Ok(());
         }
-        smol::block_on(Timer::after(PAUSE));
+        smol::block_on(Timer::after(POLL_INTERVAL));
     }
     Err(Failure::new(
         Exit::Later,

@@ -7,39 +7,41 @@ use hypernode_core::types::name::title;
 
 use super::work;
 use crate::base::failure::Failure;
-use crate::base::input::api::{self, Api};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::text::duration::words;
 use crate::base::text::output::{Output, shell_quote};
 use crate::base::text::rules;
 use crate::base::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
-    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, WithReach,
+    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
+    WithReachability,
 };
 
 /// Members choose their names and addresses. Without this ending, one called `localhost` or
 /// `printer` could redirect the owner's programs. `.internal` is reserved for private use.
-const DOMAIN: &str = "hypernode.internal";
+const HOST_NAME_SUFFIX: &str = "hypernode.internal";
 
 /// The members and what they are deciding.
-pub(crate) fn text(
-    api: &Api,
+pub(crate) fn render_member_list(
+    api: &ApiClient,
     config: Option<&Path>,
     json: bool,
     out: &Output,
 ) -> Result<String, Failure> {
-    let text = api.text("/v1/members")?;
+    let text = api.fetch_text("/v1/members")?;
     if json {
         return Ok(text);
     }
-    let WithReach { document: mut answer, reach } =
-        api::parse::<WithReach<MembersDocument>>(&text)?;
+    let WithReachability { document: mut answer, reach } =
+        api::parse::<WithReachability<MembersDocument>>(&text)?;
     answer.members.sort_by_key(|member| member.name);
-    let mut text = members(&answer.members, &reach.unknown, &work::Month::read(api), out);
+    let mut text =
+        members_table(&answer.members, &reach.unknown, &work::MonthlyMemberStats::read(api), out);
     if let Some(rules) = &answer.rules {
         text += &format!("\n\nRules {}.", rules::describe(rules, None));
     }
-    text += &cold_keys(&answer.members, out);
+    text += &describe_cold_keys(&answer.members, out);
     for MemberDocument { name, address, .. } in &answer.leaving {
         let who = title(*name, address);
         text += &format!(
@@ -47,17 +49,17 @@ pub(crate) fn text(
         );
     }
     if !answer.requests.is_empty() {
-        text += &format!("\n\n{}", requests(&answer.requests, out));
+        text += &format!("\n\n{}", join_requests_table(&answer.requests, out));
         text += &admit_commands(&answer, config);
     }
     if !answer.decisions.is_empty() {
-        text += &format!("\n\n{}", decisions(&answer.decisions, out));
+        text += &format!("\n\n{}", decisions_table(&answer.decisions, out));
     }
     Ok(text)
 }
 
 /// Who has a cold key, so that an owner sees one that is not theirs.
-fn cold_keys(list: &[MemberDocument], out: &Output) -> String {
+fn describe_cold_keys(list: &[MemberDocument], out: &Output) -> String {
     let mut table = Table::new(&["cold key of", "public key"]);
     let mut wanted = String::new();
     for MemberDocument { name, address, cold_key, .. } in list {
@@ -66,10 +68,10 @@ fn cold_keys(list: &[MemberDocument], out: &Output) -> String {
             wanted +=
                 &format!("\nThe cold key of {who} has named a new board, with the key {key}.");
         }
-        table.row(vec![who, cold.public_key.to_string()]);
+        table.add_row(vec![who, cold.public_key.to_string()]);
     }
     match list.iter().any(|it| it.cold_key.is_some()) {
-        true => format!("\n\n{}{wanted}", table.text_within(out.columns())),
+        true => format!("\n\n{}{wanted}", table.render_to_width(out.columns())),
         false => String::new(),
     }
 }
@@ -92,10 +94,10 @@ fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
     answer.requests.iter().filter(|request| !request.voted).map(way).collect()
 }
 
-fn members(
+fn members_table(
     list: &[MemberDocument],
     unknown: &[String],
-    month: &work::Month,
+    month: &work::MonthlyMemberStats,
     out: &Output,
 ) -> String {
     let heads = [
@@ -104,8 +106,8 @@ fn members(
     ];
     let mut table = Table::new(&heads);
     for MemberDocument { name, address, weight, votes, state, since, version, .. } in list {
-        let [present, blocks, tests, ping] = month.columns(address);
-        table.row(vec![
+        let [present, blocks, tests, ping] = month.table_cells(address);
+        table.add_row(vec![
             name.map_or_else(|| "-".to_owned(), |name| name.to_string()),
             out.address(address),
             weight.to_string(),
@@ -127,16 +129,16 @@ fn members(
             version.clone().unwrap_or_else(|| "-".to_owned()),
         ]);
     }
-    table.text_within(out.columns())
+    table.render_to_width(out.columns())
 }
 
 /// A table of the requests to join.
-fn requests(list: &[RequestDocument], out: &Output) -> String {
+fn join_requests_table(list: &[RequestDocument], out: &Output) -> String {
     let mut table = Table::new(&["wants to join", "invited by", "public key"]);
     for RequestDocument { name, public_key, invited_by, .. } in list {
-        table.row(vec![name.to_string(), invited_by.clone(), public_key.to_string()]);
+        table.add_row(vec![name.to_string(), invited_by.clone(), public_key.to_string()]);
     }
-    table.text_within(out.columns())
+    table.render_to_width(out.columns())
 }
 
 /// How much time has passed since a moment in Unix seconds.
@@ -146,13 +148,13 @@ fn time_since(seconds: u64) -> String {
 }
 
 /// A table of the open decisions and who has voted for each.
-pub(crate) fn decisions(list: &[DecisionDocument], out: &Output) -> String {
+pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String {
     let mut table = Table::new(&[
         "decision", "about", "name", ">weight", ">value", "replaces", ">percent", ">needed",
         "for it",
     ]);
     for decision in list {
-        table.row(vec![
+        table.add_row(vec![
             decision.kind.clone(),
             decision.subject.clone(),
             decision.name.map_or_else(String::new, |name| name.to_string()),
@@ -165,7 +167,8 @@ pub(crate) fn decisions(list: &[DecisionDocument], out: &Output) -> String {
         ]);
     }
     let warnings = list.iter().filter_map(|decision| decision.warning.as_ref());
-    warnings.fold(table.text_within(out.columns()), |text, it| format!("{text}\nWarning: {it}."))
+    warnings
+        .fold(table.render_to_width(out.columns()), |text, it| format!("{text}\nWarning: {it}."))
 }
 
 /// A line for each address, and a comment for each member of which none is known.
@@ -178,5 +181,5 @@ fn host_lines(member: &MemberDocument) -> Vec<String> {
     if member.ips.is_empty() {
         return vec![format!("# no address of {name} is known")];
     }
-    member.ips.iter().map(|ip| format!("{ip:<15} {name}.{DOMAIN}")).collect()
+    member.ips.iter().map(|ip| format!("{ip:<15} {name}.{HOST_NAME_SUFFIX}")).collect()
 }

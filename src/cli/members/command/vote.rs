@@ -1,6 +1,6 @@
 //! Casts the votes of this node, and says what will come of them.
 
-use hypernode_core::membership::admission::Admission;
+use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::extension::join::JoinStage;
 use hypernode_core::types::key::PublicKey;
@@ -9,18 +9,18 @@ use serde::Deserialize;
 
 use super::list;
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::{self, Api};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
 use crate::base::input::host_name::parse_name;
-use crate::base::text::output::{Output, note};
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
 };
 
 /// The node that votes, and how its answer is printed.
-pub(crate) struct Ballot<'a> {
-    pub api: &'a Api,
+pub(crate) struct VoteClient<'a> {
+    pub api: &'a ApiClient,
     pub json: bool,
 }
 
@@ -28,26 +28,30 @@ pub(crate) struct Ballot<'a> {
 #[derive(Deserialize)]
 struct Admissions {
     #[serde(default)]
-    admissions: Vec<Admission>,
+    admissions: Vec<AdmissionProgress>,
 }
 
-impl Ballot<'_> {
+impl VoteClient<'_> {
     pub(crate) fn admit(
         &self,
         who: &[String],
         weight: u8,
         is_for: bool,
         out: &mut Output,
-    ) -> Outcome {
+    ) -> CommandResult {
         if !(1..=3).contains(&weight) {
             return Err(Failure::usage("--weight: expected 1, 2 or 3"));
         }
         let admit = |(name, public_key)| WantedDecision::Admit { name, public_key, weight };
-        self.cast(applicants(who, &self.members()?)?.into_iter().map(admit).collect(), is_for, out)
+        self.cast(
+            resolve_applicants(who, &self.members()?)?.into_iter().map(admit).collect(),
+            is_for,
+            out,
+        )
     }
 
     /// Votes for dropping this node.
-    pub(crate) fn leave(&self, is_for: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn leave(&self, is_for: bool, out: &mut Output) -> CommandResult {
         let status = self.api.status()?;
         if status.ledger.is_some() {
             return Err(Failure::new(
@@ -68,7 +72,7 @@ impl Ballot<'_> {
         Ok(Exit::Done)
     }
 
-    pub(crate) fn upgrade(&self, force: bool, is_for: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn upgrade(&self, force: bool, is_for: bool, out: &mut Output) -> CommandResult {
         if self.api.status()?.kept.is_none() {
             return Err(Failure::new(
                 Exit::Failed,
@@ -81,7 +85,7 @@ impl Ballot<'_> {
     }
 
     /// Ends a request to join, as far as this node can.
-    pub(crate) fn decline(&self, who: &str, out: &mut Output) -> Outcome {
+    pub(crate) fn decline(&self, who: &str, out: &mut Output) -> CommandResult {
         let mut requests = self.members()?.requests;
         requests.retain(|it| {
             is_called(Some(it.name), &it.public_key.to_string(), &who.to_ascii_lowercase())
@@ -112,11 +116,13 @@ impl Ballot<'_> {
         decisions: Vec<WantedDecision>,
         is_for: bool,
         out: &mut Output,
-    ) -> Outcome {
+    ) -> CommandResult {
         let (before, mut text, mut keys) = (self.members()?, String::new(), Vec::new());
         for decision in decisions {
-            if let Some(warning) = warning(&decision, &before).filter(|_| is_for && !self.json) {
-                note(format_args!(
+            if let Some(warning) =
+                quorum_risk_warning(&decision, &before).filter(|_| is_for && !self.json)
+            {
+                print_stderr(format_args!(
                     "warning: {warning}; the same command with --no takes the vote back"
                 ));
             }
@@ -135,21 +141,21 @@ impl Ballot<'_> {
                 "{name} was invited by {invited_by}, and has the key {public_key}"
             ))?;
         }
-        out.line(self.outcome(&answer, is_for))?;
+        out.line(self.describe_outcome(&answer, is_for))?;
         let Admissions { mut admissions } = api::parse(&text)?;
         admissions.retain(|it| keys.contains(&it.public_key));
         admissions.sort_by_key(|it| it.expected_at);
         let now = SystemClock::start().now().wall;
-        for line in admissions.iter().filter_map(|it| progress(it, now)) {
+        for line in admissions.iter().filter_map(|it| describe_admission(it, now)) {
             out.line(line)?;
         }
         if !answer.decisions.is_empty() {
-            out.line(format_args!("\n{}", list::decisions(&answer.decisions, out)))?;
+            out.line(format_args!("\n{}", list::decisions_table(&answer.decisions, out)))?;
         }
         Ok(Exit::Done)
     }
 
-    fn outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
+    fn describe_outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
         let has_vote = answer.members.iter().any(|it| it.address == answer.own && it.votes);
         match (is_for, has_vote, self.api.why_no_seal()) {
             (false, _, _) => "Your node does not vote for it. If a block of this round has the vote already, it still counts at the end of \
@@ -162,15 +168,17 @@ impl Ballot<'_> {
     }
 
     fn members(&self) -> Result<MembersDocument, Failure> {
-        self.api.value("/v1/members")
+        self.api.fetch_json("/v1/members")
     }
 }
 
 /// Describes the progress of an admission, in the words that the newcomer sees too.
-fn progress(admission: &Admission, now: Timestamp) -> Option<String> {
+fn describe_admission(admission: &AdmissionProgress, now: Timestamp) -> Option<String> {
     let name = admission.name?;
     match admission.stage {
-        JoinStage::Accepted => Some(format!("{name} is in {}.", admission.time_in_words(now)?)),
+        JoinStage::Accepted => {
+            Some(format!("{name} is in {}.", admission.expected_time_in_words(now)?))
+        }
         JoinStage::Waiting | JoinStage::Declined => {
             Some(format!("{name} is not in yet: {}.", admission.votes_in_words()))
         }
@@ -179,7 +187,7 @@ fn progress(admission: &Admission, now: Timestamp) -> Option<String> {
 }
 
 /// Warns if dropping, voiding or replacing a member would endanger sealing.
-fn warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String> {
+fn quorum_risk_warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String> {
     let (who, is_dropped) = match decision {
         WantedDecision::Drop { member } => (member.as_str(), true),
         WantedDecision::Void { member } => (member.as_str(), false),
@@ -200,7 +208,7 @@ fn warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String>
 }
 
 /// Names with their keys: those that were given, or those of the requests to join.
-fn applicants(
+fn resolve_applicants(
     words: &[String],
     known: &MembersDocument,
 ) -> Result<Vec<(Name, PublicKey)>, Failure> {
@@ -213,7 +221,7 @@ fn applicants(
                 Failure::usage(format!("{key} is no public key: {error}"))
                     .action("copy all 64 characters of what `hypernode key show` prints there")
             })?,
-            None => key_of(name, known)?,
+            None => applicant_key(name, known)?,
         };
         found.push((name, key));
     }
@@ -229,7 +237,7 @@ fn is_like_key(word: &str) -> bool {
 }
 
 /// The key of the one who wants to join under this name.
-fn key_of(name: Name, known: &MembersDocument) -> Result<PublicKey, Failure> {
+fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failure> {
     let wanted: Vec<&RequestDocument> =
         known.requests.iter().filter(|request| request.name == name).collect();
     let failure = |code, message: String| {

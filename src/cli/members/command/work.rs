@@ -8,19 +8,19 @@ use hypernode_core::types::name::{is_called, title};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::text::output::Output;
 use crate::cli::members::outages::{self, Since};
 use crate::shell::http::document::{FigureDocument, FiguresDocument, OutagesDocument};
 
-const DAYS: u64 = 30;
-const A_MONTH_AGO: Since = Since::Ago(DAYS * DAY_MS / 1000);
+const DAYS_SHOWN: u64 = 30;
+const A_MONTH_AGO: Since = Since::Ago(DAYS_SHOWN * DAY_MS / 1000);
 /// A member that was present for this percentage of a day counts as present all day, since a
 /// restart costs a round.
-const FULL_DAY_PERCENT: u64 = 90;
+const PRESENT_ALL_DAY_PERCENT: u64 = 90;
 /// A day of which the record of outages covers less than this keeps the mark of the sealed figures.
-const KNOWN_MIN_MS: u64 = 60_000;
+const DAY_COVERAGE_MIN_MS: u64 = 60_000;
 
 /// What a member did in the last 30 days.
 #[derive(Serialize)]
@@ -39,26 +39,30 @@ struct Day {
 }
 
 /// What the node knows about the members' last 30 days.
-pub(crate) struct Month {
+pub(crate) struct MonthlyMemberStats {
     /// The sealed figures. `None` before the first seal.
     figures: Option<FiguresDocument>,
     /// `None` if the node is too old to keep outages.
     outages: Option<OutagesDocument>,
 }
 
-impl Month {
+impl MonthlyMemberStats {
     /// Fetches the figures and outages of the last 30 days from the node.
-    pub(crate) fn read(api: &Api) -> Month {
-        Month {
-            figures: api.status().ok().and_then(|status| fetch_figures(api, &status, DAYS, 0)),
-            outages: api.value(&outages::path(None, Some(A_MONTH_AGO))).ok(),
+    pub(crate) fn read(api: &ApiClient) -> MonthlyMemberStats {
+        MonthlyMemberStats {
+            figures: api
+                .status()
+                .ok()
+                .and_then(|status| fetch_figures(api, &status, DAYS_SHOWN, 0)),
+            outages: api.fetch_json(&outages::api_path(None, Some(A_MONTH_AGO))).ok(),
         }
     }
 
     /// For the list: how much of the time a member was there, how many of its slots it has used,
     /// how many tests it has passed, and its latency.
-    pub(crate) fn columns(&self, address: &str) -> [String; 4] {
-        let present = self.present(address).map_or_else(|| "-".to_owned(), outages::percent);
+    pub(crate) fn table_cells(&self, address: &str) -> [String; 4] {
+        let present =
+            self.uptime_fraction(address).map_or_else(|| "-".to_owned(), outages::percent);
         let mut members = self.figures.iter().flat_map(|it| &it.members);
         let Some(member) = members.find(|member| member.address == address) else {
             return [present, "-".to_owned(), "-".to_owned(), "-".to_owned()];
@@ -67,23 +71,23 @@ impl Month {
             present,
             format!("{} of {}", member.blocks, member.slots),
             percent(member.tests_passed, times_tested(member)),
-            member.median_latency_ms.map_or_else(|| "-".to_owned(), latency),
+            member.median_latency_ms.map_or_else(|| "-".to_owned(), latency_bucket_label),
         ]
     }
 
-    fn present(&self, address: &str) -> Option<f32> {
+    fn uptime_fraction(&self, address: &str) -> Option<f32> {
         self.outages.as_ref()?.members.iter().find(|it| it.address == address)?.present
     }
 }
 
 /// Fetches the figures between `from` and `to` days ago. `None` for days before the network began.
-fn fetch_figures(api: &Api, status: &Status, from: u64, to: u64) -> Option<FiguresDocument> {
+fn fetch_figures(api: &ApiClient, status: &Status, from: u64, to: u64) -> Option<FiguresDocument> {
     let last = status.seal.round.0;
     let rounds = |days: u64| days * DAY_MS / status.round_ms;
     let to = last.checked_sub(rounds(to))?;
     // The first of these days may begin before the network.
     let from = (last + 1).saturating_sub(rounds(from));
-    api.value(&format!("/v1/figures?from={}&to={to}", from.min(to))).ok()
+    api.fetch_json(&format!("/v1/figures?from={}&to={to}", from.min(to))).ok()
 }
 
 fn times_tested(member: &FigureDocument) -> u64 {
@@ -91,7 +95,7 @@ fn times_tested(member: &FigureDocument) -> u64 {
 }
 
 /// The bucket of latencies with this upper bound.
-fn latency(bound_ms: u16) -> String {
+fn latency_bucket_label(bound_ms: u16) -> String {
     let [.., longest, _] = LATENCY_BOUNDS_MS;
     if bound_ms > longest { format!("> {longest} ms") } else { format!("≤ {bound_ms} ms") }
 }
@@ -107,7 +111,7 @@ fn describe_tests(member: &FigureDocument) -> String {
         ),
     };
     if let Some(bound_ms) = member.median_latency_ms {
-        text += &format!(" Median ping: {}.", latency(bound_ms));
+        text += &format!(" Median ping: {}.", latency_bucket_label(bound_ms));
     }
     let as_tester = member.tests_disputed_as_tester;
     if tests_disputed + as_tester > 0 {
@@ -125,9 +129,9 @@ fn percent(part: u64, of: u64) -> String {
 }
 
 /// Prints what a member did in the last 30 days, with a mark for each of them.
-pub(crate) fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
+pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) -> CommandResult {
     let status = api.status()?;
-    let Some(month) = fetch_figures(api, &status, DAYS, 0) else {
+    let Some(month) = fetch_figures(api, &status, DAYS_SHOWN, 0) else {
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
@@ -137,7 +141,7 @@ pub(crate) fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outco
         return Err(Failure::new(Exit::Failed, "no_member", message)
             .action("see who there is with `hypernode members`"));
     };
-    let days = (0..DAYS).rev().map(|day| {
+    let days = (0..DAYS_SHOWN).rev().map(|day| {
         let figures = fetch_figures(api, &status, day + 1, day)?;
         let member = figures.members.iter().find(|it| it.address == member.address)?;
         Some((member.of_rounds, member.rounds))
@@ -148,15 +152,15 @@ pub(crate) fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outco
         out.json("member", &History { member, days: days.collect() })?;
         return Ok(Exit::Done);
     }
-    let mut marks: Vec<char> = days.into_iter().map(mark).collect();
-    correct_marks(&mut marks, api, &member.address);
+    let mut marks: Vec<char> = days.into_iter().map(day_presence_mark).collect();
+    apply_outages_to_day_marks(&mut marks, api, &member.address);
     let marks: String = marks.into_iter().collect();
     let presence = describe_presence(api, &member.address).unwrap_or_default();
     let called = title(member.name, &member.address);
     let FigureDocument { rounds, blocks, slots, .. } = member;
     let all = member.of_rounds;
     out.line(format_args!(
-        "{called} in the last {DAYS} days\n\n{marks}  today\n■ there all day  ▪ a part of it  · away\n\n\
+        "{called} in the last {DAYS_SHOWN} days\n\n{marks}  today\n■ there all day  ▪ a part of it  · away\n\n\
          {presence}\
          For rewards, it was there in {rounds} of {all} rounds, and has forged {blocks} blocks in its {slots} slots."
     ))?;
@@ -165,9 +169,9 @@ pub(crate) fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outco
 }
 
 /// How much of the time a member was there, as a line. `None` if the node does not know.
-fn describe_presence(api: &Api, address: &str) -> Option<String> {
+fn describe_presence(api: &ApiClient, address: &str) -> Option<String> {
     let answer: OutagesDocument =
-        api.value(&outages::path(Some(address), Some(A_MONTH_AGO))).ok()?;
+        api.fetch_json(&outages::api_path(Some(address), Some(A_MONTH_AGO))).ok()?;
     let present = outages::percent(answer.members.first()?.present?);
     let outages = match answer.outages.len() {
         0 => "no outage".to_owned(),
@@ -179,11 +183,12 @@ fn describe_presence(api: &Api, address: &str) -> Option<String> {
 
 /// Takes the marks from the record of outages, for the days that it covers. The sealed figures know
 /// only whole rounds.
-fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
+fn apply_outages_to_day_marks(marks: &mut [char], api: &ApiClient, address: &str) {
     // Returns the member's present time and all known time in the last `days`, in milliseconds.
     let sums = |days: u64| {
         let since = Some(Since::Ago(days * DAY_MS / 1000));
-        let answer: OutagesDocument = api.value(&outages::path(Some(address), since)).ok()?;
+        let answer: OutagesDocument =
+            api.fetch_json(&outages::api_path(Some(address), since)).ok()?;
         answer.members.first().map(|it| (it.present_ms, it.present_ms + it.out_ms))
     };
     let mut later = (0, 0);
@@ -191,19 +196,19 @@ fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
         let Some((there, known)) = sums(days) else { return };
         let day = (known.saturating_sub(later.1), there.saturating_sub(later.0));
         // Each answer ends a moment later than the one before, so a tiny difference is not data.
-        if day.0 >= KNOWN_MIN_MS || days == 1 && day.0 > 0 {
-            *old = mark(Some(day));
+        if day.0 >= DAY_COVERAGE_MIN_MS || days == 1 && day.0 > 0 {
+            *old = day_presence_mark(Some(day));
         }
         later = (there, known);
     }
 }
 
 /// The symbol for a day, from its total and the part in which the member was present.
-fn mark(figures: Option<(u64, u64)>) -> char {
+fn day_presence_mark(figures: Option<(u64, u64)>) -> char {
     match figures {
         None | Some((0, _)) => ' ',
         Some((_, 0)) => '·',
-        Some((all, there)) if there * 100 >= all * FULL_DAY_PERCENT => '■',
+        Some((all, there)) if there * 100 >= all * PRESENT_ALL_DAY_PERCENT => '■',
         Some(_) => '▪',
     }
 }
@@ -216,7 +221,7 @@ mod tests {
     fn mark_says_how_much_of_a_day_somebody_was_there() {
         let marks =
             [None, Some((0, 0)), Some((24, 0)), Some((24, 3)), Some((24, 22)), Some((24, 24))];
-        assert_eq!(marks.map(mark), [' ', ' ', '·', '▪', '■', '■']);
+        assert_eq!(marks.map(day_presence_mark), [' ', ' ', '·', '▪', '■', '■']);
         assert_eq!((percent(719, 720), percent(0, 0)), ("99 %".to_owned(), "-".to_owned()));
     }
 }

@@ -13,13 +13,13 @@ use serde::Serialize;
 use super::replay::retry_while_locked;
 use super::{failure, ledger_and_network};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::disk::draft::Draft;
-use crate::shell::disk::ledger::{Colors as Lists, LedgerFile};
+use crate::shell::disk::ledger::{HostListsByColor as Lists, LedgerFile};
 
 /// The time between two polls of the ledger.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Print the coloured lists that the controller has published on a PoW ledger, as Bismuth's
 /// colored.json.
@@ -56,12 +56,12 @@ struct Report<'a> {
 impl Colors {
     /// Outputs the lists once, or on every change with `--follow`.
     #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let controller = network.ledger.controller;
         let mut file = LedgerFile::new(&path);
-        let mut stamp = file.stamp();
-        let mut lists = retry_while_locked(|| file.colors(&controller))
+        let mut stamp = file.change_stamp();
+        let mut lists = retry_while_locked(|| file.read_host_lists(&controller))
             .map_err(|fault| failure(file.path(), &fault))?;
         self.output(&lists, out)?;
         if !self.follow {
@@ -69,13 +69,13 @@ impl Colors {
         }
         let mut last_fault = None;
         loop {
-            std::thread::sleep(PAUSE);
-            let now = file.stamp();
+            std::thread::sleep(POLL_INTERVAL);
+            let now = file.change_stamp();
             if now == stamp && last_fault.is_none() {
                 continue;
             }
             // All lists are read again, so a rollback needs no care.
-            match file.colors(&controller) {
+            match file.read_host_lists(&controller) {
                 Ok(found) => {
                     (stamp, last_fault) = (now, None);
                     if found != lists {
@@ -87,7 +87,10 @@ impl Colors {
                 // The PoW node may be fetching its ledger anew. The last lists stay until then.
                 Err(fault) => {
                     if last_fault.as_ref() != Some(&fault) {
-                        note(format_args!("{}: {fault}; trying again", file.path().display()));
+                        print_stderr(format_args!(
+                            "{}: {fault}; trying again",
+                            file.path().display()
+                        ));
                     }
                     last_fault = Some(fault);
                 }
@@ -96,7 +99,7 @@ impl Colors {
     }
 
     fn output(&self, colors: &Lists, out: &mut Output) -> Result<(), Failure> {
-        let text = ascii(&serde_json::to_string(colors).expect("they are plain data"));
+        let text = escape_non_ascii(&serde_json::to_string(colors).expect("they are plain data"));
         if let Some(path) = &self.out {
             write(path, &text)?;
         }
@@ -111,7 +114,7 @@ impl Colors {
 
 /// Escapes all non-ASCII characters in JSON, as Python does, so that a plugin reads it in any
 /// locale.
-fn ascii(json: &str) -> String {
+fn escape_non_ascii(json: &str) -> String {
     let unit = |unit: u16| match u8::try_from(unit) {
         Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
         Ok(_) | Err(_) => format!("\\u{unit:04x}"),
@@ -145,7 +148,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
             // The lists are public, and the PoW node is another user.
-            let draft = Draft::beside(path).and_then(|mut draft| {
+            let draft = Draft::create_beside(path).and_then(|mut draft| {
                 draft.file().set_permissions(Permissions::from_mode(0o644)).map(|()| draft)
             });
             (path.to_owned(), draft)
@@ -153,5 +156,5 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
         Err(error) => return Err(failed(error)),
     };
     let mut draft = draft.map_err(failed)?;
-    writeln!(draft.file(), "{text}").and_then(|()| draft.replace(&target)).map_err(failed)
+    writeln!(draft.file(), "{text}").and_then(|()| draft.persist(&target)).map_err(failed)
 }

@@ -9,16 +9,16 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::pow::Order;
 use serde::Serialize;
 
-use super::replay::{Extent, Replay, replay};
+use super::replay::{Replay, ReplayExtent, replay};
 use super::{RegisteredRow, ledger_and_network};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::number::{count, whole};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::number::{format_count, parse_unsigned};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 
 /// Characters of a data field in the table.
-const DATA_SHOWN: usize = 72;
+const DATA_CHARS_SHOWN: usize = 72;
 
 /// Explain the registry: each row of the ledger that registers or unregisters, and what became of
 /// it.
@@ -35,11 +35,11 @@ pub(crate) struct Explain {
     pub network: Option<String>,
 
     /// only what counts for this round: its time, depth and step
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub round: Option<u64>,
 
     /// only rows up to this height, without depth and step
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub height: Option<u64>,
 
     /// only what is about this IP
@@ -78,12 +78,13 @@ struct Dropped {
 }
 
 impl Explain {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
-        let extent = Extent::from_args(self.height, self.round)?.unwrap_or(Extent::Everything);
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let extent =
+            ReplayExtent::from_args(self.height, self.round)?.unwrap_or(ReplayExtent::Everything);
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let replay = replay(&path, &network, extent)?;
-        if let (Some(round), true) = (self.round, replay.is_open) {
-            note(format_args!(
+        if let (Some(round), true) = (self.round, replay.registry_may_change) {
+            print_stderr(format_args!(
                 "the ledger ends before round {round} is settled: blocks to come may change this"
             ));
         }
@@ -142,16 +143,16 @@ fn print(report: &Report, height: u64, out: &mut Output) -> Result<(), Failure> 
         let mut table = Table::new(&[">height", "sender", "asks", "verdict", "why", "data"]);
         for row in &report.rows {
             let asks = row.operation.strip_prefix("hypernode:").unwrap_or(row.operation);
-            table.row(vec![
+            table.add_row(vec![
                 row.height.to_string(),
-                shown(&row.sender, 12),
+                truncate_and_escape(&row.sender, 12),
                 asks.to_owned(),
                 row.code.to_owned(),
                 row.verdict.to_string(),
-                shown(&row.data, DATA_SHOWN),
+                truncate_and_escape(&row.data, DATA_CHARS_SHOWN),
             ]);
         }
-        out.line(table.text())?;
+        out.line(table.render())?;
     }
     for dropped in &report.dropped {
         let Dropped { height, sender, .. } = dropped;
@@ -160,16 +161,16 @@ fn print(report: &Report, height: u64, out: &mut Output) -> Result<(), Failure> 
             "block {height}: {what}: {sender} holds less than its weight needs"
         ))?;
     }
-    let registered = count(report.registry.len() as u64, "member");
+    let registered = format_count(report.registry.len() as u64, "member");
     out.line(format_args!("\n{registered} registered after block {height}"))?;
     if !report.registry.is_empty() {
-        out.line(super::list::table(&report.registry).text())?;
+        out.line(super::list::table(&report.registry).render())?;
     }
     Ok(())
 }
 
 /// Truncates untrusted text, and escapes its control characters.
-fn shown(text: &str, most: usize) -> String {
+fn truncate_and_escape(text: &str, most: usize) -> String {
     let short: String = text.chars().take(most).flat_map(char::escape_debug).collect();
     if text.chars().count() > most { short + "…" } else { short }
 }

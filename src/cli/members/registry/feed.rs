@@ -14,15 +14,15 @@ use serde::Serialize;
 use smol::Timer;
 
 use super::{failure, ledger_and_network};
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::number::whole;
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::number::parse_unsigned;
+use crate::base::text::output::{Output, print_stderr};
 use crate::shell::disk::ledger::LedgerFile;
 
 /// The time to wait after reaching the end of the ledger.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit for one read of the ledger.
-const READ_TIME: Duration = Duration::from_millis(100);
+const READ_TIME_LIMIT: Duration = Duration::from_millis(100);
 
 /// Follow a PoW ledger and print registrations as they come, until Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -38,7 +38,7 @@ pub(crate) struct Feed {
     pub network: Option<String>,
 
     /// print also what came after this height; without it only what comes from now on
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub height: Option<u64>,
 
     /// only what is about this IP
@@ -67,19 +67,19 @@ struct Printer {
     ip: Option<String>,
     /// Only blocks above this height are printed. Without `--height` it is set when the end of the
     /// ledger is first reached.
-    above: Option<u64>,
+    print_above_height: Option<u64>,
 }
 
 impl Feed {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let mut file = LedgerFile::new(&path);
         let mut follower = LedgerFollower::new(Rc::new(network));
-        let mut printer = Printer { json: self.json, ip: self.ip, above: self.height };
+        let mut printer = Printer { json: self.json, ip: self.ip, print_above_height: self.height };
         let mut last_fault = None;
         let follow = async {
             loop {
-                let news = file.read(follower.tip(), READ_TIME);
+                let news = file.read(follower.tip(), READ_TIME_LIMIT);
                 let pause = match &news {
                     LedgerNews::Blocks { end, .. } => *end,
                     LedgerNews::Gone { .. } | LedgerNews::Anew => false,
@@ -89,7 +89,7 @@ impl Feed {
                             return Err(failure(&path, fault));
                         }
                         if last_fault.as_ref() != Some(fault) {
-                            note(format_args!("{}: {fault}", path.display()));
+                            print_stderr(format_args!("{}: {fault}", path.display()));
                         }
                         last_fault = Some(fault.clone());
                         true
@@ -97,7 +97,7 @@ impl Feed {
                 };
                 printer.handle_news(&mut follower, &news, out)?;
                 if pause {
-                    Timer::after(PAUSE).await;
+                    Timer::after(POLL_INTERVAL).await;
                 }
             }
         };
@@ -121,16 +121,18 @@ impl Printer {
         let damaged = follower.damage().is_some();
         let applied = follower.receive(news);
         for (block, applied) in blocks.iter().zip(applied) {
-            if self.above.is_some_and(|above| block.height > above) {
+            if self.print_above_height.is_some_and(|above| block.height > above) {
                 self.print_block(follower, block, &applied, out)?;
             }
         }
         if let (Some((height, what)), false) = (follower.damage(), damaged) {
-            note(format_args!("the ledger is damaged from block {height} on: {what}"));
+            print_stderr(format_args!("the ledger is damaged from block {height} on: {what}"));
         }
         let after = follower.tip().map_or(0, |tip| tip.height);
-        if let Some(above) = self.above.filter(|above| after < before && after < *above) {
-            self.above = Some(after.min(above));
+        if let Some(above) =
+            self.print_above_height.filter(|above| after < before && after < *above)
+        {
+            self.print_above_height = Some(after.min(above));
         }
         if after < before {
             let code = "rolled_back";
@@ -139,9 +141,9 @@ impl Printer {
                 Entry { height: after, sender, operation: None, data: None, accepted, code };
             self.print(&entry, "the ledger rolled back to here", out)?;
         }
-        if end && self.above.is_none() {
-            self.above = Some(after);
-            note(format_args!("following from block {after} on"));
+        if end && self.print_above_height.is_none() {
+            self.print_above_height = Some(after);
+            print_stderr(format_args!("following from block {after} on"));
         }
         Ok(())
     }

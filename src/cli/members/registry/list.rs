@@ -7,12 +7,12 @@ use hypernode_core::rules::registry::sealable;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::replay::{Extent, replay};
+use super::replay::{ReplayExtent, replay};
 use super::{RegisteredRow, ledger_and_network};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::text::number::{count, whole};
-use crate::base::text::output::{Output, note};
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::text::number::{format_count, parse_unsigned};
+use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 
@@ -30,11 +30,11 @@ pub(crate) struct List {
     pub network: Option<String>,
 
     /// of this round
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub round: Option<u64>,
 
     /// after this height instead, without depth and step
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub height: Option<u64>,
 
     /// only the one with this IP
@@ -59,13 +59,16 @@ struct Report {
 }
 
 impl List {
-    pub(crate) fn run(self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
-        let (extent, round) = match Extent::from_args(self.height, self.round)? {
+        let (extent, round) = match ReplayExtent::from_args(self.height, self.round)? {
             Some(extent) => (extent, self.round),
             None => {
                 let round = present_round(&network)?;
-                (Extent::from_args(None, Some(round))?.expect("a round is given"), Some(round))
+                (
+                    ReplayExtent::from_args(None, Some(round))?.expect("a round is given"),
+                    Some(round),
+                )
             }
         };
         let replay = replay(&path, &network, extent)?;
@@ -77,20 +80,22 @@ impl List {
             .map(|hn| RegisteredRow::new(hn, &replay.registry))
             .collect();
         registry.sort_by_key(|hn| hn.address.to_string());
-        let (height, settled) = (replay.height, !replay.is_open);
+        let (height, settled) = (replay.height, !replay.registry_may_change);
         if self.json {
             let network = network.name;
             out.json("registry.list", &Report { network, round, height, settled, registry })?;
             return Ok(Exit::Done);
         }
         if !registry.is_empty() {
-            out.line(table(&registry).text())?;
+            out.line(table(&registry).render())?;
         }
         let of = round.map_or(String::new(), |round| format!(" of round {round}"));
-        let registered = count(registry.len() as u64, "member");
+        let registered = format_count(registry.len() as u64, "member");
         out.line(format_args!("{registered}{of}, after block {height}"))?;
         if !settled {
-            note("the ledger ends before this round is settled: blocks to come may change it");
+            print_stderr(
+                "the ledger ends before this round is settled: blocks to come may change it",
+            );
         }
         Ok(Exit::Done)
     }
@@ -103,7 +108,7 @@ pub(crate) fn table(registry: &[RegisteredRow]) -> Table {
             true => "to its owner".to_owned(),
             false => hn.reward.clone(),
         };
-        table.row(vec![
+        table.add_row(vec![
             hn.address.to_string(),
             format!("{}:{}", hn.ip, hn.port),
             hn.weight.to_string(),

@@ -10,11 +10,11 @@ use hypernode_core::types::pow::{COIN, Order, OrderKind, coins};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use super::replay::{Extent, replay};
+use super::replay::{ReplayExtent, replay};
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
-use crate::base::text::number::whole;
+use crate::base::text::number::parse_unsigned;
 use crate::base::text::output::Output;
 
 /// Print what to send to the PoW ledger to register a member, and check it. With a ledger also
@@ -51,11 +51,11 @@ pub(crate) struct Register {
     pub network: String,
 
     /// check against what counts for this round
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub round: Option<u64>,
 
     /// check against the ledger up to this height
-    #[argh(option, from_str_fn(whole))]
+    #[argh(option, from_str_fn(parse_unsigned))]
     pub height: Option<u64>,
 
     /// print one JSON object
@@ -87,11 +87,12 @@ struct Report {
 
 impl Register {
     /// Prints the transaction. Exits with 1 if the registration would be refused.
-    pub(crate) fn run(mut self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(mut self, out: &mut Output) -> CommandResult {
         // Copied texts often have spaces around them.
         let texts = [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port];
         texts.into_iter().chain(&mut self.reward).for_each(|text| *text = text.trim().to_owned());
-        let extent = Extent::from_args(self.height, self.round)?.unwrap_or(Extent::Everything);
+        let extent =
+            ReplayExtent::from_args(self.height, self.round)?.unwrap_or(ReplayExtent::Everything);
         let network = network_file::load(&self.network)?;
         let reward = self.reward.as_ref().map(|reward| format!(",reward={reward}"));
         let reward = reward.unwrap_or_default();
@@ -110,7 +111,7 @@ impl Register {
         let has_typo = [Some(&self.owner), self.reward.as_ref()]
             .into_iter()
             .flatten()
-            .any(|it| is_mistyped(it));
+            .any(|it| has_bad_checksum(it));
         let message = match verdict {
             Verdict::BadSender | Verdict::BadReward if has_typo => {
                 "a Bis1 address is mistyped: its checksum is wrong. Copy it from the wallet"
@@ -120,7 +121,7 @@ impl Register {
                 "it would be refused: --ip takes an IPv4 address alone, and --port the port"
                     .to_owned()
             }
-            _ => message(verdict, self.ledger.is_some()),
+            _ => describe_verdict(verdict, self.ledger.is_some()),
         };
         let report = Report {
             network: network.name,
@@ -133,7 +134,7 @@ impl Register {
             code: verdict.code(),
             fee: coins(fee),
             message,
-            short_by: balance.and_then(|balance| short_by(balance, fee)).map(coins),
+            short_by: balance.and_then(|balance| collateral_shortfall(balance, fee)).map(coins),
             balance: balance.map(coins),
             weight,
         };
@@ -153,10 +154,10 @@ impl Register {
         let read =
             Registration::read_with(&order, &Scope::new(network).terms, network.address_forms())?;
         // The ledger would take such a reward address, and the rewards would be lost.
-        if is_mistyped(&self.owner) {
+        if has_bad_checksum(&self.owner) {
             return Err(Verdict::BadSender);
         }
-        if self.reward.as_deref().is_some_and(is_mistyped) {
+        if self.reward.as_deref().is_some_and(has_bad_checksum) {
             return Err(Verdict::BadReward);
         }
         Ok(read)
@@ -170,7 +171,7 @@ fn fee(data: &str) -> i128 {
 }
 
 /// How many units are missing for the weight that a balance would have without the fee.
-fn short_by(balance: i128, fee: i128) -> Option<i128> {
+fn collateral_shortfall(balance: i128, fee: i128) -> Option<i128> {
     let step = COLLATERAL * COIN;
     let needed = (balance / step).min(i128::from(WEIGHT_MAX)) * step;
     Some(needed + fee - balance).filter(|missing| needed > 0 && *missing > 0)
@@ -178,7 +179,7 @@ fn short_by(balance: i128, fee: i128) -> Option<i128> {
 
 /// Whether it is a `Bis1` address with a wrong checksum. That is SHA-256 for Ed25519 keys, and
 /// twice that for ECDSA keys.
-fn is_mistyped(address: &str) -> bool {
+fn has_bad_checksum(address: &str) -> bool {
     let bytes = bs58::decode(address).into_vec().unwrap_or_default();
     let is_right = bytes.split_last_chunk::<4>().is_some_and(|(content, checksum)| {
         let once = Sha256::digest(content);
@@ -187,7 +188,7 @@ fn is_mistyped(address: &str) -> bool {
     address.starts_with("Bis1") && !is_right
 }
 
-fn message(verdict: Verdict, with_ledger: bool) -> String {
+fn describe_verdict(verdict: Verdict, with_ledger: bool) -> String {
     match (verdict, with_ledger) {
         (Verdict::Ok, true) => "it would be accepted".to_owned(),
         (Verdict::Ok, false) => {

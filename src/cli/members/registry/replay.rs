@@ -16,14 +16,14 @@ use hypernode_core::types::pow::{Order, PowBlock};
 use super::failure;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::text::output::note;
+use crate::base::text::output::print_stderr;
 use crate::base::text::progress::Progress;
 use crate::shell::disk::ledger::LedgerFile;
 
 /// The time between two updates of the progress line.
-const READ_TIME: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How often to start over if the ledger rolls back while it is read.
-const ATTEMPTS: usize = 3;
+const REPLAY_ATTEMPTS_MAX: usize = 3;
 /// The PoW node locks its ledger while it writes a block, which takes milliseconds. A command waits
 /// for 5 s at most.
 const LOCK_TRIES: usize = 100;
@@ -31,7 +31,7 @@ const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
 /// How much of the ledger to replay.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Extent {
+pub(crate) enum ReplayExtent {
     Everything,
     Height(u64),
     /// Up to the last block that counts for this round's registry.
@@ -48,35 +48,39 @@ pub(crate) struct Replay {
     /// The last block of the ledger that the registry takes into account.
     pub height: u64,
     /// Whether future blocks of the ledger may still change the registry of the requested round.
-    pub is_open: bool,
+    pub registry_may_change: bool,
 }
 
-impl Extent {
+impl ReplayExtent {
     /// What `--height` and `--round` mean together.
     pub(crate) fn from_args(
         height: Option<u64>,
         round: Option<u64>,
-    ) -> Result<Option<Extent>, Failure> {
+    ) -> Result<Option<ReplayExtent>, Failure> {
         match (height, round) {
             (Some(_), Some(_)) => {
                 let message = "--height and --round exclude each other";
                 Err(Failure::usage(message))
             }
-            (Some(height), None) => Ok(Some(Extent::Height(height))),
-            (None, Some(round)) => Ok(Some(Extent::Round(Round(round)))),
+            (Some(height), None) => Ok(Some(ReplayExtent::Height(height))),
+            (None, Some(round)) => Ok(Some(ReplayExtent::Round(Round(round)))),
             (None, None) => Ok(None),
         }
     }
 }
 
 /// Replays a ledger up to `extent`. It stops at a damaged block, with a warning.
-pub(crate) fn replay(path: &Path, network: &Network, extent: Extent) -> Result<Replay, Failure> {
-    for _ in 0..ATTEMPTS {
+pub(crate) fn replay(
+    path: &Path,
+    network: &Network,
+    extent: ReplayExtent,
+) -> Result<Replay, Failure> {
+    for _ in 0..REPLAY_ATTEMPTS_MAX {
         let mut file = LedgerFile::new(path);
         // The first pass may find that rows are out of order. `file` remembers that, so a second
         // pass can succeed.
         for _ in 0..2 {
-            if let Some(replay) = attempt(&mut file, network, extent)? {
+            if let Some(replay) = try_replay(&mut file, network, extent)? {
                 return Ok(replay);
             }
         }
@@ -86,18 +90,18 @@ pub(crate) fn replay(path: &Path, network: &Network, extent: Extent) -> Result<R
 }
 
 /// One attempt; `None` when the ledger has to be read from the start again.
-fn attempt(
+fn try_replay(
     file: &mut LedgerFile,
     network: &Network,
-    extent: Extent,
+    extent: ReplayExtent,
 ) -> Result<Option<Replay>, Failure> {
-    let (mut height, mut is_open) = (u64::MAX, false);
+    let (mut height, mut registry_may_change) = (u64::MAX, false);
     match extent {
-        Extent::Everything => {}
-        Extent::Height(most) => height = most,
-        Extent::Round(round) => {
+        ReplayExtent::Everything => {}
+        ReplayExtent::Height(most) => height = most,
+        ReplayExtent::Round(round) => {
             let mut cutoff = RegistryCutoff::new(network, round);
-            let is_read = read(file, |block| {
+            let is_read = read_blocks_while(file, |block| {
                 let is_sound = block.damage.is_none();
                 if is_sound {
                     cutoff.observe(block.height, block.mined_at);
@@ -107,14 +111,14 @@ fn attempt(
             if !is_read {
                 return Ok(None);
             }
-            (height, is_open) = (cutoff.height(&network.ledger), !cutoff.is_settled());
+            (height, registry_may_change) = (cutoff.height(&network.ledger), !cutoff.is_settled());
         }
     }
     let registry = Registry::of(network);
     let (rows, dropped) = (Vec::new(), Vec::new());
-    let mut replay = Replay { registry, rows, dropped, height, is_open };
+    let mut replay = Replay { registry, rows, dropped, height, registry_may_change };
     let (mut last, mut damage) = (0, None);
-    let is_read = read(file, |block| {
+    let is_read = read_blocks_while(file, |block| {
         if block.height > height {
             return false;
         }
@@ -130,7 +134,7 @@ fn attempt(
         true
     })?;
     if let Some((at, what)) = damage {
-        note(format_args!(
+        print_stderr(format_args!(
             "the ledger is damaged from block {at} on, which does not count: {what}"
         ));
     }
@@ -140,11 +144,11 @@ fn attempt(
         && height >= network.ledger.first_height
     {
         let (name, first) = (&network.name, network.ledger.first_height);
-        note(format_args!(
+        print_stderr(format_args!(
             "network {name} counts registrations from block {first} on; is --network missing?"
         ));
     }
-    if matches!(extent, Extent::Everything) {
+    if matches!(extent, ReplayExtent::Everything) {
         replay.height = last;
     }
     Ok(is_read.then_some(replay))
@@ -166,11 +170,14 @@ pub(crate) fn retry_while_locked<T>(
 
 /// Passes each block to `wants`, until that returns false or the ledger ends. Returns false if
 /// reading must start over.
-fn read(file: &mut LedgerFile, mut wants: impl FnMut(&PowBlock) -> bool) -> Result<bool, Failure> {
+fn read_blocks_while(
+    file: &mut LedgerFile,
+    mut wants: impl FnMut(&PowBlock) -> bool,
+) -> Result<bool, Failure> {
     let mut tip: Option<PowBlockRef> = None;
     let mut progress = Progress::new();
     loop {
-        let news = retry_while_locked(|| match file.read(tip, READ_TIME) {
+        let news = retry_while_locked(|| match file.read(tip, PROGRESS_INTERVAL) {
             LedgerNews::Fault(fault) => Err(fault),
             news @ (LedgerNews::Blocks { .. } | LedgerNews::Anew | LedgerNews::Gone { .. }) => {
                 Ok(news)

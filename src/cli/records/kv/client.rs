@@ -7,7 +7,7 @@ use ct_codecs::{Base64, Decoder};
 use serde_json::Value;
 
 use crate::base::failure::Failure;
-use crate::base::input::api::{self, Api, TOKEN};
+use crate::base::input::api::{self, ApiClient, TOKEN_ENV_VAR};
 
 /// The time limit of a request. It exceeds the store's own, since a write may have to wait out the
 /// slot of a dead member.
@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A client for one key space of the store.
 pub(crate) struct Client {
-    api: Api,
+    api: ApiClient,
     space: Option<String>,
 }
 
@@ -26,7 +26,7 @@ impl Client {
         config: Option<&Path>,
         space: Option<String>,
     ) -> Result<Client, Failure> {
-        Ok(Client { api: Api::choose(api, config)?.waiting(TIMEOUT), space })
+        Ok(Client { api: ApiClient::from_options(api, config)?.with_timeout(TIMEOUT), space })
     }
 
     /// Sends a GET with `options` as its query, leaving out those that are `None`.
@@ -35,7 +35,7 @@ impl Client {
         route: &str,
         options: &[(&str, Option<String>)],
     ) -> Result<Value, Failure> {
-        self.api.value(&self.path(route, options)).map_err(add_token_advice)
+        self.api.fetch_json(&self.path(route, options)).map_err(add_token_advice)
     }
 
     /// Sends a POST, and returns the answer without its key `schema`.
@@ -58,9 +58,9 @@ impl Client {
 }
 
 fn add_token_advice(failure: Failure) -> Failure {
-    match failure.is("no_token") || failure.is("bad_token") {
+    match failure.has_code("no_token") || failure.has_code("bad_token") {
         true => failure.action(format!(
-            "set {TOKEN} to a token of that node (`hypernode token new`), or to that of the gateway"
+            "set {TOKEN_ENV_VAR} to a token of that node (`hypernode token new`), or to that of the gateway"
         )),
         false => failure,
     }

@@ -15,13 +15,13 @@ use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
-use crate::base::input::api::Api;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::ApiClient;
 use crate::base::input::config::{Layers, value};
 use crate::base::input::parent;
 use crate::base::text::output::start_log;
-use crate::shell::disk::tokens::Tokens;
-use crate::shell::http::api::DEFAULT_SPACE;
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::http::api::DEFAULT_KEY_SPACE;
 use crate::shell::net::tcp;
 
 /// Run another key space beside a running node, until SIGTERM or Ctrl-C. The node runs the default
@@ -38,23 +38,23 @@ pub(crate) struct Serve {
     listen: String,
 
     /// name of the key space, which has keys and revisions of its own; default otherwise
-    #[argh(option, default = "DEFAULT_SPACE.to_owned()", from_str_fn(space_name))]
+    #[argh(option, default = "DEFAULT_KEY_SPACE.to_owned()", from_str_fn(parse_space_name))]
     space: String,
 }
 
 impl Serve {
     /// Runs the key space until it stops or the process is killed. Nothing is lost in either case,
     /// because the calls are in the chain.
-    pub(crate) fn run(self) -> Outcome {
-        let at =
-            value::etcd(&self.listen).map_err(|why| Failure::usage(format!("--listen: {why}")))?;
+    pub(crate) fn run(self) -> CommandResult {
+        let at = value::parse_etcd_listen(&self.listen)
+            .map_err(|why| Failure::usage(format!("--listen: {why}")))?;
         let layers = Layers::read(self.config.as_deref())?;
         parent::exit_with_parent(&layers)?;
         let config = layers.validate()?;
         start_log(config.log)?;
         // If memory runs out, the kernel should kill this process rather than the node.
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
-        let status = Api::choose(Some(&config.api_socket), None)?.status();
+        let status = ApiClient::from_options(Some(&config.api_socket), None)?.status();
         let status = status.map_err(|it| {
             if it.is_not_running() {
                 it.action("start it, or name another with --config")
@@ -80,9 +80,9 @@ impl Serve {
         )?;
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
-        let tokens = Tokens::in_dir(&config.data_dir);
+        let tokens = TokenFile::in_dir(&config.data_dir);
         let service = Service {
-            space: Box::new(LocalStore::new(space, config.memory.answer_bytes())),
+            space: Box::new(LocalStore::new(space, config.memory.kv_response_bytes_max())),
             guard: Box::new(move |client, token| access(&tokens, client, token)),
             cluster_id: etcd_id(&format!("{} {}", config.network.id(), self.space)),
             member_id: etcd_id(&status.address),
@@ -100,13 +100,13 @@ impl Serve {
                 "start it again; a node does that by itself for its own store",
             ))
         };
-        smol::block_on(stopped.or(asked_to_stop()))
+        smol::block_on(stopped.or(wait_for_stop_signal()))
     }
 }
 
 /// Waits for SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was
 /// closed and has not crashed.
-async fn asked_to_stop() -> Outcome {
+async fn wait_for_stop_signal() -> CommandResult {
     match Signals::new([Signal::Term, Signal::Int]) {
         Ok(mut signals) => _ = signals.next().await,
         Err(_) => smol::future::pending().await,
@@ -115,7 +115,7 @@ async fn asked_to_stop() -> Outcome {
 }
 
 /// Validates the name of a key space.
-pub(crate) fn space_name(text: &str) -> Result<String, String> {
+pub(crate) fn parse_space_name(text: &str) -> Result<String, String> {
     hypernode_runner::topic(Store::NAME, text).map(|_| text.to_owned())
 }
 
@@ -123,13 +123,13 @@ pub(crate) fn space_name(text: &str) -> Result<String, String> {
 pub(crate) fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
     tcp::bind(at).and_then(TryInto::try_into).map_err(|error| {
         Failure::new(Exit::Failed, "listen", format!("cannot listen on {at}"))
-            .because(&error)
+            .with_cause(&error)
             .action("check the address and port, and what else uses them")
     })
 }
 
-fn access(tokens: &Tokens, client: IpAddr, token: Option<&str>) -> Access {
-    match token.map(|secret| tokens.find(Tokens::digest(secret))) {
+fn access(tokens: &TokenFile, client: IpAddr, token: Option<&str>) -> Access {
+    match token.map(|secret| tokens.find(TokenFile::digest(secret))) {
         None if client.is_loopback() => Access::Write,
         Some(Ok(Some(token))) if token.write || token.write_data => Access::Write,
         Some(Ok(Some(_))) => Access::Read,

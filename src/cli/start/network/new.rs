@@ -14,15 +14,15 @@ use hypernode_core::types::network::{ClockSource, Founder, Network, Profile};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
-use crate::base::failure::{Failure, Outcome};
+use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::PORT;
-use crate::base::input::config::value::{endpoint, parse_contact};
+use crate::base::input::config::value::{parse_contact, parse_listen};
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::text::duration::{self, words};
-use crate::base::text::number::positive;
-use crate::base::text::output::{Output, note, shell_quote};
+use crate::base::text::number::parse_positive;
+use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::start::launch;
-use crate::cli::start::new_node::{NewNode, all_addresses};
+use crate::cli::start::new_node::{NewNode, wildcard_endpoint};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::net::discovery::route::local_ip;
 
@@ -41,13 +41,13 @@ pub(crate) struct New {
 
     /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a
     /// terminal you are asked; a script without it gets rules 1
-    #[argh(option, long = "for", from_str_fn(profile))]
+    #[argh(option, long = "for", from_str_fn(parse_profile))]
     pub profile: Option<Profile>,
     /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs
     #[argh(option, from_str_fn(duration::parse))]
     pub slot: Option<Duration>,
     /// slots in a round, 5 by default; one more follows in which the round is sealed
-    #[argh(option, from_str_fn(positive), default = "5")]
+    #[argh(option, from_str_fn(parse_positive), default = "5")]
     pub slots: u64,
 
     /// when the first round begins, 10s from now for friends, 3s for programs, and 2m otherwise or
@@ -55,12 +55,12 @@ pub(crate) struct New {
     #[argh(option, from_str_fn(duration::parse))]
     pub start: Option<Duration>,
     /// synchronised (default), or local: also sign on a clock that no time server sets
-    #[argh(option, from_str_fn(clock), default = "ClockSource::Synchronised")]
+    #[argh(option, from_str_fn(parse_clock_source), default = "ClockSource::Synchronised")]
     pub clock: ClockSource,
 
     /// one more member from the beginning, as NAME=PUBLIC-KEY; may be given again
     #[argh(option, long = "member")]
-    pub members: Vec<OtherMember>,
+    pub members: Vec<RemoteFounder>,
 
     /// where you are told when this node fails: a mail address, or a page such as
     /// https://ntfy.sh/a-long-name
@@ -72,7 +72,7 @@ pub(crate) struct New {
     pub dir: Option<PathBuf>,
 
     /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
-    #[argh(option, from_str_fn(endpoint))]
+    #[argh(option, from_str_fn(parse_listen))]
     pub listen: Option<Endpoint>,
 
     /// only write the files
@@ -86,7 +86,7 @@ pub(crate) struct New {
 
 /// A founder on another machine.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct OtherMember {
+pub(crate) struct RemoteFounder {
     name: Name,
     public_key: PublicKey,
 }
@@ -104,24 +104,24 @@ struct Report<'a> {
 }
 
 impl New {
-    pub(crate) fn run(mut self, out: &mut Output) -> Outcome {
+    pub(crate) fn run(mut self, out: &mut Output) -> CommandResult {
         let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
         if self.profile.is_none() && !self.json {
             self.profile = ask_profile(out)?;
         }
-        let listen = self.listen.unwrap_or(all_addresses(PORT));
+        let listen = self.listen.unwrap_or(wildcard_endpoint(PORT));
         let now = SystemClock::start().now();
         // The network is first validated with a dummy key, so that a wrong argument leaves no files
         // behind.
-        let origin = (now.wall.0 + ms(self.start())).div_ceil(1000);
-        let network = |key| self.network(member, key, listen, origin);
+        let origin = (now.wall.0 + ms(self.start_delay())).div_ceil(1000);
+        let network = |key| self.build_network(member, key, listen, origin);
         network(PublicKey([0; 32]))?;
-        let node = NewNode::begin(self.dir.as_deref())?;
+        let node = NewNode::prepare_unconfigured(self.dir.as_deref())?;
         let network = network(node.public_key)?;
         let file = node.write_network(&network)?;
         node.finish(&network, &file.to_string_lossy(), listen, &[], self.contact.as_ref())?;
         if self.clock == ClockSource::Synchronised && !now.synchronised {
-            note(
+            print_stderr(
                 "the clock of this machine is not set by a time server yet, and until then the node signs nothing: \
                  `sudo timedatectl set-ntp true`. If it will never have a time server, delete what was made just now, and give \
                  this command again with --clock local",
@@ -144,11 +144,11 @@ impl New {
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
 
-    fn slot(&self) -> Duration {
-        self.slot.unwrap_or(Duration::from_secs(if self.is_for_programs() { 1 } else { 10 }))
+    fn slot_duration(&self) -> Duration {
+        self.slot.unwrap_or(Duration::from_secs(if self.has_programs_profile() { 1 } else { 10 }))
     }
 
-    fn start(&self) -> Duration {
+    fn start_delay(&self) -> Duration {
         let seconds = match self.profile {
             Some(Profile::Programs) => 3,
             // Only further founders need time to set up their nodes.
@@ -158,7 +158,7 @@ impl New {
         self.start.unwrap_or(Duration::from_secs(seconds))
     }
 
-    fn is_for_programs(&self) -> bool {
+    fn has_programs_profile(&self) -> bool {
         self.profile == Some(Profile::Programs)
     }
 
@@ -169,7 +169,7 @@ impl New {
         node: &NewNode,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        let (round, start) = (words(network.clock.round_ms()), words(ms(self.start())));
+        let (round, start) = (words(network.clock.round_ms()), words(ms(self.start_delay())));
         out.line(format_args!(
             "Network {} begins in {start}, with you as {member}.",
             network.name
@@ -183,13 +183,13 @@ impl New {
             true => "Keep a copy of it: until you are four, you alone can let others in.",
             false => "Keep a copy of it.",
         })?;
-        node.advise_contact(self.contact.as_ref(), out)?;
+        node.warn_if_no_contact(self.contact.as_ref(), out)?;
         let config = match &self.dir {
             Some(_) => format!(" --config {}", shell_quote(&node.config)),
             None => String::new(),
         };
         if self.no_start {
-            out.line(format_args!("Next: {}", launch::command(&node.config)))?;
+            out.line(format_args!("Next: {}", launch::start_command_text(&node.config)))?;
         }
         if !self.members.is_empty() {
             out.line("The other members need the network file: hypernode init --network FILE")?;
@@ -197,7 +197,7 @@ impl New {
         out.line(format_args!("To invite a friend: hypernode invite{config}"))
     }
 
-    fn network(
+    fn build_network(
         &self,
         member: Name,
         public_key: PublicKey,
@@ -219,7 +219,7 @@ impl New {
             ClockSource::Synchronised => "synchronised",
             ClockSource::Local => "local",
         };
-        if ms(self.slot()) % 1000 > 0 {
+        if ms(self.slot_duration()) % 1000 > 0 {
             return Err(Failure::usage("--slot: expected whole seconds"));
         }
         let text = format!(
@@ -227,12 +227,12 @@ impl New {
              [constants]\nclock = \"{clock}\"\n{}",
             self.profile.map(Profile::line).unwrap_or_default(),
             toml::Value::String(self.name.clone()),
-            self.slot().as_secs(),
+            self.slot_duration().as_secs(),
             self.slots,
             founders.concat()
         );
         Network::parse(&text)
-            .map_err(|error| Failure::usage("this makes no network").because(&error))
+            .map_err(|error| Failure::usage("this makes no network").with_cause(&error))
     }
 }
 
@@ -250,7 +250,7 @@ fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 2)
 }
 
-fn profile(text: &str) -> Result<Profile, String> {
+fn parse_profile(text: &str) -> Result<Profile, String> {
     let is_meant = |it: &Profile| it.name().eq_ignore_ascii_case(text.trim());
     let found = [Profile::Friends, Profile::Programs].into_iter().find(is_meant);
     found.ok_or_else(|| format!("{text:?} is neither friends nor programs"))
@@ -260,7 +260,7 @@ fn profile(text: &str) -> Result<Profile, String> {
 /// it may rely on a block in every slot.
 fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
     if !(io::stdin().is_terminal() && out.is_terminal()) {
-        note(
+        print_stderr(
             "this network has rules 1. With --for friends or --for programs it is quiet, private and fast",
         );
         return Ok(None);
@@ -272,7 +272,7 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
         out.text("[friends] ")?;
         out.flush()?;
         let mut answer = String::new();
-        match io::stdin().read_line(&mut answer).map(|bytes| (bytes, profile(&answer))) {
+        match io::stdin().read_line(&mut answer).map(|bytes| (bytes, parse_profile(&answer))) {
             Ok((0, _)) | Err(_) => {
                 return Err(Failure::usage("give --for friends or --for programs"));
             }
@@ -283,7 +283,7 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
     }
 }
 
-fn clock(text: &str) -> Result<ClockSource, String> {
+fn parse_clock_source(text: &str) -> Result<ClockSource, String> {
     match text.to_ascii_lowercase().as_str() {
         "synchronised" | "synchronized" => Ok(ClockSource::Synchronised),
         "local" => Ok(ClockSource::Local),
@@ -291,10 +291,10 @@ fn clock(text: &str) -> Result<ClockSource, String> {
     }
 }
 
-impl FromStr for OtherMember {
+impl FromStr for RemoteFounder {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<OtherMember, String> {
+    fn from_str(text: &str) -> Result<RemoteFounder, String> {
         let (name, key) = text.split_once('=').ok_or("expected NAME=PUBLIC-KEY")?;
         let name = parse_name(name).map_err(|error| format!("{name:?}: {error}"))?;
         let public_key = key.parse().map_err(|_| {
@@ -302,6 +302,6 @@ impl FromStr for OtherMember {
                 "{key:?} is no public key, which `hypernode key show` prints on the other machine"
             )
         })?;
-        Ok(OtherMember { name, public_key })
+        Ok(RemoteFounder { name, public_key })
     }
 }

@@ -12,9 +12,9 @@ use crate::base::text::date;
 
 /// No network began before this, which is in 2001. An earlier origin is a date that was written as
 /// a number.
-const ORIGIN_MS_LOW: u64 = 1_000_000_000_000;
+const PLAUSIBLE_ORIGIN_MS_MIN: u64 = 1_000_000_000_000;
 /// Slots shorter than this leave a board little time to forge, send and check.
-const SLOT_MS_LOW: u64 = 2_000;
+const ADVISED_SLOT_MS_MIN: u64 = 2_000;
 
 /// An error or a warning about a network file.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -36,7 +36,7 @@ impl fmt::Display for Finding {
 }
 
 /// Errors and warnings of the text of a network file. A text with an error has no warnings.
-pub(crate) fn review(text: &str) -> (Vec<Finding>, Vec<Finding>) {
+pub(crate) fn find_errors_and_warnings(text: &str) -> (Vec<Finding>, Vec<Finding>) {
     match network_file::parse(text) {
         Ok(network) => (Vec::new(), warnings(&network, text)),
         Err(NetworkError::Syntax { line, why }) => {
@@ -61,8 +61,8 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     if founders == 0 {
         warn("name", None, "no founders: nobody can forge the first block".to_owned());
     }
-    if (1..ORIGIN_MS_LOW).contains(&network.clock.origin.0) {
-        let read = date::in_words(network.clock.origin);
+    if (1..PLAUSIBLE_ORIGIN_MS_MIN).contains(&network.clock.origin.0) {
+        let read = date::format_in_words(network.clock.origin);
         warn(
             "origin",
             None,
@@ -71,7 +71,7 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
             ),
         );
     }
-    if network.clock.slot_ms < SLOT_MS_LOW && network.profile != Some(Profile::Programs) {
+    if network.clock.slot_ms < ADVISED_SLOT_MS_MIN && network.profile != Some(Profile::Programs) {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());
     }
     let is_loopback = |founder: &Founder| founder.endpoint.map(|it| it.ip.is_loopback());
@@ -147,7 +147,7 @@ mod tests {
         assert!(FILE.contains(from), "{from} is in the file");
         let text = FILE.replacen(from, to, 1);
         let stands = text.find(to).map(|at| text[..at].matches('\n').count() + 1);
-        let (errors, _) = review(&text);
+        let (errors, _) = find_errors_and_warnings(&text);
         (errors.first().expect("it is wrong").line, stands)
     }
 
@@ -176,11 +176,11 @@ mod tests {
         };
         let base = FILE.lines().count();
         let text = FILE.to_owned() + &founder("01", 1, "10.0.0.1") + &founder("02", 4, "10.0.0.2");
-        assert_eq!(review(&text).0[0].line, Some(base + 5 + 4));
+        assert_eq!(find_errors_and_warnings(&text).0[0].line, Some(base + 5 + 4));
         let text = FILE.to_owned() + &founder("01", 1, "10.0.0.1") + &founder("01", 1, "10.0.0.2");
-        assert_eq!(review(&text).0[0].line, Some(base + 5 + 3));
+        assert_eq!(find_errors_and_warnings(&text).0[0].line, Some(base + 5 + 3));
         let text = FILE.to_owned() + &founder("01", 1, "10.0.0.1") + &founder("02", 1, "0.0.0.0");
-        let (errors, warnings) = review(&text);
+        let (errors, warnings) = find_errors_and_warnings(&text);
         assert_eq!(errors, Vec::new());
         let nowhere = warnings.iter().find(|finding| finding.message.contains("cannot be dialled"));
         assert_eq!(nowhere.and_then(|finding| finding.line), Some(base + 5 + 5));
@@ -189,7 +189,10 @@ mod tests {
     #[test]
     fn network_that_forbids_empty_blocks_is_worth_a_warning() {
         let warns_of = |text: &str, key: &str| {
-            review(text).1.iter().any(|it| it.key == Some(format!("constants.{key}")))
+            find_errors_and_warnings(text)
+                .1
+                .iter()
+                .any(|it| it.key == Some(format!("constants.{key}")))
         };
         for shipped in [FILE, include_str!("../../../../config/test.toml")] {
             for key in ["messages_min", "senders_min"] {
@@ -202,7 +205,7 @@ mod tests {
 
     #[test]
     fn network_without_founders_is_worth_a_warning() {
-        let (errors, warnings) = review(FILE);
+        let (errors, warnings) = find_errors_and_warnings(FILE);
         assert_eq!(errors, Vec::new());
         assert_eq!(warnings.len(), 1);
         assert_eq!(warnings[0].line, Some(2));

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::tools::tree::{Entry, Value, value_of_option};
+use crate::cli::tools::tree::{CommandEntry, ValueKind, option_value_kind};
 
 /// The script's template. Placeholders such as `@COMMANDS@` are filled in from the commands.
 const SCRIPT: &str = r#"# Completions of hypernode for bash, by `hypernode completions bash`.
@@ -38,23 +38,23 @@ complete -F _hypernode hypernode
 "#;
 
 /// Generates the completion script for bash.
-pub(crate) fn script(entries: &[Entry]) -> String {
-    let commands: Vec<String> = entries[1..].iter().map(Entry::path).collect();
+pub(crate) fn script(entries: &[CommandEntry]) -> String {
+    let commands: Vec<String> = entries[1..].iter().map(CommandEntry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());
     for entry in entries {
         let place = entry.path();
         let mut options = Vec::new();
         for flag in entry.options() {
             options.push(flag.long);
-            if let Some(value) = value_of_option(flag) {
-                let set = assignments(value);
+            if let Some(value) = option_value_kind(flag) {
+                let set = value_completion_code(value);
                 writeln!(values, "        \"{place} {}\") {set}options=\"\" ;;", flag.long)
                     .expect("a string takes all text");
             }
         }
-        let words = entry.commands().join(" ");
+        let words = entry.subcommand_names().join(" ");
         let words = match words.as_str() {
-            "" => assignments(entry.positional()),
+            "" => value_completion_code(entry.first_positional_kind()),
             words => format!("words=\"{words}\" "),
         };
         let options = options.join(" ");
@@ -67,11 +67,11 @@ pub(crate) fn script(entries: &[Entry]) -> String {
         .replace("@CHOICES@", &choices)
 }
 
-fn assignments(value: Value) -> String {
+fn value_completion_code(value: ValueKind) -> String {
     match value {
-        Value::Path => "files=1 ".to_owned(),
-        Value::Word(words) => format!("words=\"{}\" ", words.join(" ")),
-        Value::WordOrPath(words) => format!("words=\"{}\" files=1 ", words.join(" ")),
-        Value::Other => String::new(),
+        ValueKind::Path => "files=1 ".to_owned(),
+        ValueKind::Word(words) => format!("words=\"{}\" ", words.join(" ")),
+        ValueKind::WordOrPath(words) => format!("words=\"{}\" files=1 ", words.join(" ")),
+        ValueKind::Other => String::new(),
     }
 }

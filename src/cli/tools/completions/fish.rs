@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::tools::tree::{Entry, Value, plain, value_of_option};
+use crate::cli::tools::tree::{CommandEntry, ValueKind, one_line_description, option_value_kind};
 
 /// The start of the script, with functions that test which command has been typed.
 const HEAD: &str = r"# Completions of hypernode for fish, by `hypernode completions fish`.
@@ -27,7 +27,7 @@ complete -c hypernode -f
 ";
 
 /// Generates the completion script for fish.
-pub(crate) fn script(entries: &[Entry]) -> String {
+pub(crate) fn script(entries: &[CommandEntry]) -> String {
     let mut text = HEAD.to_owned();
     let mut line = |line: String| writeln!(text, "{line}").expect("a string takes all text");
     for entry in entries {
@@ -39,18 +39,22 @@ pub(crate) fn script(entries: &[Entry]) -> String {
             quote(format!("__hypernode_{is} {words}").trim())
         );
         for command in &entry.info.commands {
-            let description = quote(&plain(command.command.description));
+            let description = quote(&one_line_description(command.command.description));
             line(format!("{head} -a {} -d {description}", command.name));
         }
-        if let Some(takes) = takes(entry.positional()).filter(|_| !group) {
+        if let Some(takes) =
+            value_completion_flags(entry.first_positional_kind()).filter(|_| !group)
+        {
             line(format!("{head} {takes}"));
         }
         for flag in entry.options() {
             let name = flag.long.trim_start_matches('-');
-            let description = quote(&plain(flag.description));
-            let takes = match value_of_option(flag) {
+            let description = quote(&one_line_description(flag.description));
+            let takes = match option_value_kind(flag) {
                 None => String::new(),
-                Some(value) => format!(" -r {}", takes(value).unwrap_or("-f".to_owned())),
+                Some(value) => {
+                    format!(" -r {}", value_completion_flags(value).unwrap_or("-f".to_owned()))
+                }
             };
             line(format!("{head} -l {name}{takes} -d {description}"));
         }
@@ -58,12 +62,12 @@ pub(crate) fn script(entries: &[Entry]) -> String {
     text
 }
 
-fn takes(value: Value) -> Option<String> {
+fn value_completion_flags(value: ValueKind) -> Option<String> {
     match value {
-        Value::Path => Some("-F".to_owned()),
-        Value::Word(words) => Some(format!("-f -a {}", quote(&words.join(" ")))),
-        Value::WordOrPath(words) => Some(format!("-F -a {}", quote(&words.join(" ")))),
-        Value::Other => None,
+        ValueKind::Path => Some("-F".to_owned()),
+        ValueKind::Word(words) => Some(format!("-f -a {}", quote(&words.join(" ")))),
+        ValueKind::WordOrPath(words) => Some(format!("-F -a {}", quote(&words.join(" ")))),
+        ValueKind::Other => None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::tools::tree::{Entry, Value, plain, value_of_option};
+use crate::cli::tools::tree::{CommandEntry, ValueKind, one_line_description, option_value_kind};
 
 /// The script; works sourced, and as `_hypernode` in a directory of `fpath`.
 const SCRIPT: &str = r#"#compdef hypernode
@@ -34,32 +34,35 @@ fi
 "#;
 
 /// Generates the completion script for zsh.
-pub(crate) fn script(entries: &[Entry]) -> String {
-    let commands: Vec<String> = entries[1..].iter().map(Entry::path).collect();
+pub(crate) fn script(entries: &[CommandEntry]) -> String {
+    let commands: Vec<String> = entries[1..].iter().map(CommandEntry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());
     for entry in entries {
         let place = entry.path();
         for flag in entry.options() {
-            if let Some(value) = value_of_option(flag) {
+            if let Some(value) = option_value_kind(flag) {
                 let act = match value {
-                    Value::Other => format!("_message {}; ", quote(&plain(flag.description))),
-                    value => action(value),
+                    ValueKind::Other => {
+                        format!("_message {}; ", quote(&one_line_description(flag.description)))
+                    }
+                    value => value_completion_action(value),
                 };
                 writeln!(values, "        (\"{place} {}\") {act}return ;;", flag.long)
                     .expect("a string takes all text");
             }
         }
         let pairs = entry.info.commands.iter();
-        let pairs = pairs.map(|command| pair(command.name, command.command.description));
+        let pairs =
+            pairs.map(|command| described_choice(command.name, command.command.description));
         let pairs: Vec<String> = pairs.collect();
         let act = match pairs.is_empty() {
-            true => action(entry.positional()),
+            true => value_completion_action(entry.first_positional_kind()),
             false => {
                 format!("commands=({}); _describe command commands; ", pairs.join(" "))
             }
         };
         let options: Vec<String> =
-            entry.options().map(|flag| pair(flag.long, flag.description)).collect();
+            entry.options().map(|flag| described_choice(flag.long, flag.description)).collect();
         let options = options.join(" ");
         writeln!(choices, "        (\"{place}\") options=({options}); {act};;")
             .expect("a string takes all text");
@@ -70,20 +73,20 @@ pub(crate) fn script(entries: &[Entry]) -> String {
         .replace("@CHOICES@", &choices)
 }
 
-fn action(value: Value) -> String {
+fn value_completion_action(value: ValueKind) -> String {
     let words =
         |words: &[&str]| format!("choices=({}); _describe value choices; ", words.join(" "));
     match value {
-        Value::Path => "_files; ".to_owned(),
-        Value::Word(list) => words(list),
-        Value::WordOrPath(list) => words(list) + "_files; ",
-        Value::Other => String::new(),
+        ValueKind::Path => "_files; ".to_owned(),
+        ValueKind::Word(list) => words(list),
+        ValueKind::WordOrPath(list) => words(list) + "_files; ",
+        ValueKind::Other => String::new(),
     }
 }
 
 /// A name and what it is for, as `_describe` takes them.
-fn pair(name: &str, description: &str) -> String {
-    quote(&format!("{}:{}", name.replace(':', "\\:"), plain(description)))
+fn described_choice(name: &str, description: &str) -> String {
+    quote(&format!("{}:{}", name.replace(':', "\\:"), one_line_description(description)))
 }
 
 fn quote(text: &str) -> String {

@@ -21,7 +21,7 @@ impl Page {
     pub(crate) fn new(name: &str, title: &str) -> Page {
         let date = match env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number") {
             0 => String::new(),
-            seconds => date::to_day(Timestamp::from_secs(seconds)),
+            seconds => date::format_day(Timestamp::from_secs(seconds)),
         };
         let version = env!("CARGO_PKG_VERSION");
         let mut page = Page { text: String::new(), is_after_heading: false };
@@ -30,7 +30,7 @@ impl Page {
             ".TH {capitals} 1 \"{date}\" \"hypernode {version}\" \"User Commands\""
         ));
         page.section("NAME");
-        page.line(&format!("{} \\- {}", escape(name), inline(title)));
+        page.line(&format!("{} \\- {}", escape(name), backticks_to_bold(title)));
         page
     }
 
@@ -45,18 +45,18 @@ impl Page {
     }
 
     pub(crate) fn paragraph(&mut self, text: &str) {
-        self.begin();
+        self.begin_paragraph();
         self.sentence(text);
     }
 
     /// Adds a command line in bold.
-    pub(crate) fn command(&mut self, text: &str) {
-        self.begin();
+    pub(crate) fn add_command_line(&mut self, text: &str) {
+        self.begin_paragraph();
         self.line(&format!("\\fB{}\\fR", escape(text)));
     }
 
     /// Adds a term with its indented description.
-    pub(crate) fn term(&mut self, name: &str, what: &str) {
+    pub(crate) fn add_definition(&mut self, name: &str, what: &str) {
         self.line(".TP");
         self.line(&format!("\\fB{}\\fR", escape(name)));
         self.sentence(what);
@@ -64,7 +64,7 @@ impl Page {
 
     /// Adds preformatted text.
     pub(crate) fn verbatim(&mut self, text: &str) {
-        self.begin();
+        self.begin_paragraph();
         self.line(".EX");
         for line in text.lines() {
             self.line(&escape_line_start(&escape(line)));
@@ -76,7 +76,7 @@ impl Page {
         self.text
     }
 
-    fn begin(&mut self) {
+    fn begin_paragraph(&mut self) {
         if !self.is_after_heading {
             self.line(".P");
         }
@@ -85,7 +85,7 @@ impl Page {
     fn sentence(&mut self, text: &str) {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let mut line = String::new();
-        for word in inline(&text).split(' ') {
+        for word in backticks_to_bold(&text).split(' ') {
             if !line.is_empty() && line.len() + 1 + word.len() > LINE_MAX {
                 self.line(&escape_line_start(&line));
                 line.clear();
@@ -110,7 +110,7 @@ fn escape_line_start(line: &str) -> String {
 }
 
 /// Text with what stands between backticks in bold.
-fn inline(text: &str) -> String {
+fn backticks_to_bold(text: &str) -> String {
     let parts = text.split('`').enumerate();
     let parts = parts.map(|(number, part)| match number % 2 {
         1 => format!("\\fB{}\\fR", escape(part)),
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn text_is_escaped_so_that_none_becomes_a_roff_request() {
         assert_eq!(escape("a-b \\n \"c\" → 'd'"), "a\\-b \\en \\(dqc\\(dq \\[u2192] \\(aqd\\(aq");
-        assert_eq!(inline("say `a-b`, then c"), "say \\fBa\\-b\\fR, then c");
+        assert_eq!(backticks_to_bold("say `a-b`, then c"), "say \\fBa\\-b\\fR, then c");
         let mut page = Page::new("x-y", "an example");
         page.verbatim(".SH evil\n'so evil");
         page.paragraph(".SH evil");

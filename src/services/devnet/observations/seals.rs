@@ -9,7 +9,7 @@ use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
 use crate::shell::http::document::HeaderDocument;
 
 /// How many of the newest seals are remembered. They cover days even with the shortest rounds.
-const KEPT_MAX: usize = 100_000;
+const SEALS_KEPT_MAX: usize = 100_000;
 
 /// A seal, and when the first node had its certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl SealLog {
             return None;
         }
         self.seen.insert(index, new);
-        while self.seen.len() > KEPT_MAX {
+        while self.seen.len() > SEALS_KEPT_MAX {
             self.seen.pop_first();
         }
         Some(new)

@@ -153,15 +153,19 @@ fn every_slot_is_counted_as_block_or_missed_with_reason() {
     let blocks = vec![on_chain[1], world.seen(2, 0, beside), on_chain[0], early];
     let new = world.record.observe(PollResult { node: 0, status: None, blocks: blocks.clone() });
     assert_eq!(new.blocks, [early, on_chain[0], world.seen(2, 0, beside), on_chain[1]]);
-    assert_eq!(world.record.observe(PollResult { node: 1, status: None, blocks }), News::default());
+    assert_eq!(
+        world.record.observe(PollResult { node: 1, status: None, blocks }),
+        NewBlocksAndSeal::default()
+    );
 
     let (beside, juror) = (world.seen(2, 0, beside), world.juror(2, 1));
     let missed = |why| SeenSlot::Missed { round: Round(2), slot: Slot(1), juror, why };
-    let seen = [SeenSlot::Block(&on_chain[1]), missed(UNKNOWN), SeenSlot::Block(&beside)];
-    let newest = world.record.newest((Round(3), Slot(2)), 10);
+    let seen =
+        [SeenSlot::Block(&on_chain[1]), missed(MISS_REASON_UNKNOWN), SeenSlot::Block(&beside)];
+    let newest = world.record.newest_slots((Round(3), Slot(2)), 10);
     // Of 3.0 nobody said whose it was.
     assert_eq!(newest[..3], seen, "{newest:?}");
-    assert_eq!(world.record.newest((Round(2), Slot(1)), 1), seen[..1]);
+    assert_eq!(world.record.newest_slots((Round(2), Slot(1)), 1), seen[..1]);
 
     let tips = [Some(point(3, 0)), Some(point(3, 0)), None];
     let summary = world.record.summarise(Round(0), 4, &chain, &tips);
@@ -211,6 +215,6 @@ fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
     });
     let answer = PollResult { node: 0, status: Some(Box::new(status)), blocks: Vec::new() };
     world.record.observe(answer);
-    let (_, names) = world.record.waiting().expect("the seal is late");
+    let (_, names) = world.record.late_seal_and_missing_voters().expect("the seal is late");
     assert_eq!(names, ["node-2", "tA", "cleo"]);
 }

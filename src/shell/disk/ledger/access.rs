@@ -19,16 +19,16 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use super::{plain, to_fault};
 
 /// SQLite's limit on the length of a row: enough for the two free texts and the other cells.
-const ROW_BYTES: i32 = 96 * 1024;
+const ROW_BYTES_MAX: i32 = 96 * 1024;
 /// Where a database's header says how it is journalled, and the value for WAL.
 const JOURNAL_MODE_OFFSET: usize = 19;
-const WAL: u8 = 2;
+const JOURNAL_MODE_WAL: u8 = 2;
 
 /// Opens the ledger's file anew for each read.
 pub(crate) struct LedgerOpener {
     path: PathBuf,
     /// The device and inode of the file that was last read, to notice when it is replaced.
-    inode: Option<(u64, u64)>,
+    last_device_and_inode: Option<(u64, u64)>,
 }
 
 /// The inode, size and modification time of the ledger and of its write-ahead log.
@@ -36,7 +36,7 @@ pub(crate) type ChangeStamp = [Option<(u64, u64, i64, i64)>; 2];
 
 impl LedgerOpener {
     pub(crate) fn new(path: &Path) -> LedgerOpener {
-        LedgerOpener { path: path.to_owned(), inode: None }
+        LedgerOpener { path: path.to_owned(), last_device_and_inode: None }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -50,20 +50,20 @@ impl LedgerOpener {
         query: impl FnOnce(&Connection, bool) -> Result<T, LedgerFault>,
     ) -> Result<T, LedgerFault> {
         // SQLite looks for the other files beside the target of a link.
-        let path = fs::canonicalize(&self.path).map_err(missing)?;
-        plain::check_journal(&suffixed(&path, "-journal"))?;
-        let found = fs::metadata(&path).map_err(missing)?;
+        let path = fs::canonicalize(&self.path).map_err(missing_ledger_fault)?;
+        plain::check_journal_file_type(&suffixed(&path, "-journal"))?;
+        let found = fs::metadata(&path).map_err(missing_ledger_fault)?;
         if !found.is_file() {
-            return Err(missing("it is no file"));
+            return Err(missing_ledger_fault("it is no file"));
         }
-        let mut file = File::open(&path).map_err(missing)?;
-        let is_wal = is_wal(&mut file).map_err(missing)?;
+        let mut file = File::open(&path).map_err(missing_ledger_fault)?;
+        let is_wal = is_wal(&mut file).map_err(missing_ledger_fault)?;
         if is_wal {
             // This lock keeps the owner from deleting its log, which SQLite would then create.
             fcntl_lock(&file, FlockOperation::NonBlockingLockShared)
                 .map_err(|_| LedgerFault::Locked)?;
         }
-        let before = stamp(&path);
+        let before = change_stamp(&path);
         let is_at_rest = is_wal && before[1].is_none_or(|(_, bytes, ..)| bytes == 0);
         if is_wal && !is_at_rest {
             check_wal_readable(&path)?;
@@ -72,21 +72,21 @@ impl LedgerOpener {
         let result = open(&path, is_at_rest).and_then(|connection| {
             // In one transaction, nobody can change the table between the check and the read.
             let state = connection.unchecked_transaction().map_err(|error| to_fault(&error))?;
-            plain::check_table(&state)?;
-            query(&state, inode != self.inode)
+            plain::check_columns_are_stored(&state)?;
+            query(&state, inode != self.last_device_and_inode)
         });
-        if is_at_rest && stamp(&path) != before {
+        if is_at_rest && change_stamp(&path) != before {
             return Err(LedgerFault::Locked);
         }
         if result.is_ok() {
-            self.inode = inode;
+            self.last_device_and_inode = inode;
         }
         result
     }
 
     /// A value that changes when the ledger is written.
-    pub(crate) fn stamp(&self) -> ChangeStamp {
-        fs::canonicalize(&self.path).map(|path| stamp(&path)).unwrap_or_default()
+    pub(crate) fn change_stamp(&self) -> ChangeStamp {
+        fs::canonicalize(&self.path).map(|path| change_stamp(&path)).unwrap_or_default()
     }
 }
 
@@ -97,17 +97,18 @@ fn suffixed(ledger: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-fn missing(why: impl ToString) -> LedgerFault {
+fn missing_ledger_fault(why: impl ToString) -> LedgerFault {
     LedgerFault::Missing(why.to_string())
 }
 
 fn is_wal(file: &mut File) -> io::Result<bool> {
     let mut header = Vec::new();
     file.take(JOURNAL_MODE_OFFSET as u64 + 1).read_to_end(&mut header)?;
-    Ok(header.starts_with(b"SQLite format 3\0") && header.get(JOURNAL_MODE_OFFSET) == Some(&WAL))
+    Ok(header.starts_with(b"SQLite format 3\0")
+        && header.get(JOURNAL_MODE_OFFSET) == Some(&JOURNAL_MODE_WAL))
 }
 
-fn stamp(ledger: &Path) -> ChangeStamp {
+fn change_stamp(ledger: &Path) -> ChangeStamp {
     let of = |it: Metadata| (it.ino(), it.len(), it.mtime(), it.mtime_nsec());
     [ledger.to_owned(), suffixed(ledger, "-wal")].map(|path| fs::metadata(path).ok().map(of))
 }
@@ -116,7 +117,7 @@ fn stamp(ledger: &Path) -> ChangeStamp {
 fn check_wal_readable(ledger: &Path) -> Result<(), LedgerFault> {
     ["-wal", "-shm"].into_iter().try_for_each(|suffix| {
         rustix::fs::access(suffixed(ledger, suffix), rustix::fs::Access::READ_OK).map_err(|error| {
-            missing(format!(
+            missing_ledger_fault(format!(
                 "it is in WAL mode, and needs its file {suffix}, which a running PoW node has: {error}"
             ))
         })
@@ -130,11 +131,11 @@ fn open(path: &Path, is_at_rest: bool) -> Result<Connection, LedgerFault> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY
         | OpenFlags::SQLITE_OPEN_NO_MUTEX
         | OpenFlags::SQLITE_OPEN_URI;
-    let connection =
-        Connection::open_with_flags(format!("file:{name}?{how}=1"), flags).map_err(missing)?;
+    let connection = Connection::open_with_flags(format!("file:{name}?{how}=1"), flags)
+        .map_err(missing_ledger_fault)?;
     connection.busy_timeout(Duration::ZERO).map_err(|error| to_fault(&error))?;
     connection
-        .set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES)
+        .set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES_MAX)
         .map_err(|error| to_fault(&error))?;
     plain::refuse_views(&connection)?;
     Ok(connection)

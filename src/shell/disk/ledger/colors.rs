@@ -11,10 +11,10 @@ use super::access::ChangeStamp;
 use super::{LedgerFile, refuse_compressed, to_fault};
 
 /// The items of each coloured list, by the name of its colour.
-pub(crate) type Colors = BTreeMap<String, Vec<String>>;
+pub(crate) type HostListsByColor = BTreeMap<String, Vec<String>>;
 
 /// The longest list that is read. Bismuth takes 100,000 characters.
-const LIST_BYTES: i32 = 512 * 1024;
+const LIST_BYTES_MAX: i32 = 512 * 1024;
 /// The colours that plugins expect, even if their lists are empty.
 const KNOWN_COLORS: [&str; 11] = [
     "white",
@@ -33,23 +33,29 @@ const KNOWN_COLORS: [&str; 11] = [
 impl LedgerFile {
     /// For each colour the newest row `color:NAME` that the controller has sent. Anybody can send
     /// one *to* it.
-    pub(crate) fn colors(&mut self, controller: &str) -> Result<Colors, LedgerFault> {
-        self.access.read(|connection, _| {
+    pub(crate) fn read_host_lists(
+        &mut self,
+        controller: &str,
+    ) -> Result<HostListsByColor, LedgerFault> {
+        self.opener.read(|connection, _| {
             refuse_compressed(connection)?;
             read_newest_lists(connection, controller).map_err(|error| to_fault(&error))
         })
     }
 
     /// A value that changes when the ledger is written.
-    pub(crate) fn stamp(&self) -> ChangeStamp {
-        self.access.stamp()
+    pub(crate) fn change_stamp(&self) -> ChangeStamp {
+        self.opener.change_stamp()
     }
 }
 
-fn read_newest_lists(connection: &Connection, controller: &str) -> rusqlite::Result<Colors> {
-    let mut colors: Colors =
+fn read_newest_lists(
+    connection: &Connection,
+    controller: &str,
+) -> rusqlite::Result<HostListsByColor> {
+    let mut colors: HostListsByColor =
         KNOWN_COLORS.iter().map(|name| ((*name).to_owned(), Vec::new())).collect();
-    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, LIST_BYTES)?;
+    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, LIST_BYTES_MAX)?;
     // The plus keeps SQLite on Bismuth's index of senders.
     let sql = "SELECT substr(operation, 7), CAST(coalesce(openfield, '') AS TEXT) FROM transactions \
                WHERE address = ?1 AND +operation GLOB 'color:?*' AND +block_height > 0 \

@@ -13,14 +13,14 @@ use hypernode_core::types::pow::coins;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior, params};
 
 /// Coins for whoever mines a block.
-const REWARD: i64 = 15;
+const MINING_REWARD_COINS: i64 = 15;
 /// As in Bismuth, every tenth block has a payout in a mirror row, whose height is negative.
-const MIRROR_EVERY: i64 = 10;
-const MIRROR_COINS: i64 = 8;
+const PAYOUT_INTERVAL_BLOCKS: i64 = 10;
+const PAYOUT_COINS: i64 = 8;
 /// How long to wait for SQLite's lock, which another process may hold.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 
-const TABLES: &str = "
+const SCHEMA_SQL: &str = "
     CREATE TABLE transactions (block_height INTEGER, timestamp NUMERIC, address TEXT, recipient TEXT,
         amount NUMERIC, signature TEXT, public_key TEXT, block_hash TEXT, fee NUMERIC, reward NUMERIC,
         operation TEXT, openfield TEXT);
@@ -68,7 +68,7 @@ impl DummyLedger {
         }
         let begin = || {
             let mut ledger = DummyLedger { connection: Connection::open(path)? };
-            ledger.connection.execute_batch(TABLES)?;
+            ledger.connection.execute_batch(SCHEMA_SQL)?;
             ledger.mine("miner", at)?;
             Ok(ledger)
         };
@@ -128,15 +128,15 @@ impl DummyLedger {
         let time = (at.0 / 10) as f64 / 100.0;
         let row = "INSERT INTO transactions VALUES (?1, ?2, ?3, ?4, ?5, '', '', ?6, 0, ?7, '', '')";
         // Bismuth writes in the order of the signed heights, so a mirror row comes first.
-        if height % MIRROR_EVERY == 0 {
+        if height % PAYOUT_INTERVAL_BLOCKS == 0 {
             let whom = "Hypernode Payouts";
-            write.execute(row, params![-height, time, whom, whom, MIRROR_COINS, block, 0])?;
+            write.execute(row, params![-height, time, whom, whom, PAYOUT_COINS, block, 0])?;
         }
         let sql = "INSERT INTO transactions SELECT ?1, ?2, address, recipient, amount, '', '', ?3, fee, 0, \
                    operation, openfield FROM waiting ORDER BY rowid";
         write.execute(sql, params![height, time, block])?;
         write.execute("DELETE FROM waiting", [])?;
-        write.execute(row, params![height, time, miner, miner, 0, block, REWARD])?;
+        write.execute(row, params![height, time, miner, miner, 0, block, MINING_REWARD_COINS])?;
         write.commit()?;
         Ok(height)
     }

@@ -14,23 +14,23 @@ use super::cell;
 /// The most rows in one block. Bismuth's blocks have a few hundred.
 pub(crate) const BLOCK_ROWS_MAX: usize = 100_000;
 /// When Bismuth compresses a ledger, it replaces the old rows with sums from these senders.
-pub(crate) const SUM_SENDERS: [&str; 2] = ["Hyperblock", "Hypoblock"];
+pub(crate) const COMPRESSED_ROW_SENDERS: [&str; 2] = ["Hyperblock", "Hypoblock"];
 /// About how many bytes a row adds to the input of its block's hash.
-const ROW_ID_BYTES: usize = 128;
+const HASHED_BYTES_PER_ROW: usize = 128;
 /// Texts are cut to this length: one byte over the limit, so that a long one stays invalid.
-const TEXT_MAX: usize = DATA_MAX + 1;
+const TRUNCATED_TEXT_BYTES: usize = DATA_MAX + 1;
 
 /// A row that belongs to a block.
 pub(crate) struct ParsedRow {
     /// SQLite's row id.
-    pub row: i64,
+    pub row_id: i64,
     /// The block's height, negated in mirror rows.
     pub height: i64,
     content: PowRow,
-    damage: Option<String>,
+    parse_error: Option<String>,
     mined: Option<MiningInfo>,
     /// Whether it stands for old rows that were deleted.
-    is_sum: bool,
+    is_compressed_sum: bool,
 }
 
 /// A block's time and hash, taken from the row with its mining reward.
@@ -53,10 +53,10 @@ impl ParsedRow {
             return Ok(None);
         }
         let number: i64 = row.get(0)?;
-        let mut damage = None;
+        let mut parse_error = None;
         let mut units = |column: usize, name: &str| -> rusqlite::Result<i128> {
-            Ok(cell::parse_units(row.get_ref(column)?).unwrap_or_else(|shown| {
-                damage.get_or_insert(format!("row {number}: {name} is {shown}"));
+            Ok(cell::parse_coin_amount(row.get_ref(column)?).unwrap_or_else(|shown| {
+                parse_error.get_or_insert(format!("row {number}: {name} is {shown}"));
                 0
             }))
         };
@@ -90,8 +90,16 @@ impl ParsedRow {
             received: amount + reward,
             order,
         };
-        let is_sum = text(row.get_ref(3)?).is_some_and(|sender| SUM_SENDERS.contains(&sender));
-        Ok(Some(ParsedRow { row: number, height, content, damage, mined, is_sum }))
+        let is_compressed_sum =
+            text(row.get_ref(3)?).is_some_and(|sender| COMPRESSED_ROW_SENDERS.contains(&sender));
+        Ok(Some(ParsedRow {
+            row_id: number,
+            height,
+            content,
+            parse_error,
+            mined,
+            is_compressed_sum,
+        }))
     }
 }
 
@@ -105,7 +113,7 @@ fn text(cell: ValueRef<'_>) -> Option<&str> {
 fn lossy_text(cell: ValueRef<'_>) -> String {
     match cell {
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => {
-            String::from_utf8_lossy(&bytes[..bytes.len().min(TEXT_MAX)]).into_owned()
+            String::from_utf8_lossy(&bytes[..bytes.len().min(TRUNCATED_TEXT_BYTES)]).into_owned()
         }
         ValueRef::Integer(number) => number.to_string(),
         ValueRef::Real(number) => number.to_string(),
@@ -121,7 +129,7 @@ impl BlockBuilder {
 
     /// Adds the next row of the block, or the first one of another after `finish`.
     pub(crate) fn push(&mut self, raw: ParsedRow) -> Result<(), LedgerFault> {
-        if raw.is_sum {
+        if raw.is_compressed_sum {
             return Err(LedgerFault::compressed());
         }
         if self.rows.len() == BLOCK_ROWS_MAX {
@@ -139,23 +147,23 @@ impl BlockBuilder {
         let height = self.height()?;
         let next = Vec::with_capacity(self.rows.len());
         let mut rows = std::mem::replace(&mut self.rows, next);
-        rows.sort_unstable_by_key(|raw| raw.row);
-        let last_row = rows.last().map_or(0, |raw| raw.row);
-        let mut bytes = Vec::with_capacity(rows.len() * ROW_ID_BYTES);
+        rows.sort_unstable_by_key(|raw| raw.row_id);
+        let last_row = rows.last().map_or(0, |raw| raw.row_id);
+        let mut bytes = Vec::with_capacity(rows.len() * HASHED_BYTES_PER_ROW);
         bytes.extend(height.to_be_bytes());
         for raw in &rows {
-            append_id_bytes(raw, &mut bytes);
+            append_block_hash_input(raw, &mut bytes);
         }
         let id = hash("ledger-block", &[&bytes]);
         let mined_at = rows.iter().find_map(|raw| raw.mined.as_ref()).and_then(|mined| mined.at);
-        let damage = rows.iter_mut().find_map(|raw| raw.damage.take());
+        let damage = rows.iter_mut().find_map(|raw| raw.parse_error.take());
         let rows = rows.into_iter().map(|raw| raw.content).collect();
         Some(PowBlock { height, id, mined_at, last_row, damage, rows })
     }
 }
 
 /// Appends the fields of a row that its block's id covers, including the ledger's own hash.
-fn append_id_bytes(raw: &ParsedRow, bytes: &mut Vec<u8>) {
+fn append_block_hash_input(raw: &ParsedRow, bytes: &mut Vec<u8>) {
     let PowRow { sender, recipient, sent, received, order } = &raw.content;
     // Leave out `Bis1` addresses, so that ids match those of nodes that do not know them. The
     // ledger's own hash covers them.

@@ -28,7 +28,7 @@ pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
 /// Checks that all columns that we read are stored data. It also fails if the table or a column is
 /// missing, so that another file is not taken for an empty ledger. The schema can change at any
 /// time, so call this in the transaction that reads the rows.
-pub(crate) fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
+pub(crate) fn check_columns_are_stored(connection: &Connection) -> Result<(), LedgerFault> {
     let steps = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
     let mut statement = connection.prepare(&steps).map_err(|error| to_fault(&error))?;
     let mut rows = statement.query([]).map_err(|error| to_fault(&error))?;
@@ -43,7 +43,7 @@ pub(crate) fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
 
 /// SQLite opens the journal beside the ledger whenever there is one. Opening a pipe would wait for
 /// a writer. (In the place of the files `-wal` and `-shm` a pipe is an error at once.)
-pub(crate) fn check_journal(journal: &Path) -> Result<(), LedgerFault> {
+pub(crate) fn check_journal_file_type(journal: &Path) -> Result<(), LedgerFault> {
     match fs::metadata(journal) {
         Ok(found) if !found.is_file() => {
             Err(LedgerFault::Damaged("the journal beside it is not a regular file".to_owned()))

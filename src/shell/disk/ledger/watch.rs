@@ -18,18 +18,18 @@ use crate::shell::disk::directory;
 /// The name of the summary in the data directory.
 const SUMMARY_FILE: &str = "ledger.summary";
 /// The longest pause between two polls of a ledger that has nothing new.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// The time budget of one read. Processing its result blocks the event loop as long again.
 const READ_BUDGET: Duration = Duration::from_millis(5);
 
 /// Polls the PoW ledger.
 pub struct Watch {
     file: LedgerFile,
-    summary: PathBuf,
-    pause: Duration,
-    due: Instant,
+    summary_path: PathBuf,
+    poll_interval: Duration,
+    next_poll_at: Instant,
     /// Whether we have already tried to give the stored summary to the core.
-    has_offered_summary: bool,
+    has_tried_stored_summary: bool,
 }
 
 impl Watch {
@@ -37,22 +37,22 @@ impl Watch {
     pub fn new(path: &Path, data_dir: &Path, slot_ms: u64) -> Watch {
         Watch {
             file: LedgerFile::new(path),
-            summary: data_dir.join(SUMMARY_FILE),
-            pause: PAUSE_MAX.min(Duration::from_millis(slot_ms / 4)),
-            due: now(),
-            has_offered_summary: false,
+            summary_path: data_dir.join(SUMMARY_FILE),
+            poll_interval: POLL_INTERVAL_MAX.min(Duration::from_millis(slot_ms / 4)),
+            next_poll_at: now(),
+            has_tried_stored_summary: false,
         }
     }
 
     /// Waits until the next poll is due.
     pub async fn wait(&self) {
-        Timer::at(self.due).await;
+        Timer::at(self.next_poll_at).await;
     }
 
     /// Reads the blocks after the follower's tip. One without a tip first gets the summary.
     pub fn look(&mut self, follower: &LedgerFollower) -> Event {
-        if follower.tip().is_none() && !self.has_offered_summary {
-            self.has_offered_summary = true;
+        if follower.tip().is_none() && !self.has_tried_stored_summary {
+            self.has_tried_stored_summary = true;
             if let Some(bytes) = self.read_summary() {
                 return Event::LedgerSummary(bytes);
             }
@@ -63,28 +63,28 @@ impl Watch {
             LedgerNews::Gone { .. } | LedgerNews::Anew => false,
             LedgerNews::Fault(_) => true,
         };
-        self.due = now();
+        self.next_poll_at = now();
         if is_over {
-            self.due += self.pause;
+            self.next_poll_at += self.poll_interval;
         }
         Event::Ledger(news)
     }
 
     /// Delays the next poll by one pause, and lets it offer the summary again.
     pub fn rest(&mut self) {
-        self.due = now() + self.pause;
-        self.has_offered_summary = false;
+        self.next_poll_at = now() + self.poll_interval;
+        self.has_tried_stored_summary = false;
     }
 
     fn read_summary(&self) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
-        let read = File::open(&self.summary)
+        let read = File::open(&self.summary_path)
             .and_then(|file| file.take(SUMMARY_BYTES_MAX as u64).read_to_end(&mut bytes));
         match read {
             Ok(_) => Some(bytes),
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Err(error) => {
-                log::warn!("the ledger is read anew: {}: {error}", self.summary.display());
+                log::warn!("the ledger is read anew: {}: {error}", self.summary_path.display());
                 None
             }
         }
@@ -94,9 +94,12 @@ impl Watch {
     /// only at shutdown.
     pub fn keep_summary(&self, follower: &LedgerFollower) {
         let Some(bytes) = follower.summary() else { return };
-        let written = directory::replace(&self.summary, |file| file.write_all(&bytes));
+        let written = directory::replace(&self.summary_path, |file| file.write_all(&bytes));
         if let Err(error) = written {
-            log::warn!("{}: {error}; a start will read the ledger anew", self.summary.display());
+            log::warn!(
+                "{}: {error}; a start will read the ledger anew",
+                self.summary_path.display()
+            );
         }
     }
 }

@@ -25,7 +25,7 @@ use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 use serde::{Deserialize, Serialize};
 
 /// `FS_IOC_GETVERSION` of Linux.
-const GENERATION: Opcode = opcode::read::<c_long>(b'v', 1);
+const INODE_GENERATION_IOCTL: Opcode = opcode::read::<c_long>(b'v', 1);
 
 /// Metadata that distinguishes a file from every copy of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ impl Identity {
         let metadata = file.metadata()?;
         let born = metadata.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
         let nanos = born.and_then(|born| u64::try_from(born.as_nanos()).ok());
-        Ok(match (nanos.filter(|nanos| *nanos > 0), generation(file)) {
+        Ok(match (nanos.filter(|nanos| *nanos > 0), inode_generation(file)) {
             (Some(nanos), _) => Identity::Born(nanos),
             (None, Some(generation)) => Identity::Inode(metadata.ino(), generation),
             (None, None) => Identity::Untold,
@@ -76,16 +76,17 @@ impl Identity {
 
 /// A buffer that fits a C `long` on any machine.
 #[repr(C, align(8))]
-struct LongBuffer([u32; 2]);
+struct CLongBuffer([u32; 2]);
 
 /// The generation of a file's inode; nothing where the file system has none.
-fn generation(file: &File) -> Option<u64> {
-    let mut buffer = LongBuffer([0; 2]);
+fn inode_generation(file: &File) -> Option<u64> {
+    let mut buffer = CLongBuffer([0; 2]);
     // SAFETY: this operation writes a `long`, or, on most file systems, only an `int`, to where the
     // pointer says. There is room for either, it is aligned, and it is initialised.
-    let asked = unsafe { ioctl(file, Updater::<GENERATION, LongBuffer>::new(&mut buffer)) };
+    let asked =
+        unsafe { ioctl(file, Updater::<INODE_GENERATION_IOCTL, CLongBuffer>::new(&mut buffer)) };
     asked.ok()?;
-    let LongBuffer([first, second]) = buffer;
+    let CLongBuffer([first, second]) = buffer;
     Some(u64::from(second) << 32 | u64::from(first)).filter(|generation| *generation != 0)
 }
 

@@ -21,7 +21,7 @@ pub const FORMAT: u32 = 4;
 
 const MAGIC: &[u8; 8] = b"hn-sign\n";
 const HEAD_BYTES: usize = 16;
-const CHECKSUM_AT: usize = PAGE_BYTES - 32;
+const CHECKSUM_OFFSET: usize = PAGE_BYTES - 32;
 
 /// The content of one page of the sign-state file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,14 +66,14 @@ pub fn encode(content: &Content) -> [u8; PAGE_BYTES] {
     page[8..12].copy_from_slice(&FORMAT.to_be_bytes());
     page[12..HEAD_BYTES].copy_from_slice(&length.to_be_bytes());
     page[HEAD_BYTES..HEAD_BYTES + bytes.len()].copy_from_slice(&bytes);
-    let checksum = hash("sign-state", &[&page[..CHECKSUM_AT]]);
-    page[CHECKSUM_AT..].copy_from_slice(&checksum.0);
+    let checksum = hash("sign-state", &[&page[..CHECKSUM_OFFSET]]);
+    page[CHECKSUM_OFFSET..].copy_from_slice(&checksum.0);
     page
 }
 
 /// Verifies a page's checksum and decodes its content.
 pub fn decode(page: &[u8; PAGE_BYTES]) -> Result<Content, PageError> {
-    let (body, checksum) = page.split_at(CHECKSUM_AT);
+    let (body, checksum) = page.split_at(CHECKSUM_OFFSET);
     if hash("sign-state", &[body]).0 != checksum || !body.starts_with(MAGIC) {
         return Err(PageError::Damaged);
     }
@@ -121,8 +121,8 @@ mod tests {
     }
 
     fn sealed(mut page: [u8; PAGE_BYTES]) -> [u8; PAGE_BYTES] {
-        let checksum = hash("sign-state", &[&page[..CHECKSUM_AT]]);
-        page[CHECKSUM_AT..].copy_from_slice(&checksum.0);
+        let checksum = hash("sign-state", &[&page[..CHECKSUM_OFFSET]]);
+        page[CHECKSUM_OFFSET..].copy_from_slice(&checksum.0);
         page
     }
 

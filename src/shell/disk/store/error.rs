@@ -12,7 +12,7 @@ use crate::shell::disk::file_permissions;
 
 /// Free bytes below which a failed write counts as a full disk: LMDB reports a short write as a
 /// plain I/O error.
-const FULL_BELOW_BYTES: u64 = 1024 * 1024;
+const DISK_FULL_THRESHOLD_BYTES: u64 = 1024 * 1024;
 
 /// Why the database cannot be opened, read or written. Each names the directory.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl StoreError {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 StoreError::DiskFull { dir }
             }
-            _ if doing == "write" && is_full(&dir) => StoreError::DiskFull { dir },
+            _ if doing == "write" && is_disk_full(&dir) => StoreError::DiskFull { dir },
             _ => StoreError::Io { dir, doing, source },
         }
     }
@@ -76,7 +76,7 @@ impl StoreError {
         StoreError::Damaged { dir: dir.to_path_buf(), what: what.into() }
     }
 
-    pub(super) fn heed(dir: &Path, doing: &'static str, error: heed::Error) -> StoreError {
+    pub(super) fn from_lmdb(dir: &Path, doing: &'static str, error: heed::Error) -> StoreError {
         match error {
             heed::Error::Io(source) => StoreError::io(dir, doing, source),
             heed::Error::Mdb(MdbError::Invalid | MdbError::VersionMismatch) => StoreError::damaged(
@@ -91,9 +91,9 @@ impl StoreError {
     }
 }
 
-fn is_full(dir: &Path) -> bool {
+fn is_disk_full(dir: &Path) -> bool {
     rustix::fs::statvfs(dir)
-        .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < FULL_BELOW_BYTES)
+        .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < DISK_FULL_THRESHOLD_BYTES)
 }
 
 impl fmt::Display for StoreError {

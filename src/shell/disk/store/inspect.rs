@@ -15,13 +15,14 @@ use super::pages::{self, PageError};
 use super::review::RecordChecker;
 use super::walk::{Flaws, PageWalk};
 use super::{
-    CLEAN_NAME, FORMAT, FORMAT_NAME, NETWORK_NAME, SIGNED_NAME, StoreError, layout, value,
+    CLEAN_SHUTDOWN_KEY, FORMAT, FORMAT_KEY, NETWORK_ID_KEY, SIGN_STATE_MIRROR_KEY, StoreError,
+    layout, value,
 };
 use crate::shell::disk::directory::Lock;
 use crate::shell::disk::sign_state_mirror;
 
 /// The table name under which flaws in the store's metadata records are reported.
-const MARKS: &str = "marks";
+const METADATA_TABLE_NAME: &str = "marks";
 
 /// How thoroughly `inspect` checks a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +47,7 @@ pub struct Inspection {
     pub network: Option<Hash>,
     /// Whether the database was cleanly closed.
     pub is_clean: bool,
-    pub tables: BTreeMap<Table, Extent>,
+    pub tables: BTreeMap<Table, TableSize>,
     /// The height of the best chain, or 0 without blocks.
     pub height: u64,
     /// The index and the height of the newest seal.
@@ -56,7 +57,7 @@ pub struct Inspection {
 
 /// How much is in a table.
 #[derive(Debug, Default, Clone, Copy)]
-pub struct Extent {
+pub struct TableSize {
     pub entries: u64,
     /// The total size of keys and values.
     pub bytes: u64,
@@ -85,7 +86,7 @@ fn inspect_file(
     progress: &mut dyn FnMut(usize, usize),
 ) -> io::Result<Inspection> {
     let mut found = Inspection { file_bytes: file.metadata()?.len(), ..Inspection::default() };
-    let meta = match pages::meta(file) {
+    let meta = match pages::read_newest_meta(file) {
         Ok(meta) => meta,
         Err(PageError::Io(error)) => return Err(error),
         Err(PageError::Corrupt(why)) => {
@@ -102,13 +103,13 @@ fn inspect_file(
     let mut review = RecordChecker::default();
     let mut newest_seal = Vec::new();
     walk.visit_records(&mut flaws, &mut |tree_key, stored, flaws| {
-        if let Some(name) = layout::parse_meta(tree_key) {
+        if let Some(name) = layout::parse_metadata_key(tree_key) {
             marks.insert(name.to_vec(), stored.to_vec());
             // Metadata sorts first, so the network is known when block 1's parent is checked.
             review.set_network(stored_network_id(&marks));
             return;
         }
-        let Some((table, key)) = layout::parse(tree_key) else {
+        let Some((table, key)) = layout::split_tree_key(tree_key) else {
             flaws.add("tree", Some(hex::encode(tree_key)), "it belongs to no table");
             return;
         };
@@ -130,10 +131,10 @@ fn inspect_file(
     if depth == Depth::Records {
         review.finish(&mut flaws);
     }
-    found.free_bytes = bytes(walk.free_pages(&mut flaws)?);
+    found.free_bytes = bytes(walk.check_free_pages(&mut flaws)?);
     check_metadata(&marks, network, &mut flaws);
     found.network = stored_network_id(&marks);
-    found.is_clean = marks.get(CLEAN_NAME.as_bytes()).is_some_and(|mark| mark == &[1]);
+    found.is_clean = marks.get(CLEAN_SHUTDOWN_KEY.as_bytes()).is_some_and(|mark| mark == &[1]);
     found.sealed = parse::<StoredSeal>(&newest_seal).map(|stored| {
         let checkpoint = stored.checkpoint();
         (checkpoint.index, checkpoint.height.0)
@@ -143,38 +144,45 @@ fn inspect_file(
 }
 
 fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
-    marks.get(NETWORK_NAME.as_bytes())?.as_slice().try_into().ok().map(Hash)
+    marks.get(NETWORK_ID_KEY.as_bytes())?.as_slice().try_into().ok().map(Hash)
 }
 
 /// Checks the metadata records: format, network, clean flag and mirror of the sign state.
 fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
     let name = |name: &str| Some(name.to_owned());
     let mark = |name: &str| marks.get(name.as_bytes()).map(Vec::as_slice);
-    match mark(FORMAT_NAME).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
+    match mark(FORMAT_KEY).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
         Some(FORMAT) => {}
         Some(found) => {
             let why =
                 format!("{found}: this version reads {FORMAT}; a later one may have written it");
-            flaws.add(MARKS, name(FORMAT_NAME), why);
+            flaws.add(METADATA_TABLE_NAME, name(FORMAT_KEY), why);
         }
-        None => flaws.add(MARKS, name(FORMAT_NAME), "there is no record of it"),
+        None => flaws.add(METADATA_TABLE_NAME, name(FORMAT_KEY), "there is no record of it"),
     }
     match (stored_network_id(marks), network) {
-        (None, _) => flaws.add(MARKS, name(NETWORK_NAME), "there is no record of it"),
+        (None, _) => {
+            flaws.add(METADATA_TABLE_NAME, name(NETWORK_ID_KEY), "there is no record of it")
+        }
         (Some(found), Some(expected)) if found != expected => {
             let why = format!("it is of network {found}, the configuration of {expected}");
-            flaws.add(MARKS, name(NETWORK_NAME), why);
+            flaws.add(METADATA_TABLE_NAME, name(NETWORK_ID_KEY), why);
         }
         (Some(_), _) => {}
     }
-    if !matches!(mark(CLEAN_NAME), Some([0 | 1])) {
-        flaws.add(MARKS, name(CLEAN_NAME), "it is neither yes nor no");
+    if !matches!(mark(CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
+        flaws.add(METADATA_TABLE_NAME, name(CLEAN_SHUTDOWN_KEY), "it is neither yes nor no");
     }
-    if mark(SIGNED_NAME).is_some_and(|bytes| !sign_state_mirror::is_whole(bytes)) {
-        flaws.add(MARKS, name(SIGNED_NAME), "it is damaged");
+    if mark(SIGN_STATE_MIRROR_KEY).is_some_and(|bytes| !sign_state_mirror::is_whole(bytes)) {
+        flaws.add(METADATA_TABLE_NAME, name(SIGN_STATE_MIRROR_KEY), "it is damaged");
     }
-    let known = [FORMAT_NAME, NETWORK_NAME, CLEAN_NAME, SIGNED_NAME].map(str::as_bytes);
+    let known =
+        [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY].map(str::as_bytes);
     for other in marks.keys().filter(|other| !known.contains(&other.as_slice())) {
-        flaws.add(MARKS, Some(String::from_utf8_lossy(other).into_owned()), "nobody knows it");
+        flaws.add(
+            METADATA_TABLE_NAME,
+            Some(String::from_utf8_lossy(other).into_owned()),
+            "nobody knows it",
+        );
     }
 }

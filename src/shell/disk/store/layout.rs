@@ -11,23 +11,23 @@ use hypernode_core::contract::tables::Table;
 /// Bytes of the height, which keys of the chain begin with.
 const HEIGHT_BYTES: usize = 8;
 
-const META: u8 = 0;
-const POOL: u8 = 1;
-const DUTIES: u8 = 2;
-const SEALS: u8 = 3;
-const STATES: u8 = 4;
-const PREPARED: u8 = 5;
-const EVIDENCE: u8 = 6;
-const HALT: u8 = 7;
-const BALLOT: u8 = 8;
-const ENDPOINTS: u8 = 9;
-const JOIN_REQUESTS: u8 = 10;
-const OUTBOX: u8 = 11;
-const OWN_RECORDS: u8 = 12;
-const WATCHED: u8 = 13;
-const FIGURES: u8 = 14;
+const METADATA_PREFIX: u8 = 0;
+const MEMPOOL_PREFIX: u8 = 1;
+const DUTIES_PREFIX: u8 = 2;
+const SEALS_PREFIX: u8 = 3;
+const STATES_PREFIX: u8 = 4;
+const PREPARED_PREFIX: u8 = 5;
+const EVIDENCE_PREFIX: u8 = 6;
+const HALT_PREFIX: u8 = 7;
+const BALLOT_PREFIX: u8 = 8;
+const ENDPOINTS_PREFIX: u8 = 9;
+const JOIN_REQUESTS_PREFIX: u8 = 10;
+const OUTBOX_PREFIX: u8 = 11;
+const OWN_RECORDS_PREFIX: u8 = 12;
+const WATCHED_PREFIX: u8 = 13;
+const FIGURES_PREFIX: u8 = 14;
 /// The last area: new blocks are added at the end of the tree.
-const CHAIN: u8 = 15;
+const CHAIN_PREFIX: u8 = 15;
 
 /// The part of the tree that a table is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,11 +51,11 @@ pub(super) enum SearchStep {
 
 /// The tree key of one of the store's metadata records.
 pub(super) fn metadata_key(name: &str) -> Vec<u8> {
-    [&[META], name.as_bytes()].concat()
+    [&[METADATA_PREFIX], name.as_bytes()].concat()
 }
 
 /// Splits a tree key into table and key. Returns `None` for metadata and for invalid keys.
-pub(super) fn parse(tree_key: &[u8]) -> Option<(Table, Vec<u8>)> {
+pub(super) fn split_tree_key(tree_key: &[u8]) -> Option<(Table, Vec<u8>)> {
     Table::ALL.into_iter().find_map(|table| {
         match TableLayout::for_table(table).match_key(tree_key) {
             KeyMatch::ThisTable(key) => Some((table, key)),
@@ -65,8 +65,8 @@ pub(super) fn parse(tree_key: &[u8]) -> Option<(Table, Vec<u8>)> {
 }
 
 /// The name of the metadata record with this tree key, if it is one.
-pub(super) fn parse_meta(tree_key: &[u8]) -> Option<&[u8]> {
-    tree_key.strip_prefix(&[META])
+pub(super) fn parse_metadata_key(tree_key: &[u8]) -> Option<&[u8]> {
+    tree_key.strip_prefix(&[METADATA_PREFIX])
 }
 
 impl TableLayout {
@@ -75,20 +75,20 @@ impl TableLayout {
             Table::Main => TableLayout::Kind(0),
             Table::Headers => TableLayout::Kind(1),
             Table::Bodies => TableLayout::Kind(2),
-            Table::Pool => TableLayout::Area(POOL),
-            Table::Duties => TableLayout::Area(DUTIES),
-            Table::Seals => TableLayout::Area(SEALS),
-            Table::States => TableLayout::Area(STATES),
-            Table::Prepared => TableLayout::Area(PREPARED),
-            Table::Evidence => TableLayout::Area(EVIDENCE),
-            Table::Halt => TableLayout::Area(HALT),
-            Table::Ballot => TableLayout::Area(BALLOT),
-            Table::Endpoints => TableLayout::Area(ENDPOINTS),
-            Table::JoinRequests => TableLayout::Area(JOIN_REQUESTS),
-            Table::Outbox => TableLayout::Area(OUTBOX),
-            Table::OwnRecords => TableLayout::Area(OWN_RECORDS),
-            Table::Watched => TableLayout::Area(WATCHED),
-            Table::Figures => TableLayout::Area(FIGURES),
+            Table::Pool => TableLayout::Area(MEMPOOL_PREFIX),
+            Table::Duties => TableLayout::Area(DUTIES_PREFIX),
+            Table::Seals => TableLayout::Area(SEALS_PREFIX),
+            Table::States => TableLayout::Area(STATES_PREFIX),
+            Table::Prepared => TableLayout::Area(PREPARED_PREFIX),
+            Table::Evidence => TableLayout::Area(EVIDENCE_PREFIX),
+            Table::Halt => TableLayout::Area(HALT_PREFIX),
+            Table::Ballot => TableLayout::Area(BALLOT_PREFIX),
+            Table::Endpoints => TableLayout::Area(ENDPOINTS_PREFIX),
+            Table::JoinRequests => TableLayout::Area(JOIN_REQUESTS_PREFIX),
+            Table::Outbox => TableLayout::Area(OUTBOX_PREFIX),
+            Table::OwnRecords => TableLayout::Area(OWN_RECORDS_PREFIX),
+            Table::Watched => TableLayout::Area(WATCHED_PREFIX),
+            Table::Figures => TableLayout::Area(FIGURES_PREFIX),
             Table::History => TableLayout::Kind(3),
         }
     }
@@ -99,13 +99,13 @@ impl TableLayout {
             TableLayout::Area(area) => Some([&[area], key].concat()),
             TableLayout::Kind(kind) => {
                 let (height, rest) = key.split_at_checked(HEIGHT_BYTES)?;
-                Some([&[CHAIN], height, &[kind], rest].concat())
+                Some([&[CHAIN_PREFIX], height, &[kind], rest].concat())
             }
         }
     }
 
     /// An inclusive lower bound for the tree keys of the table's records from `from` on.
-    pub(super) fn start(self, from: &[u8]) -> Vec<u8> {
+    pub(super) fn lower_bound_key(self, from: &[u8]) -> Vec<u8> {
         let mut padded = from.to_vec();
         if let TableLayout::Kind(_) = self {
             padded.resize(from.len().max(HEIGHT_BYTES), 0);
@@ -114,10 +114,10 @@ impl TableLayout {
     }
 
     /// An exclusive upper bound for the tree keys of the table's records.
-    pub(super) fn end(self) -> Vec<u8> {
+    pub(super) fn upper_bound_key(self) -> Vec<u8> {
         match self {
             TableLayout::Area(area) => vec![area + 1],
-            TableLayout::Kind(_) => vec![CHAIN + 1],
+            TableLayout::Kind(_) => vec![CHAIN_PREFIX + 1],
         }
     }
 
@@ -133,7 +133,7 @@ impl TableLayout {
         height.copy_from_slice(&found[1..=HEIGHT_BYTES]);
         let next = if kind < ours { Some(height) } else { next_height(height) };
         next.map_or(SearchStep::End, |height| {
-            SearchStep::Seek([&[CHAIN], height.as_slice(), &[ours]].concat())
+            SearchStep::Seek([&[CHAIN_PREFIX], height.as_slice(), &[ours]].concat())
         })
     }
 
@@ -157,7 +157,7 @@ impl TableLayout {
             (TableLayout::Area(area), [first, key @ ..]) if *first == area => {
                 KeyMatch::ThisTable(key.to_vec())
             }
-            (TableLayout::Kind(ours), [CHAIN, key @ ..]) => {
+            (TableLayout::Kind(ours), [CHAIN_PREFIX, key @ ..]) => {
                 match key.split_at_checked(HEIGHT_BYTES) {
                     Some((height, [kind, rest @ ..])) if *kind == ours => {
                         KeyMatch::ThisTable([height, rest].concat())
@@ -201,11 +201,11 @@ mod tests {
         ];
         assert!(tree_keys.is_sorted(), "{tree_keys:?}");
         assert_eq!(TableLayout::for_table(Table::Main).tree_key(&[0; 7]), None);
-        assert_eq!(parse(&tree_keys[4]), Some((Table::Headers, key(7, b"a"))));
+        assert_eq!(split_tree_key(&tree_keys[4]), Some((Table::Headers, key(7, b"a"))));
         assert_eq!(
-            (parse(&tree_keys[0]), parse_meta(&tree_keys[0])),
+            (split_tree_key(&tree_keys[0]), parse_metadata_key(&tree_keys[0])),
             (None, Some(b"format".as_slice()))
         );
-        assert_eq!(parse(&[CHAIN, 1, 2]), None);
+        assert_eq!(split_tree_key(&[CHAIN_PREFIX, 1, 2]), None);
     }
 }

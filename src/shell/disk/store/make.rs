@@ -15,7 +15,7 @@ use crate::shell::disk::{directory, file_permissions};
 const DRAFT_DIR: &str = "draft";
 /// The file with LMDB's table of readers, and its size: a header and 126 slots of 64 bytes.
 pub(crate) const READERS_FILE: &str = "lock.mdb";
-const READERS_BYTES: usize = 8192;
+const READER_TABLE_BYTES: usize = 8192;
 
 /// Makes an empty database in `dir` when there is none, and takes away what an interrupted attempt
 /// has left.
@@ -41,8 +41,8 @@ pub(crate) fn create_if_missing(dir: &Path, map_bytes: u64) -> Result<(), StoreE
 
 /// Fills the table of readers with zeros, unless another process uses it. LMDB writes it through a
 /// memory map, so on a full disk a sparse file would kill the process with SIGBUS.
-pub(crate) fn clear_readers(dir: &Path) -> io::Result<()> {
-    let clear = || open_reader_table(dir)?.write_all_at(&ZEROS[..READERS_BYTES], 0);
+pub(crate) fn clear_reader_table(dir: &Path) -> io::Result<()> {
+    let clear = || open_reader_table(dir)?.write_all_at(&ZEROS[..READER_TABLE_BYTES], 0);
     match File::open(dir.join(DATA_FILE)) {
         Ok(data) => run_if_no_readers(&data, clear).unwrap_or(Ok(())),
         Err(_) => clear(),

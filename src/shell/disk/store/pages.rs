@@ -12,27 +12,27 @@ use std::os::unix::fs::FileExt;
 /// The size of a page number or a transaction id.
 const WORD_BYTES: usize = size_of::<usize>();
 /// Bytes before the content of a page: its number, padding, flags, and two bounds.
-const HEADER_BYTES: usize = WORD_BYTES + 8;
+const PAGE_HEADER_BYTES: usize = WORD_BYTES + 8;
 /// Bytes before the key of a node.
 const NODE_HEADER_BYTES: usize = 8;
 /// LMDB's limit on the length of a key.
-const KEY_MAX: usize = 511;
+const KEY_BYTES_MAX: usize = 511;
 /// The greatest depth of a tree that LMDB's cursors support.
-const DEPTH_MAX: u16 = 32;
+const TREE_DEPTH_MAX: u16 = 32;
 /// The size of a tree's description in a meta page (`MDB_db`).
-const TREE_BYTES: usize = 8 + 5 * WORD_BYTES;
+const TREE_DESCRIPTOR_BYTES: usize = 8 + 5 * WORD_BYTES;
 
 const MAGIC: u32 = 0xBEEF_C0DE;
 const VERSION: u32 = 1;
 /// The flags of the tree of free pages: `MDB_INTEGERKEY`.
-const FREE_FLAGS: u16 = 8;
+const FREE_TREE_FLAGS: u16 = 8;
 
-const BRANCH: u16 = 1;
-const LEAF: u16 = 2;
-const OVERFLOW: u16 = 4;
-const META: u16 = 8;
+const BRANCH_PAGE_FLAG: u16 = 1;
+const LEAF_PAGE_FLAG: u16 = 2;
+const OVERFLOW_PAGE_FLAG: u16 = 4;
+const META_PAGE_FLAG: u16 = 8;
 /// The flag of a node whose value is stored in overflow pages.
-const BIG_DATA: u16 = 1;
+const OVERFLOW_VALUE_FLAG: u16 = 1;
 /// The page number that LMDB stores as the root of an empty tree.
 const NO_PAGE: usize = usize::MAX;
 
@@ -45,23 +45,23 @@ pub(super) enum PageError {
 
 /// The content of an LMDB meta page.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Meta {
+pub(super) struct MetaPage {
     pub page_bytes: usize,
     pub map_bytes: usize,
     pub last_page: usize,
-    pub transaction: usize,
-    pub free: Root,
-    pub main: Root,
+    pub transaction_id: usize,
+    pub free_pages_tree: TreeDescriptor,
+    pub main: TreeDescriptor,
 }
 
 /// A tree's root page, and the counts that the meta page records for the tree.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Root {
+pub(super) struct TreeDescriptor {
     flags: u16,
     pub depth: u16,
-    pub branches: usize,
-    pub leaves: usize,
-    pub overflow: usize,
+    pub branch_pages: usize,
+    pub leaf_pages: usize,
+    pub overflow_pages: usize,
     pub entries: usize,
     pub page: usize,
 }
@@ -73,13 +73,13 @@ pub(super) struct Page {
 }
 
 /// One entry of a page, which LMDB calls a node.
-pub(super) struct Node<'a> {
+pub(super) struct PageNode<'a> {
     pub key: &'a [u8],
-    pub value: Value<'a>,
+    pub value: PageNodeValue<'a>,
 }
 
 /// What a node holds beside its key.
-pub(super) enum Value<'a> {
+pub(super) enum PageNodeValue<'a> {
     /// The number of a child page. Only branch pages have these.
     Child(usize),
     /// A value that is stored in the leaf page itself.
@@ -106,31 +106,38 @@ impl From<io::Error> for PageError {
 }
 
 /// Returns the newer meta page. Both must be valid, since LMDB refuses the file otherwise.
-pub(super) fn meta(file: &File) -> PageResult<Meta> {
+pub(super) fn read_newest_meta(file: &File) -> PageResult<MetaPage> {
     let first = read_meta(file, 0, 0)?;
     let second = read_meta(file, 1, first.page_bytes)?;
     if first.page_bytes != second.page_bytes {
         return corrupt("the two pages of metadata name different sizes of pages");
     }
-    let (newer, older, number) = match first.transaction < second.transaction {
+    let (newer, older, number) = match first.transaction_id < second.transaction_id {
         true => (second, first, 1),
         false => (first, second, 0),
     };
     // The meta pages are written in turn. Before the first write, both have transaction 0.
-    let in_turn = newer.transaction.checked_sub(1) == Some(older.transaction)
-        && newer.transaction % 2 == number;
-    if !in_turn && newer.transaction > 0 {
+    let in_turn = newer.transaction_id.checked_sub(1) == Some(older.transaction_id)
+        && newer.transaction_id % 2 == number;
+    if !in_turn && newer.transaction_id > 0 {
         return corrupt("the two pages of metadata are not of the last two transactions");
     }
     Ok(newer)
 }
 
-fn read_meta(file: &File, number: usize, at: usize) -> PageResult<Meta> {
-    let mut bytes = vec![0; HEADER_BYTES + 8 + 2 * WORD_BYTES + 2 * TREE_BYTES + 2 * WORD_BYTES];
+fn read_meta(file: &File, number: usize, at: usize) -> PageResult<MetaPage> {
+    let mut bytes =
+        vec![
+            0;
+            PAGE_HEADER_BYTES + 8 + 2 * WORD_BYTES + 2 * TREE_DESCRIPTOR_BYTES + 2 * WORD_BYTES
+        ];
     file.read_exact_at(&mut bytes, at as u64)?;
     let place = format!("metadata {number}");
-    let at = HEADER_BYTES;
-    if flags(&bytes) != META || u32_at(&bytes, at) != MAGIC || u32_at(&bytes, at + 4) != VERSION {
+    let at = PAGE_HEADER_BYTES;
+    if flags(&bytes) != META_PAGE_FLAG
+        || u32_at(&bytes, at) != MAGIC
+        || u32_at(&bytes, at + 4) != VERSION
+    {
         return corrupt(format!(
             "{place}: not a database of this kind of machine (32 and 64 bits differ), or its first pages are lost"
         ));
@@ -143,15 +150,15 @@ fn read_meta(file: &File, number: usize, at: usize) -> PageResult<Meta> {
     if !page_bytes.is_power_of_two() || !(512..=32_768).contains(&page_bytes) {
         return corrupt(format!("{place}: pages of {page_bytes} bytes"));
     }
-    let meta = Meta {
+    let meta = MetaPage {
         page_bytes,
         map_bytes: word_at(&bytes, at + 8 + WORD_BYTES),
-        free: read_root(&bytes[trees..]),
-        main: read_root(&bytes[trees + TREE_BYTES..]),
-        last_page: word_at(&bytes, trees + 2 * TREE_BYTES),
-        transaction: word_at(&bytes, trees + 2 * TREE_BYTES + WORD_BYTES),
+        free_pages_tree: parse_tree_descriptor(&bytes[trees..]),
+        main: parse_tree_descriptor(&bytes[trees + TREE_DESCRIPTOR_BYTES..]),
+        last_page: word_at(&bytes, trees + 2 * TREE_DESCRIPTOR_BYTES),
+        transaction_id: word_at(&bytes, trees + 2 * TREE_DESCRIPTOR_BYTES + WORD_BYTES),
     };
-    if meta.free.flags != FREE_FLAGS || meta.main.flags != 0 {
+    if meta.free_pages_tree.flags != FREE_TREE_FLAGS || meta.main.flags != 0 {
         return corrupt(format!("{place}: unknown flags"));
     }
     if meta.last_page == 0 || meta.last_page > usize::MAX / page_bytes - 1 {
@@ -160,43 +167,49 @@ fn read_meta(file: &File, number: usize, at: usize) -> PageResult<Meta> {
     Ok(meta)
 }
 
-fn read_root(bytes: &[u8]) -> Root {
+fn parse_tree_descriptor(bytes: &[u8]) -> TreeDescriptor {
     let word = |number: usize| word_at(bytes, 8 + number * WORD_BYTES);
-    Root {
+    TreeDescriptor {
         flags: u16_at(bytes, 4),
         depth: u16_at(bytes, 6),
-        branches: word(0),
-        leaves: word(1),
-        overflow: word(2),
+        branch_pages: word(0),
+        leaf_pages: word(1),
+        overflow_pages: word(2),
         entries: word(3),
         page: word(4),
     }
 }
 
-impl Root {
+impl TreeDescriptor {
     pub(super) fn is_empty(&self) -> bool {
         self.page == NO_PAGE
     }
 
     /// Whether the tree is deeper than LMDB supports.
     pub(super) fn is_too_deep(&self) -> bool {
-        self.depth > DEPTH_MAX
+        self.depth > TREE_DEPTH_MAX
     }
 }
 
 impl Page {
     /// Reads a page and checks its header. `is_leaf` says which kind of page is expected.
-    pub(super) fn read(file: &File, meta: &Meta, number: usize, is_leaf: bool) -> PageResult<Page> {
+    pub(super) fn read(
+        file: &File,
+        meta: &MetaPage,
+        number: usize,
+        is_leaf: bool,
+    ) -> PageResult<Page> {
         let mut bytes = vec![0; meta.page_bytes];
         file.read_exact_at(&mut bytes, offset(meta, number)?)?;
         let page = Page { number, bytes };
-        let expected = if is_leaf { LEAF } else { BRANCH };
+        let expected = if is_leaf { LEAF_PAGE_FLAG } else { BRANCH_PAGE_FLAG };
         if word_at(&page.bytes, 0) != number || flags(&page.bytes) != expected {
             let kind = if is_leaf { "leaf" } else { "branch" };
             return corrupt(format!("it is no {kind} of this number"));
         }
-        let (lower, upper) = (page.lower(), usize::from(u16_at(&page.bytes, HEADER_BYTES - 2)));
-        if lower < HEADER_BYTES || lower % 2 != 0 || lower > upper || upper > meta.page_bytes {
+        let (lower, upper) =
+            (page.free_space_start(), usize::from(u16_at(&page.bytes, PAGE_HEADER_BYTES - 2)));
+        if lower < PAGE_HEADER_BYTES || lower % 2 != 0 || lower > upper || upper > meta.page_bytes {
             return corrupt("its bounds are not those of a page");
         }
         let least = if is_leaf { 1 } else { 2 };
@@ -207,73 +220,74 @@ impl Page {
     }
 
     pub(super) fn node_count(&self) -> usize {
-        (self.lower() - HEADER_BYTES) / 2
+        (self.free_space_start() - PAGE_HEADER_BYTES) / 2
     }
 
     /// Parses the node with the index `number`, which must be below `node_count`.
-    pub(super) fn node(&self, number: usize, is_leaf: bool) -> PageResult<Node<'_>> {
+    pub(super) fn node(&self, number: usize, is_leaf: bool) -> PageResult<PageNode<'_>> {
         debug_assert!(number < self.node_count());
-        let at = usize::from(u16_at(&self.bytes, HEADER_BYTES + 2 * number));
-        let upper = usize::from(u16_at(&self.bytes, HEADER_BYTES - 2));
+        let at = usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES + 2 * number));
+        let upper = usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES - 2));
         if at < upper || at % 2 != 0 || at + NODE_HEADER_BYTES > self.bytes.len() {
             return corrupt(format!("node {number} is outside of the page"));
         }
         let part = |place: usize| usize::from(u16_at(&self.bytes, at + 2 * place));
         let (low, high, flags, key_bytes) = (part(0), part(1), part(2), part(3));
         let start = at + NODE_HEADER_BYTES;
-        let Some(key) = self.bytes.get(start..start + key_bytes).filter(|_| key_bytes <= KEY_MAX)
+        let Some(key) =
+            self.bytes.get(start..start + key_bytes).filter(|_| key_bytes <= KEY_BYTES_MAX)
         else {
             return corrupt(format!("the key of node {number} is too long"));
         };
         if !is_leaf {
             let top = flags.checked_shl(32).unwrap_or(0);
-            return Ok(Node { key, value: Value::Child(low | high << 16 | top) });
+            return Ok(PageNode { key, value: PageNodeValue::Child(low | high << 16 | top) });
         }
         let (bytes, start) = (low | high << 16, start + key_bytes);
         let value = match u16::try_from(flags) {
-            Ok(0) => self.bytes.get(start..start.saturating_add(bytes)).map(Value::Inline),
-            Ok(BIG_DATA) if start + WORD_BYTES <= self.bytes.len() => {
-                Some(Value::Overflow { page: word_at(&self.bytes, start), bytes })
+            Ok(0) => self.bytes.get(start..start.saturating_add(bytes)).map(PageNodeValue::Inline),
+            Ok(OVERFLOW_VALUE_FLAG) if start + WORD_BYTES <= self.bytes.len() => {
+                Some(PageNodeValue::Overflow { page: word_at(&self.bytes, start), bytes })
             }
             _ => None,
         };
         match value {
-            Some(value) => Ok(Node { key, value }),
+            Some(value) => Ok(PageNode { key, value }),
             None => corrupt(format!("the value of node {number} is outside of the page")),
         }
     }
 
-    fn lower(&self) -> usize {
-        usize::from(u16_at(&self.bytes, HEADER_BYTES - 4))
+    fn free_space_start(&self) -> usize {
+        usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES - 4))
     }
 }
 
 /// Reads a value from overflow pages, and returns it with the number of those pages.
 pub(super) fn read_overflow(
     file: &File,
-    meta: &Meta,
+    meta: &MetaPage,
     page: usize,
     bytes: usize,
 ) -> PageResult<(Vec<u8>, usize)> {
-    let least = (HEADER_BYTES - 1 + bytes) / meta.page_bytes + 1;
-    let mut head = [0; HEADER_BYTES];
+    let least = (PAGE_HEADER_BYTES - 1 + bytes) / meta.page_bytes + 1;
+    let mut head = [0; PAGE_HEADER_BYTES];
     let start = offset(meta, page)?;
     file.read_exact_at(&mut head, start)?;
-    let pages = u32_at(&head, HEADER_BYTES - 4) as usize;
+    let pages = u32_at(&head, PAGE_HEADER_BYTES - 4) as usize;
     let last = page.checked_add(pages.saturating_sub(1)).unwrap_or(NO_PAGE);
-    if word_at(&head, 0) != page || flags(&head) != OVERFLOW || pages < least {
+    if word_at(&head, 0) != page || flags(&head) != OVERFLOW_PAGE_FLAG || pages < least {
         return corrupt(format!("page {page} is not the first of the value's"));
     }
     if last > meta.last_page || start.saturating_add(bytes as u64) > file.metadata()?.len() {
         return corrupt(format!("the value at page {page} is longer than the file"));
     }
     let mut value = vec![0; bytes];
-    file.read_exact_at(&mut value, start + HEADER_BYTES as u64)?;
+    file.read_exact_at(&mut value, start + PAGE_HEADER_BYTES as u64)?;
     Ok((value, pages))
 }
 
 /// Parses a list of free pages: a count, and then page numbers in descending order.
-pub(super) fn free_pages(value: &[u8]) -> Option<Vec<usize>> {
+pub(super) fn parse_free_pages(value: &[u8]) -> Option<Vec<usize>> {
     if value.len() % WORD_BYTES != 0 {
         return None;
     }
@@ -285,11 +299,11 @@ pub(super) fn free_pages(value: &[u8]) -> Option<Vec<usize>> {
 }
 
 /// Parses a key of the tree of free pages, which is a transaction id.
-pub(super) fn transaction(key: &[u8]) -> Option<usize> {
+pub(super) fn parse_transaction_id(key: &[u8]) -> Option<usize> {
     (key.len() == WORD_BYTES).then(|| word_at(key, 0))
 }
 
-fn offset(meta: &Meta, page: usize) -> PageResult<u64> {
+fn offset(meta: &MetaPage, page: usize) -> PageResult<u64> {
     if page < 2 || page > meta.last_page {
         return corrupt(format!("there is no page {page}"));
     }

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use hypernode_core::types::hash::Hash;
 
-use super::pages::{self, Page, PageError, Value};
+use super::pages::{self, Page, PageError, PageNodeValue};
 use super::walk::{Flaws, PageWalk};
-use super::{DATA_FILE, FORMAT_NAME, NETWORK_NAME, layout};
+use super::{DATA_FILE, FORMAT_KEY, NETWORK_ID_KEY, layout};
 
 /// The format and the network that a database records, each `None` if it cannot be read.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct StoreMetadata {
 }
 
 /// A callback that gets the key and the value of a row.
-pub(crate) type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
+pub(crate) type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
 
 /// Reads the format and the network of the database in `dir` from its first leaf page.
 pub(crate) fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
@@ -30,23 +30,25 @@ pub(crate) fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
 }
 
 fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
-    let (meta, mut marks) = (pages::meta(file)?, StoreMetadata::default());
+    let (meta, mut marks) = (pages::read_newest_meta(file)?, StoreMetadata::default());
     if meta.main.is_empty() || meta.main.is_too_deep() {
         return Ok(marks);
     }
     let mut number = meta.main.page;
     for _ in 1..meta.main.depth {
-        if let Value::Child(below) = Page::read(file, &meta, number, false)?.node(0, false)?.value {
+        if let PageNodeValue::Child(below) =
+            Page::read(file, &meta, number, false)?.node(0, false)?.value
+        {
             number = below;
         }
     }
     let leaf = Page::read(file, &meta, number, true)?;
     for at in 0..leaf.node_count() {
         let node = leaf.node(at, true)?;
-        let Value::Inline(value) = node.value else { continue };
-        if node.key == layout::metadata_key(FORMAT_NAME) {
+        let PageNodeValue::Inline(value) = node.value else { continue };
+        if node.key == layout::metadata_key(FORMAT_KEY) {
             marks.format = value.try_into().ok().map(u32::from_be_bytes);
-        } else if node.key == layout::metadata_key(NETWORK_NAME) {
+        } else if node.key == layout::metadata_key(NETWORK_ID_KEY) {
             marks.network = value.try_into().ok().map(Hash);
         }
     }
@@ -58,10 +60,10 @@ fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
 pub(crate) fn visit_rows(
     dir: &Path,
     progress: &mut dyn FnMut(usize),
-    visit: &mut Visit<'_>,
+    visit: &mut RowVisitor<'_>,
 ) -> io::Result<Flaws> {
     let file = File::open(dir.join(DATA_FILE))?;
-    let meta = pages::meta(&file).map_err(|error| match error {
+    let meta = pages::read_newest_meta(&file).map_err(|error| match error {
         PageError::Io(error) => error,
         PageError::Corrupt(why) => io::Error::other(why),
     })?;

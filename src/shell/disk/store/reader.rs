@@ -18,7 +18,7 @@ use crate::shell::disk::snapshot_file;
 pub struct StoreReader<'a> {
     dir: &'a Path,
     /// The read transaction. Invariant: if it is `None`, `failure` says why it could not begin.
-    open: Option<(Tree, RoTxn<'a, WithoutTls>)>,
+    transaction: Option<(Tree, RoTxn<'a, WithoutTls>)>,
     failure: RefCell<Option<StoreError>>,
 }
 
@@ -29,11 +29,13 @@ impl<'a> StoreReader<'a> {
     pub(super) fn new(dir: &'a Path, open: Result<&'a OpenStore, StoreError>) -> StoreReader<'a> {
         let begun = open.and_then(|open| match open.env.read_txn() {
             Ok(txn) => Ok((open.tree, txn)),
-            Err(error) => Err(StoreError::heed(dir, "read", error)),
+            Err(error) => Err(StoreError::from_lmdb(dir, "read", error)),
         });
         match begun {
-            Ok(open) => StoreReader { dir, open: Some(open), failure: RefCell::new(None) },
-            Err(failure) => StoreReader { dir, open: None, failure: RefCell::new(Some(failure)) },
+            Ok(open) => StoreReader { dir, transaction: Some(open), failure: RefCell::new(None) },
+            Err(failure) => {
+                StoreReader { dir, transaction: None, failure: RefCell::new(Some(failure)) }
+            }
         }
     }
 
@@ -51,10 +53,10 @@ impl<'a> StoreReader<'a> {
         &self,
         get: impl FnOnce(&TreeView<'_>) -> Result<Option<T>, ReadError>,
     ) -> Option<T> {
-        let (tree, txn) = self.open.as_ref()?;
+        let (tree, txn) = self.transaction.as_ref()?;
         get(&TreeView { tree: *tree, txn }).unwrap_or_else(|error| {
             let failure = match error {
-                ReadError::Heed(error) => StoreError::heed(self.dir, "read", error),
+                ReadError::Heed(error) => StoreError::from_lmdb(self.dir, "read", error),
                 ReadError::BadChecksum(table) => StoreError::damaged(
                     self.dir,
                     format!("a value of table {} is not what was written", table.name()),
@@ -74,7 +76,9 @@ impl Reader for StoreReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         let tree_key = TableLayout::for_table(table).tree_key(key)?;
         self.read(|read| match read.tree.get(read.txn, &tree_key)? {
-            Some(stored) => read.entry(table, key.to_vec(), stored).map(|entry| Some(entry.1)),
+            Some(stored) => {
+                read.verified_entry(table, key.to_vec(), stored).map(|entry| Some(entry.1))
+            }
             None => Ok(None),
         })
     }
@@ -112,7 +116,7 @@ struct TreeView<'t> {
 impl TreeView<'_> {
     fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
         let part = TableLayout::for_table(table);
-        let mut tree_key = part.start(from);
+        let mut tree_key = part.lower_bound_key(from);
         while let Some((found, stored)) =
             self.tree.get_greater_than_or_equal_to(self.txn, &tree_key)?
         {
@@ -121,7 +125,7 @@ impl TreeView<'_> {
                 return Err(ReadError::OutOfOrder(table));
             }
             match part.step_forward(found) {
-                SearchStep::Found(key) => return self.entry(table, key, stored).map(Some),
+                SearchStep::Found(key) => return self.verified_entry(table, key, stored).map(Some),
                 SearchStep::Seek(next) => tree_key = next,
                 SearchStep::End => break,
             }
@@ -131,13 +135,13 @@ impl TreeView<'_> {
 
     fn last(&self, table: Table) -> Result<Option<Entry>, ReadError> {
         let part = TableLayout::for_table(table);
-        let mut bound = part.end();
+        let mut bound = part.upper_bound_key();
         while let Some((found, stored)) = self.tree.get_lower_than(self.txn, &bound)? {
             if found >= bound.as_slice() {
                 return Err(ReadError::OutOfOrder(table));
             }
             match part.step_backward(found) {
-                SearchStep::Found(key) => return self.entry(table, key, stored).map(Some),
+                SearchStep::Found(key) => return self.verified_entry(table, key, stored).map(Some),
                 SearchStep::Seek(next) => bound = next,
                 SearchStep::End => break,
             }
@@ -145,7 +149,12 @@ impl TreeView<'_> {
         Ok(None)
     }
 
-    fn entry(&self, table: Table, key: Vec<u8>, stored: &[u8]) -> Result<Entry, ReadError> {
+    fn verified_entry(
+        &self,
+        table: Table,
+        key: Vec<u8>,
+        stored: &[u8],
+    ) -> Result<Entry, ReadError> {
         let value =
             value::strip_checksum(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
         let value = value.to_vec();

@@ -13,10 +13,10 @@ use crate::shell::host::crash;
 /// The subdirectory of the database's directory in which the replacement is built.
 const STAGING_DIR: &str = "incoming";
 /// The name under which the old file stays.
-const REPLACED: &str = "replaced.mdb";
+const REPLACED_DATABASE_FILE: &str = "replaced.mdb";
 
 /// A database that will replace the node's, whose lock it holds. Dropping it deletes it.
-pub(crate) struct Replacement {
+pub(crate) struct ReplacementDatabase {
     pub store: Store,
     staging: StagingGuard,
 }
@@ -26,19 +26,19 @@ struct StagingGuard {
     _lock: Lock,
 }
 
-impl Replacement {
+impl ReplacementDatabase {
     /// Creates an empty replacement for the database in `<dir>/chain`.
     pub(crate) fn begin(
         dir: &Path,
         network_id: Hash,
         map_bytes: u64,
-    ) -> Result<Replacement, StoreError> {
+    ) -> Result<ReplacementDatabase, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
         delete_unfinished(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let staging = StagingGuard { dir, _lock: lock };
-        Ok(Replacement {
+        Ok(ReplacementDatabase {
             store: Store::open(&staging.dir.join(STAGING_DIR), network_id, map_bytes)?,
             staging,
         })
@@ -46,11 +46,11 @@ impl Replacement {
 
     /// Replaces the node's database. With `keep_old`, keeps the old file and returns its path.
     pub(crate) fn finish(self, keep_old: bool) -> Result<Option<PathBuf>, StoreError> {
-        let Replacement { store, staging } = self;
+        let ReplacementDatabase { store, staging } = self;
         let (new, dir) = (store.dir.join(DATA_FILE), &staging.dir);
         store.close()?;
         let replace = || {
-            let kept = keep_old.then(|| set_aside(dir)).transpose()?;
+            let kept = keep_old.then(|| keep_old_database(dir)).transpose()?;
             // A reader of the old file may still use the table of readers, so do not reuse it.
             ignore_not_found(fs::remove_file(dir.join(make::READERS_FILE)))?;
             crash::point();
@@ -76,8 +76,10 @@ pub(super) fn delete_unfinished(dir: &Path) -> io::Result<()> {
 }
 
 /// Gives the old file a second name, so that there is a database at every moment.
-fn set_aside(dir: &Path) -> io::Result<PathBuf> {
-    let names = [REPLACED.to_owned()].into_iter().chain((2..).map(|it| format!("{REPLACED}.{it}")));
+fn keep_old_database(dir: &Path) -> io::Result<PathBuf> {
+    let names = [REPLACED_DATABASE_FILE.to_owned()]
+        .into_iter()
+        .chain((2..).map(|it| format!("{REPLACED_DATABASE_FILE}.{it}")));
     let free = names.map(|name| dir.join(name)).find(|it| it.symlink_metadata().is_err());
     let (data, name) = (dir.join(DATA_FILE), free.expect("there are more names than files"));
     fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)

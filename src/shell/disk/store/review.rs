@@ -47,11 +47,11 @@ pub(super) struct RecordChecker {
     /// The seals read so far, ordered by index.
     seals: Vec<SealSummary>,
     /// Up to where the database is pruned. It is read after the seals and before the blocks.
-    floor: Floor,
-    registry_at: u64,
-    voters_at: u64,
+    pruning_floor: Floor,
+    last_seal_with_registry: u64,
+    last_seal_with_voters: u64,
     /// The newest seal whose state is held: its block is on the best chain.
-    adopted_seal: u64,
+    last_seal_with_state: u64,
     /// How many of `seals` were compared with the chain. Invariant: at most `seals.len()`.
     seals_compared: usize,
 }
@@ -69,7 +69,7 @@ struct SealSummary {
     index: u64,
     height: u64,
     block: BlockHash,
-    state: Hash,
+    state_hash: Hash,
 }
 
 type CheckResult = Result<(), String>;
@@ -98,10 +98,10 @@ impl RecordChecker {
         for &SealSummary { index, height, .. } in &self.seals {
             let mut add =
                 |why: String| flaws.add(Table::Seals.name(), Some(format!("index {index}")), why);
-            if index > expected.max(self.floor.seal) {
-                add(format!("seal {} is missing before it", expected.max(self.floor.seal)));
+            if index > expected.max(self.pruning_floor.seal) {
+                add(format!("seal {} is missing before it", expected.max(self.pruning_floor.seal)));
             }
-            if index <= self.adopted_seal && height > tip {
+            if index <= self.last_seal_with_state && height > tip {
                 add(format!("its block is at height {height}, the chain ends at {tip}"));
             }
             expected = index + 1;
@@ -156,7 +156,7 @@ impl RecordChecker {
             }
             Table::Outbox => decode::<OrderedRecord>(value).map(|_| ()),
             Table::OwnRecords => {
-                self.floor = pruned::floor_in(key, value).unwrap_or(self.floor);
+                self.pruning_floor = pruned::floor_in(key, value).unwrap_or(self.pruning_floor);
                 pruned::is_readable(key, value).then_some(()).ok_or_else(|| UNREADABLE.to_owned())
             }
             Table::Watched => decode::<Watched>(value).map(|_| ()),
@@ -195,19 +195,20 @@ impl RecordChecker {
         let index = checkpoint.index;
         if index != self.seals.last().map_or(1, |last| last.index + 1) {
             // Seals before this one are missing. `finish` checks whether they were pruned.
-            (self.registry_at, self.voters_at) = (stored.registry_at, stored.voters_at);
+            (self.last_seal_with_registry, self.last_seal_with_voters) =
+                (stored.registry_at, stored.voters_at);
         }
-        let (height, block, state) = (checkpoint.height.0, checkpoint.block, checkpoint.state);
+        let (height, block, state_hash) = (checkpoint.height.0, checkpoint.block, checkpoint.state);
         let is_lower = self.seals.last().is_some_and(|last| height < last.height);
-        self.seals.push(SealSummary { index, height, block, state });
+        self.seals.push(SealSummary { index, height, block, state_hash });
         if let Some(registry) = &stored.seal.registry {
-            self.registry_at = index;
+            self.last_seal_with_registry = index;
             if registry_digest(registry) != checkpoint.registry {
                 return Err("its registry is not the one that it names".to_owned());
             }
         }
         if let Some(voters) = &stored.seal.voters {
-            self.voters_at = index;
+            self.last_seal_with_voters = index;
             if voters_digest(voters) != checkpoint.voters {
                 return Err("its voters are not those that it names".to_owned());
             }
@@ -215,7 +216,9 @@ impl RecordChecker {
         if is_lower {
             return Err("it is below the seal before it".to_owned());
         }
-        if (stored.registry_at, stored.voters_at) != (self.registry_at, self.voters_at) {
+        if (stored.registry_at, stored.voters_at)
+            != (self.last_seal_with_registry, self.last_seal_with_voters)
+        {
             return Err("it names other seals for its registry or voters than there are".to_owned());
         }
         Ok(())
@@ -226,10 +229,10 @@ impl RecordChecker {
         let index = key.try_into().map(u64::from_be_bytes).map_err(|_| "its key is no index")?;
         let at = self.seals.binary_search_by_key(&index, |seal| seal.index).ok();
         let seal = at.and_then(|at| self.seals.get(at)).ok_or("there is no seal for it")?;
-        if state.digest() != seal.state {
+        if state.digest() != seal.state_hash {
             return Err("it is not the state that its seal names".to_owned());
         }
-        self.adopted_seal = index;
+        self.last_seal_with_state = index;
         Ok(())
     }
 
@@ -240,7 +243,9 @@ impl RecordChecker {
         let at = |hash: BlockHash| Point { height: Height(self.height), hash };
         for (hash, links) in &headers {
             let why = match bodies.get(hash) {
-                None if self.floor.is_above(Height(self.height)) && self.main != Some(*hash) => {
+                None if self.pruning_floor.is_above(Height(self.height))
+                    && self.main != Some(*hash) =>
+                {
                     continue;
                 }
                 None => "it is missing",
@@ -255,7 +260,7 @@ impl RecordChecker {
         let key = || Some(describe_key(Table::Main, &point.height.0.to_be_bytes()));
         let genesis = self.network.map(|network| genesis_of(&network));
         let expected = self.tip.map_or(1, |tip| tip.height.0 + 1);
-        let first_lost = expected.max(self.floor.height.0);
+        let first_lost = expected.max(self.pruning_floor.height.0);
         if self.height > first_lost {
             flaws.add(
                 Table::Main.name(),
@@ -280,7 +285,7 @@ impl RecordChecker {
 
     fn compare_with_seals(&mut self, point: Point, flaws: &mut Flaws) {
         while let Some(seal) = self.seals.get(self.seals_compared) {
-            if seal.height > point.height.0 || seal.index > self.adopted_seal {
+            if seal.height > point.height.0 || seal.index > self.last_seal_with_state {
                 break;
             }
             if seal.height == point.height.0 && seal.block != point.hash {

@@ -11,8 +11,8 @@ use hypernode_core::types::hash::Hash;
 use rustix::fs::{FlockOperation, flock};
 
 use super::{
-    DATA_FILE, HEADROOM_BYTES, MAP_MAX_BYTES, MAP_UNIT_BYTES, OpenStore, SIGNED_NAME, StoreError,
-    StoreReader, Tree, make,
+    DATA_FILE, MAP_ALIGNMENT_BYTES, MAP_MAX_BYTES, OpenStore, PRUNING_HEADROOM_BYTES,
+    SIGN_STATE_MIRROR_KEY, StoreError, StoreReader, Tree, make,
 };
 use crate::shell::disk::directory::Lock;
 
@@ -20,19 +20,19 @@ use crate::shell::disk::directory::Lock;
 const GROWTH_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 28 } else { 1 << 32 };
 
 /// A database that is open for reading.
-pub(crate) struct Snapshot {
+pub(crate) struct ReadOnlyStore {
     dir: PathBuf,
     open: OpenStore,
     _lock: Option<Lock>,
 }
 
-impl Snapshot {
+impl ReadOnlyStore {
     /// Opens the database in `<dir>/chain`, which must be of this network.
-    pub(crate) fn open(dir: &Path, network_id: Hash) -> Result<Snapshot, StoreError> {
+    pub(crate) fn open(dir: &Path, network_id: Hash) -> Result<ReadOnlyStore, StoreError> {
         let dir = dir.join("chain");
         let (io, heed) = (
             |error| StoreError::io(&dir, "read", error),
-            |error| StoreError::heed(&dir, "read", error),
+            |error| StoreError::from_lmdb(&dir, "read", error),
         );
         let file = File::open(dir.join(DATA_FILE)).map_err(io)?;
         flock(&file, FlockOperation::LockShared).map_err(|error| io(error.into()))?;
@@ -44,8 +44,9 @@ impl Snapshot {
         };
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         let length = file.metadata().map_err(io)?.len();
-        let map_bytes = length.saturating_add(GROWTH_BYTES_MAX).min(MAP_MAX_BYTES + HEADROOM_BYTES);
-        if let Ok(bytes) = usize::try_from(map_bytes.next_multiple_of(MAP_UNIT_BYTES)) {
+        let map_bytes =
+            length.saturating_add(GROWTH_BYTES_MAX).min(MAP_MAX_BYTES + PRUNING_HEADROOM_BYTES);
+        if let Ok(bytes) = usize::try_from(map_bytes.next_multiple_of(MAP_ALIGNMENT_BYTES)) {
             options.map_size(bytes);
         }
         // SAFETY: the flag only forbids writing. A node that writes meanwhile does so through LMDB,
@@ -64,7 +65,7 @@ impl Snapshot {
         let txn = open.env.read_txn().map_err(heed)?;
         open.check_metadata(&dir, &txn, network_id)?;
         drop(txn);
-        Ok(Snapshot { dir, open, _lock: lock })
+        Ok(ReadOnlyStore { dir, open, _lock: lock })
     }
 
     /// A view of what is on disk now. While it lives, the node's file grows with each write.
@@ -75,7 +76,7 @@ impl Snapshot {
     /// What the sign state held when the database was written last.
     pub(crate) fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
         self.open
-            .read_metadata(SIGNED_NAME)
-            .map_err(|error| StoreError::heed(&self.dir, "read", error))
+            .read_metadata(SIGN_STATE_MIRROR_KEY)
+            .map_err(|error| StoreError::from_lmdb(&self.dir, "read", error))
     }
 }

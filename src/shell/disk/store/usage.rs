@@ -11,20 +11,20 @@ use hypernode_core::retention::policy::Room;
 use super::{Store, StoreError};
 
 /// A disk with this much free space never counts as short of space, however large it is.
-const PLENTY_BYTES: u64 = 8 << 30;
+const AMPLE_FREE_BYTES: u64 = 8 << 30;
 /// Free space counts as exhausted below this, unless the database is smaller than what is left.
-const EXHAUSTED_BYTES: u64 = 128 << 20;
+const CRITICAL_FREE_BYTES: u64 = 128 << 20;
 /// The reserve is an eighth of the disk or of the map, and at most this.
 const RESERVE_BYTES_MAX: u64 = 512 << 20;
 
 /// The sizes of the database and of its disk at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Usage {
+pub(crate) struct DiskUsage {
     /// The size of the pages that hold rows.
     pub used_bytes: u64,
     pub file_bytes: u64,
     /// The size of the states and snapshots that programs keep beside the database.
-    pub program_bytes: u64,
+    pub program_data_bytes: u64,
     pub map_max_bytes: u64,
     pub disk_bytes: u64,
     pub disk_free_bytes: u64,
@@ -32,17 +32,17 @@ pub(crate) struct Usage {
 
 impl Store {
     /// Measures the database and its disk.
-    pub(crate) fn usage(&self) -> Result<Usage, StoreError> {
-        let open = self.opened()?;
+    pub(crate) fn usage(&self) -> Result<DiskUsage, StoreError> {
+        let open = self.require_open()?;
         let failed = |error| StoreError::io(&self.dir, "measure", error);
         let tree = open.env.read_txn().and_then(|txn| open.tree.stat(&txn));
-        let tree = tree.map_err(|error| StoreError::heed(&self.dir, "measure", error))?;
+        let tree = tree.map_err(|error| StoreError::from_lmdb(&self.dir, "measure", error))?;
         let disk = rustix::fs::fstatvfs(&open.file).map_err(|error| failed(error.into()))?;
         let pages = tree.branch_pages + tree.leaf_pages + tree.overflow_pages;
-        Ok(Usage {
+        Ok(DiskUsage {
             used_bytes: pages as u64 * open.page_bytes,
             file_bytes: open.file.metadata().map_err(failed)?.len(),
-            program_bytes: program_bytes(&self.dir.with_file_name("programs")),
+            program_data_bytes: program_data_bytes(&self.dir.with_file_name("programs")),
             map_max_bytes: self.map_max_bytes,
             disk_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
             disk_free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
@@ -50,21 +50,22 @@ impl Store {
     }
 }
 
-impl Usage {
+impl DiskUsage {
     /// How much more the database can take, and what sets that bound.
-    pub(crate) fn room_bytes(&self) -> (u64, DiskLimit) {
-        match self.map_room() < self.disk_room() {
-            true => (self.map_room(), DiskLimit::Map),
-            false => (self.disk_room(), DiskLimit::Disk),
+    pub(crate) fn available_bytes(&self) -> (u64, DiskLimit) {
+        match self.available_map_bytes() < self.available_disk_bytes() {
+            true => (self.available_map_bytes(), DiskLimit::Map),
+            false => (self.available_disk_bytes(), DiskLimit::Disk),
         }
     }
 
     /// How scarce space is, which decides how much is pruned.
-    pub(crate) fn room(&self) -> Room {
-        let (map, disk) = (self.map_room(), self.disk_room());
-        if map.min(disk) < EXHAUSTED_BYTES.min(self.map_max_bytes / 8).min(self.used_bytes) {
+    pub(crate) fn disk_pressure(&self) -> Room {
+        let (map, disk) = (self.available_map_bytes(), self.available_disk_bytes());
+        if map.min(disk) < CRITICAL_FREE_BYTES.min(self.map_max_bytes / 8).min(self.used_bytes) {
             Room::Exhausted
-        } else if map < self.map_max_bytes / 4 || disk < (self.disk_bytes / 4).min(PLENTY_BYTES) {
+        } else if map < self.map_max_bytes / 4 || disk < (self.disk_bytes / 4).min(AMPLE_FREE_BYTES)
+        {
             Room::Short
         } else if map < self.map_max_bytes / 2 {
             Room::Low
@@ -75,11 +76,12 @@ impl Usage {
 
     /// How much of the reserve is used. To get back from the state `before` takes an eighth more
     /// room, so that it does not flap.
-    pub(crate) fn reserve(&self, before: DiskReserve) -> DiskReserve {
+    pub(crate) fn reserve_state(&self, before: DiskReserve) -> DiskReserve {
         let is_below = |level: DiskReserve, eighths: u64| {
             let eighths = eighths + u64::from(before >= level);
             let limit = |size: u64| (size / 8).min(RESERVE_BYTES_MAX) / 8 * eighths;
-            self.map_room() < limit(self.map_max_bytes) || self.disk_room() < limit(self.disk_bytes)
+            self.available_map_bytes() < limit(self.map_max_bytes)
+                || self.available_disk_bytes() < limit(self.disk_bytes)
         };
         let levels = [(DiskReserve::HalfUsed, 4), (DiskReserve::InUse, 8)];
         let found = levels.into_iter().find(|(level, eighths)| is_below(*level, *eighths));
@@ -87,12 +89,12 @@ impl Usage {
     }
 
     /// How much more the map can take.
-    pub(crate) fn map_room(&self) -> u64 {
+    pub(crate) fn available_map_bytes(&self) -> u64 {
         self.map_max_bytes.saturating_sub(self.used_bytes)
     }
 
     /// The free bytes of the disk and inside the file. Unlimited if the disk reports no size.
-    pub(crate) fn disk_room(&self) -> u64 {
+    pub(crate) fn available_disk_bytes(&self) -> u64 {
         let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
         free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
     }
@@ -100,7 +102,7 @@ impl Usage {
 
 /// What the files in the directories of all key spaces take. Files that cannot be read are left
 /// out.
-fn program_bytes(programs: &Path) -> u64 {
+fn program_data_bytes(programs: &Path) -> u64 {
     let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let files = entries(programs).flat_map(|space| entries(&space.path()));
     files.filter_map(|file| file.metadata().ok()).map(|it| it.blocks() * 512).sum()
@@ -116,16 +118,16 @@ mod tests {
         let reserve = |used: u64, free: u64, before| {
             let (used_bytes, disk_free_bytes) = (used << 20, free << 20);
             let (file_bytes, map_max_bytes, disk_bytes) = (used_bytes, 1 << 30, 32 << 30);
-            let program_bytes = 0;
-            Usage {
+            let program_data_bytes = 0;
+            DiskUsage {
                 used_bytes,
                 file_bytes,
-                program_bytes,
+                program_data_bytes,
                 map_max_bytes,
                 disk_bytes,
                 disk_free_bytes,
             }
-            .reserve(before)
+            .reserve_state(before)
         };
         assert_eq!(
             [520, 500, 250].map(|it| reserve(1, it, Untouched)),
@@ -141,15 +143,15 @@ mod tests {
     #[test]
     fn room_follows_the_map_and_the_disk() {
         let room = |used: u64, (disk, free): (u64, u64)| {
-            let usage = Usage {
+            let usage = DiskUsage {
                 used_bytes: used << 20,
                 file_bytes: used << 20,
-                program_bytes: 0,
+                program_data_bytes: 0,
                 map_max_bytes: 1 << 30,
                 disk_bytes: disk << 20,
                 disk_free_bytes: free << 20,
             };
-            (usage.room(), usage.room_bytes().1)
+            (usage.disk_pressure(), usage.available_bytes().1)
         };
         let card = (32_000, 20_000);
         assert_eq!(room(500, card), (Room::Ample, DiskLimit::Map));

@@ -6,10 +6,10 @@ use std::fs::File;
 use std::io;
 
 use super::layout;
-use super::pages::{self, Meta, Page, PageError, Root, Value};
+use super::pages::{self, MetaPage, Page, PageError, PageNodeValue, TreeDescriptor};
 
 /// The most flaws that are listed. Further ones are only counted.
-const FLAWS_MAX: usize = 100;
+const LISTED_FLAWS_MAX: usize = 100;
 
 /// One piece of damage that was found in a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,25 +31,25 @@ pub struct Flaws {
 /// A traversal of all pages of a database file.
 pub(super) struct PageWalk<'a> {
     file: &'a File,
-    meta: Meta,
+    meta: MetaPage,
     /// For each page of the file, whether it was visited.
     visited: Vec<bool>,
-    pages: usize,
-    free: usize,
+    used_page_count: usize,
+    free_page_count: usize,
     progress: &'a mut dyn FnMut(usize, usize),
 }
 
 /// A callback that gets a record's key and value, and the list to which it adds flaws.
-type Visit<'v> = dyn FnMut(&[u8], &[u8], &mut Flaws) + 'v;
+type RecordVisitor<'v> = dyn FnMut(&[u8], &[u8], &mut Flaws) + 'v;
 
 /// The traversal of one tree: its key order, its callback, and the counts so far.
 struct TreeWalk<'c, 'v> {
     name: &'static str,
     compare: fn(&[u8], &[u8]) -> Ordering,
-    visit: &'c mut Visit<'v>,
-    branches: usize,
-    leaves: usize,
-    overflow: usize,
+    visit: &'c mut RecordVisitor<'v>,
+    branch_pages: usize,
+    leaf_pages: usize,
+    overflow_pages: usize,
     entries: usize,
 }
 
@@ -64,7 +64,7 @@ impl Flaws {
     /// Counts a flaw, and lists it unless the list is full.
     pub fn add(&mut self, table: &'static str, key: Option<String>, why: impl Into<String>) {
         self.count += 1;
-        if self.kept.len() < FLAWS_MAX {
+        if self.kept.len() < LISTED_FLAWS_MAX {
             self.kept.push(Flaw { table, key, why: why.into() });
         }
     }
@@ -74,59 +74,81 @@ impl<'a> PageWalk<'a> {
     /// Begins a traversal. `progress` gets the number of pages visited and the total.
     pub(super) fn new(
         file: &'a File,
-        meta: Meta,
+        meta: MetaPage,
         progress: &'a mut dyn FnMut(usize, usize),
     ) -> io::Result<PageWalk<'a>> {
         let pages = file.metadata()?.len() / meta.page_bytes as u64;
         let pages = usize::try_from(pages).unwrap_or(usize::MAX).min(meta.last_page + 1);
-        Ok(PageWalk { file, meta, visited: vec![false; pages], pages: 2, free: 0, progress })
+        Ok(PageWalk {
+            file,
+            meta,
+            visited: vec![false; pages],
+            used_page_count: 2,
+            free_page_count: 0,
+            progress,
+        })
     }
 
     /// Calls `visit` on every record, in key order.
     pub(super) fn visit_records(
         &mut self,
         flaws: &mut Flaws,
-        visit: &mut Visit<'_>,
+        visit: &mut RecordVisitor<'_>,
     ) -> io::Result<()> {
         self.walk_tree("tree", self.meta.main, |a, b| a.cmp(b), flaws, visit)
     }
 
     /// Checks the tree of free pages, and returns how many are free. Call `visit_records` first.
-    pub(super) fn free_pages(&mut self, flaws: &mut Flaws) -> io::Result<usize> {
+    pub(super) fn check_free_pages(&mut self, flaws: &mut Flaws) -> io::Result<usize> {
         const NAME: &str = "free pages";
-        let by_number = |a: &[u8], b: &[u8]| pages::transaction(a).cmp(&pages::transaction(b));
+        let by_number = |a: &[u8], b: &[u8]| {
+            pages::parse_transaction_id(a).cmp(&pages::parse_transaction_id(b))
+        };
         let mut lists = Vec::new();
-        let newest = self.meta.transaction;
-        self.walk_tree(NAME, self.meta.free, by_number, flaws, &mut |key, value, flaws| {
-            let at = pages::transaction(key).filter(|at| *at <= newest);
-            match (at, pages::free_pages(value)) {
-                (Some(_), Some(list)) => lists.push(list),
-                _ => flaws.add(NAME, None, "a list of pages is not what was written"),
-            }
-        })?;
+        let newest = self.meta.transaction_id;
+        self.walk_tree(
+            NAME,
+            self.meta.free_pages_tree,
+            by_number,
+            flaws,
+            &mut |key, value, flaws| {
+                let at = pages::parse_transaction_id(key).filter(|at| *at <= newest);
+                match (at, pages::parse_free_pages(value)) {
+                    (Some(_), Some(list)) => lists.push(list),
+                    _ => flaws.add(NAME, None, "a list of pages is not what was written"),
+                }
+            },
+        )?;
         for page in lists.into_iter().flatten() {
             if page < 2 || page > self.meta.last_page || !self.mark_visited(page) {
                 flaws.add(NAME, None, format!("page {page} is free, and in use"));
             }
-            self.free += 1;
+            self.free_page_count += 1;
         }
-        let (found, all) = (self.pages + self.free, self.meta.last_page + 1);
+        let (found, all) = (self.used_page_count + self.free_page_count, self.meta.last_page + 1);
         if flaws.count == 0 && found != all {
             flaws.add("metadata", None, format!("{all} pages, of which {found} are used or free"));
         }
-        Ok(self.free)
+        Ok(self.free_page_count)
     }
 
     fn walk_tree(
         &mut self,
         name: &'static str,
-        root: Root,
+        root: TreeDescriptor,
         compare: fn(&[u8], &[u8]) -> Ordering,
         flaws: &mut Flaws,
-        visit: &mut Visit<'_>,
+        visit: &mut RecordVisitor<'_>,
     ) -> io::Result<()> {
-        let mut tree =
-            TreeWalk { name, compare, visit, branches: 0, leaves: 0, overflow: 0, entries: 0 };
+        let mut tree = TreeWalk {
+            name,
+            compare,
+            visit,
+            branch_pages: 0,
+            leaf_pages: 0,
+            overflow_pages: 0,
+            entries: 0,
+        };
         let before = flaws.count;
         if root.is_too_deep() || (root.depth == 0) != root.is_empty() {
             flaws.add(name, None, format!("a depth of {} is wrong", root.depth));
@@ -134,8 +156,8 @@ impl<'a> PageWalk<'a> {
             let bounds = KeyRange { low: None, high: None };
             self.descend(&mut tree, root.page, root.depth, bounds, flaws)?;
         }
-        let found = [tree.branches, tree.leaves, tree.overflow, tree.entries];
-        let named = [root.branches, root.leaves, root.overflow, root.entries];
+        let found = [tree.branch_pages, tree.leaf_pages, tree.overflow_pages, tree.entries];
+        let named = [root.branch_pages, root.leaf_pages, root.overflow_pages, root.entries];
         if flaws.count == before && found != named {
             let why = format!(
                 "branches, leaves, pages of long values and entries: {named:?} by the metadata, {found:?} found"
@@ -164,16 +186,16 @@ impl<'a> PageWalk<'a> {
             Ok(page) => page,
             Err(PageError::Io(error)) => return Err(error),
             Err(PageError::Corrupt(why)) => {
-                tree.report(flaws, bounds.low, format!("page {number}: {why}"));
+                tree.report_flaw(flaws, bounds.low, format!("page {number}: {why}"));
                 return Ok(());
             }
         };
-        self.pages += 1;
+        self.used_page_count += 1;
         if is_leaf {
-            tree.leaves += 1;
+            tree.leaf_pages += 1;
             return self.walk_leaf(tree, &page, bounds, flaws);
         }
-        tree.branches += 1;
+        tree.branch_pages += 1;
         self.walk_branch(tree, &page, depth, bounds, flaws)
     }
 
@@ -191,7 +213,7 @@ impl<'a> PageWalk<'a> {
                 Ok(node) => below.push(node),
                 Err(PageError::Io(error)) => return Err(error),
                 Err(PageError::Corrupt(why)) => {
-                    tree.report(flaws, bounds.low, format!("page {}: {why}", page.number));
+                    tree.report_flaw(flaws, bounds.low, format!("page {}: {why}", page.number));
                     return Ok(());
                 }
             }
@@ -202,10 +224,14 @@ impl<'a> PageWalk<'a> {
             let high = below.get(number + 1).map_or(bounds.high, |next| Some(next.key));
             let apart = |low, high| (tree.compare)(low, high) == Ordering::Less;
             if !low.zip(high).is_none_or(|(low, high)| apart(low, high)) {
-                tree.report(flaws, low, format!("page {}: its keys are not in order", page.number));
+                tree.report_flaw(
+                    flaws,
+                    low,
+                    format!("page {}: its keys are not in order", page.number),
+                );
                 continue;
             }
-            if let Value::Child(child) = node.value {
+            if let PageNodeValue::Child(child) = node.value {
                 self.descend(tree, child, depth - 1, KeyRange { low, high }, flaws)?;
             }
         }
@@ -226,7 +252,7 @@ impl<'a> PageWalk<'a> {
                 Ok(node) => node,
                 Err(PageError::Io(error)) => return Err(error),
                 Err(PageError::Corrupt(why)) => {
-                    tree.report(flaws, at, format!("page {}: {why}", page.number));
+                    tree.report_flaw(flaws, at, format!("page {}: {why}", page.number));
                     continue;
                 }
             };
@@ -236,18 +262,24 @@ impl<'a> PageWalk<'a> {
                     && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
             let is_below_high = bounds.high.is_none_or(|high| order(high) == Ordering::Less);
             if !is_above_low || !is_below_high {
-                tree.report(flaws, at, format!("page {}: its keys are not in order", page.number));
+                tree.report_flaw(
+                    flaws,
+                    at,
+                    format!("page {}: its keys are not in order", page.number),
+                );
                 continue;
             }
             tree.entries += 1;
             match node.value {
-                Value::Inline(value) => (tree.visit)(node.key, value, flaws),
-                Value::Overflow { page, bytes } => match self.read_overflow(tree, page, bytes) {
+                PageNodeValue::Inline(value) => (tree.visit)(node.key, value, flaws),
+                PageNodeValue::Overflow { page, bytes } => match self
+                    .read_overflow(tree, page, bytes)
+                {
                     Ok(value) => (tree.visit)(node.key, &value, flaws),
                     Err(PageError::Io(error)) => return Err(error),
-                    Err(PageError::Corrupt(why)) => tree.report(flaws, Some(node.key), why),
+                    Err(PageError::Corrupt(why)) => tree.report_flaw(flaws, Some(node.key), why),
                 },
-                Value::Child(_) => {}
+                PageNodeValue::Child(_) => {}
             }
             before = Some(node.key.to_vec());
         }
@@ -266,14 +298,14 @@ impl<'a> PageWalk<'a> {
                 return Err(PageError::Corrupt(format!("page {page} is used twice")));
             }
         }
-        self.pages += pages;
-        tree.overflow += pages;
+        self.used_page_count += pages;
+        tree.overflow_pages += pages;
         Ok(value)
     }
 
     /// Returns whether this is the page's first visit. A free page may lie beyond the file's end.
     fn mark_visited(&mut self, page: usize) -> bool {
-        (self.progress)(self.pages + self.free, self.meta.last_page + 1);
+        (self.progress)(self.used_page_count + self.free_page_count, self.meta.last_page + 1);
         match self.visited.get_mut(page) {
             Some(visited) => !std::mem::replace(visited, true),
             None => page <= self.meta.last_page,
@@ -283,8 +315,8 @@ impl<'a> PageWalk<'a> {
 
 impl TreeWalk<'_, '_> {
     /// Reports a flaw under the table of the nearby key `at`, or else under the tree's name.
-    fn report(&self, flaws: &mut Flaws, at: Option<&[u8]>, why: String) {
-        let table = match at.filter(|_| self.name == "tree").and_then(layout::parse) {
+    fn report_flaw(&self, flaws: &mut Flaws, at: Option<&[u8]>, why: String) {
+        let table = match at.filter(|_| self.name == "tree").and_then(layout::split_tree_key) {
             Some((table, _)) => table.name(),
             None => self.name,
         };

@@ -17,20 +17,23 @@ use hypernode_core::types::codec;
 use hypernode_core::types::key::KeyResult;
 use hypernode_core::types::message::space::SnapshotPart;
 
-use super::{EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, files, json};
+use super::{
+    EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, json,
+    list_recording_files,
+};
 
-const FULL: &str = "it has reached --record-limit";
+const LIMIT_REACHED_REASON: &str = "it has reached --record-limit";
 
 /// Writes this process's recording file, and keeps its directory within the size limit.
 pub(crate) struct Recorder {
     /// The open file, or the reason why recording has stopped.
     file: Result<BufWriter<File>, String>,
     /// The files of earlier runs with their sizes, oldest first. They are deleted to free space.
-    older: VecDeque<(PathBuf, u64)>,
-    bytes: u64,
+    older_files: VecDeque<(PathBuf, u64)>,
+    total_bytes: u64,
     bytes_max: u64,
     /// The path of our file until a core is opened. If still set on drop, the file is deleted.
-    unused: Option<PathBuf>,
+    delete_on_drop: Option<PathBuf>,
 }
 
 /// A database reader that captures the snapshot parts it returns, since the recorded rows do not
@@ -41,15 +44,21 @@ impl Recorder {
     /// Creates the next recording file in `dir`, and the directory if it is missing.
     pub(crate) fn create(dir: &Path, bytes_max: u64) -> io::Result<Recorder> {
         fs::create_dir_all(dir)?;
-        let older = files(dir)?;
+        let older = list_recording_files(dir)?;
         let number = older.last().map_or(1, |it| it.0 + 1);
         let older = older.into_iter().map(|(_, path)| Ok((path.clone(), path.metadata()?.len())));
         let older = older.collect::<io::Result<VecDeque<_>>>()?;
         let path = dir.join(format!("{number:06}.{EXTENSION}"));
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
         file.write_all(FIRST_LINE)?;
-        let bytes = older.iter().map(|it| it.1).sum::<u64>() + FIRST_LINE.len() as u64;
-        Ok(Recorder { file: Ok(BufWriter::new(file)), older, bytes, bytes_max, unused: Some(path) })
+        let total_bytes = older.iter().map(|it| it.1).sum::<u64>() + FIRST_LINE.len() as u64;
+        Ok(Recorder {
+            file: Ok(BufWriter::new(file)),
+            older_files: older,
+            total_bytes,
+            bytes_max,
+            delete_on_drop: Some(path),
+        })
     }
 
     /// Why recording has stopped, or `None` while it continues.
@@ -61,9 +70,9 @@ impl Recorder {
     /// approximate size of the database.
     pub(crate) fn record_open(&mut self, now: Now, setup: &Setup, db: &dyn Reader, bytes: u64) {
         if bytes > self.bytes_max {
-            return self.end("the database alone is larger than --record-limit");
+            return self.stop_recording("the database alone is larger than --record-limit");
         }
-        self.unused = None;
+        self.delete_on_drop = None;
         self.write(&Entry::Begin);
         for table in Table::ALL {
             for (key, value) in tables::entries(db, table, Vec::new()) {
@@ -126,7 +135,7 @@ impl Recorder {
 
     fn write(&mut self, entry: &Entry) {
         if let Err(error) = self.try_write(entry) {
-            self.end(&error.to_string());
+            self.stop_recording(&error.to_string());
         }
     }
 
@@ -134,12 +143,15 @@ impl Recorder {
         let Ok(file) = &mut self.file else { return Ok(()) };
         let body = codec::encode(entry);
         let length = u32::try_from(body.len()).map_err(io::Error::other)?.to_be_bytes();
-        self.bytes += 12 + body.len() as u64;
-        while self.bytes > self.bytes_max {
-            let (oldest, bytes) = self.older.pop_front().ok_or_else(|| io::Error::other(FULL))?;
+        self.total_bytes += 12 + body.len() as u64;
+        while self.total_bytes > self.bytes_max {
+            let (oldest, bytes) = self
+                .older_files
+                .pop_front()
+                .ok_or_else(|| io::Error::other(LIMIT_REACHED_REASON))?;
             // Ignore errors: the owner may have moved the file away.
             let _ = fs::remove_file(oldest);
-            self.bytes -= bytes;
+            self.total_bytes -= bytes;
         }
         [&length[..], &checksum(&length), &checksum(&body), &body]
             .into_iter()
@@ -149,7 +161,7 @@ impl Recorder {
         if matches!(entry, Entry::Event(..)) { file.flush() } else { Ok(()) }
     }
 
-    fn end(&mut self, why: &str) {
+    fn stop_recording(&mut self, why: &str) {
         log::error!("nothing more is recorded: {why}; make room or raise the limit, and restart");
         self.file = Err(why.to_owned());
     }
@@ -158,7 +170,7 @@ impl Recorder {
 /// Deletes the file of a failed start, since systemd may repeat that start all day.
 impl Drop for Recorder {
     fn drop(&mut self) {
-        let _ = self.unused.take().map(fs::remove_file);
+        let _ = self.delete_on_drop.take().map(fs::remove_file);
     }
 }
 

@@ -15,17 +15,19 @@ use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::codec;
-use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::{Digest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, files};
+use super::{
+    EffectDigest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, list_recording_files,
+};
 
 /// The most characters of an event that a [`Difference`] shows.
-const SHOWN_MAX: usize = 400;
+const SHOWN_EVENT_CHARS_MAX: usize = 400;
 
 /// The progress and the result of replaying a recording.
 #[derive(Default)]
@@ -34,9 +36,9 @@ pub(crate) struct Replay {
     pub events: u64,
     /// The number of events with no recorded outcome to compare, because the process died or a
     /// database read failed.
-    pub unchecked: u64,
+    pub unchecked_events: u64,
     /// How often the core was opened, and for how long it ran.
-    pub starts: u64,
+    pub core_starts: u64,
     pub recorded_ms: u64,
     pub difference: Option<Difference>,
     /// The files that end in the middle of an entry.
@@ -66,7 +68,7 @@ pub(crate) struct ReplayError(pub PathBuf, pub io::Error);
 #[derive(Default)]
 struct MemoryDatabase {
     tables: BTreeMap<Table, BTreeMap<Vec<u8>, Vec<u8>>>,
-    parts: RefCell<VecDeque<Option<Vec<u8>>>>,
+    snapshot_parts: RefCell<VecDeque<Option<Vec<u8>>>>,
 }
 
 impl Replay {
@@ -77,7 +79,8 @@ impl Replay {
         path: &Path,
         mut should_continue: impl FnMut(u64, Timestamp) -> bool,
     ) -> Result<(), ReplayError> {
-        let all = if path.is_dir() { files(path) } else { Ok(vec![(0, path.to_owned())]) };
+        let all =
+            if path.is_dir() { list_recording_files(path) } else { Ok(vec![(0, path.to_owned())]) };
         for (_, file) in all.map_err(|error| ReplayError(path.to_owned(), error))? {
             if !self
                 .run_file(&file, &mut should_continue)
@@ -102,7 +105,7 @@ impl Replay {
     ) -> io::Result<bool> {
         let mut file = BufReader::new(File::open(path)?);
         if !FIRST_LINE.starts_with(&read_up_to(&mut file, FIRST_LINE.len() as u64)?) {
-            return Err(damaged("it is not a recording, or one of a newer format"));
+            return Err(corruption_error("it is not a recording, or one of a newer format"));
         }
         self.verifier = None;
         let mut is_cut_off = false;
@@ -114,16 +117,16 @@ impl Replay {
                 Entry::Begin => self.disk = MemoryDatabase::default(),
                 Entry::Row(name, key, value) => {
                     let table = Table::ALL.into_iter().find(|it| it.name() == name);
-                    let table =
-                        table.ok_or_else(|| damaged("it has a table of a newer program"))?;
+                    let table = table
+                        .ok_or_else(|| corruption_error("it has a table of a newer program"))?;
                     self.disk.tables.entry(table).or_default().insert(key, value);
                 }
                 Entry::Open(now, _)
-                    if self.starts > 0 && !should_continue(self.events + 1, now.wall) =>
+                    if self.core_starts > 0 && !should_continue(self.events + 1, now.wall) =>
                 {
                     return Ok(false);
                 }
-                Entry::Open(now, start) => self.open(now, serde_json::from_str(&start)?)?,
+                Entry::Open(now, start) => self.open_core(now, serde_json::from_str(&start)?)?,
                 Entry::Retention(retention, is_paused) => {
                     self.node.iter_mut().for_each(|it| it.0.set_retention(retention, is_paused));
                 }
@@ -131,7 +134,7 @@ impl Replay {
                     return Ok(false);
                 }
                 Entry::Event(now, input, requests) => {
-                    self.handle(now, &input, &requests, next.as_mut())?;
+                    self.replay_input(now, &input, &requests, next.as_mut())?;
                 }
                 Entry::Outcome(..) => {}
             }
@@ -143,11 +146,11 @@ impl Replay {
         Ok(true)
     }
 
-    fn open(&mut self, now: Now, start: Start) -> io::Result<()> {
+    fn open_core(&mut self, now: Now, start: Start) -> io::Result<()> {
         let verifier =
             self.verifier.get_or_insert_with(|| Verifier::remembering(start.limits.verified));
         let setup = Setup {
-            network: Rc::new(Network::parse(&start.network).map_err(damaged)?),
+            network: Rc::new(Network::parse(&start.network).map_err(corruption_error)?),
             key: SecretKey::stand_in(start.key),
             seed: start.seed,
             built: start.built,
@@ -164,12 +167,12 @@ impl Replay {
         // If opening fails here, it also failed in the recorded node, which kept its previous core,
         // if any.
         if let Ok(node) = Node::open(setup, now, &self.disk) {
-            (self.node, self.starts) = (Some((node, now)), self.starts + 1);
+            (self.node, self.core_starts) = (Some((node, now)), self.core_starts + 1);
         }
         Ok(())
     }
 
-    fn handle(
+    fn replay_input(
         &mut self,
         now: Now,
         input: &RecordedInput,
@@ -177,22 +180,22 @@ impl Replay {
         next: Option<&mut Entry>,
     ) -> io::Result<()> {
         let (Some((node, before)), Some(verifier)) = (&mut self.node, &self.verifier) else {
-            return Err(damaged("this program cannot open its database"));
+            return Err(corruption_error("this program cannot open its database"));
         };
         let recorded = if let Some(Entry::Outcome(results, parts, digests)) = next {
             verifier.play_key_results(results);
-            self.disk.parts.replace(std::mem::take(parts).into());
+            self.disk.snapshot_parts.replace(std::mem::take(parts).into());
             Some(digests)
         } else {
-            self.unchecked += 1;
+            self.unchecked_events += 1;
             None
         };
         self.events += 1;
         self.recorded_ms += now.mono.since(std::mem::replace(before, now).mono);
         let effects = node.step(now, decode(input)?, serde_json::from_str(requests)?, &self.disk);
-        let replayed: Vec<Digest> = effects.iter().filter_map(digest).collect();
+        let replayed: Vec<EffectDigest> = effects.iter().filter_map(digest).collect();
         if let Some(recorded) = recorded.filter(|it| **it != replayed) {
-            let names = |all: &[Digest]| all.iter().map(|it| it.0.clone()).collect();
+            let names = |all: &[EffectDigest]| all.iter().map(|it| it.0.clone()).collect();
             let input = match decode(input)? {
                 Input::Event(event) => format!("{event:?} {requests}"),
                 input => format!("{input:?} {requests}"),
@@ -200,13 +203,13 @@ impl Replay {
             self.difference = Some(Difference {
                 event: self.events,
                 at: now.wall,
-                input: input.trim_end_matches(" []").chars().take(SHOWN_MAX).collect(),
+                input: input.trim_end_matches(" []").chars().take(SHOWN_EVENT_CHARS_MAX).collect(),
                 effect: 1 + recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count(),
                 recorded: names(recorded),
                 replayed: names(&replayed),
             });
         }
-        effects.into_iter().for_each(|it| self.disk.perform(it));
+        effects.into_iter().for_each(|it| self.disk.apply_writes(it));
         Ok(())
     }
 }
@@ -217,14 +220,14 @@ fn decode(input: &RecordedInput) -> io::Result<Input> {
         RecordedInput::Other(json) => Input::Event(serde_json::from_str(json)?),
         RecordedInput::Input(json) => serde_json::from_str(json)?,
         RecordedInput::Received(peer, bytes, frame) => decode_frame(*peer, *bytes, frame)
-            .ok_or_else(|| damaged("it has a message of a newer program"))?,
+            .ok_or_else(|| corruption_error("it has a message of a newer program"))?,
     })
 }
 
 fn decode_frame(peer: PeerId, bytes: u32, frame: &[u8]) -> Option<Input> {
     let (head, body) = frame.split_first_chunk::<FRAME_HEAD>()?;
     let (kind, _) = parse_head(*head).ok()?;
-    Some(match Extension::from_body(kind, body).ok()? {
+    Some(match ExtensionMessage::from_body(kind, body).ok()? {
         Some(message) => Input::Received { peer, message: Rc::new(message), bytes },
         None => {
             let message = Rc::new(Message::from_body(kind, body).ok()??);
@@ -242,15 +245,19 @@ fn read_entry(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<
         return Ok(None);
     };
     if sums[..4] != checksum(length) {
-        return if head == [0; 12] { Ok(None) } else { Err(damaged("a checksum is wrong")) };
+        return if head == [0; 12] {
+            Ok(None)
+        } else {
+            Err(corruption_error("a checksum is wrong"))
+        };
     }
     let length = u64::from(u32::from_be_bytes(*length));
     match read_up_to(file, length)? {
         body if (body.len() as u64) < length => Ok(None),
-        body if sums[4..] != checksum(&body) => Err(damaged("a checksum is wrong")),
+        body if sums[4..] != checksum(&body) => Err(corruption_error("a checksum is wrong")),
         body => {
             *is_cut_off = false;
-            codec::decode_start(&body).map(Some).map_err(damaged)
+            codec::decode_start(&body).map(Some).map_err(corruption_error)
         }
     }
 }
@@ -261,12 +268,12 @@ fn read_up_to(file: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
     file.take(count).read_to_end(&mut bytes).map(|_| bytes)
 }
 
-fn damaged(why: impl ToString) -> io::Error {
+fn corruption_error(why: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_string())
 }
 
 impl MemoryDatabase {
-    fn perform(&mut self, output: Output) {
+    fn apply_writes(&mut self, output: Output) {
         let Output::Effect(Effect::Persist(batch)) = output else { return };
         for ((table, key), value) in batch.0 {
             let rows = self.tables.entry(table).or_default();
@@ -294,6 +301,6 @@ impl Reader for MemoryDatabase {
     }
 
     fn snapshot_part(&self, _: &SnapshotPart) -> Option<Vec<u8>> {
-        self.parts.borrow_mut().pop_front().flatten()
+        self.snapshot_parts.borrow_mut().pop_front().flatten()
     }
 }

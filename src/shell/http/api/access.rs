@@ -9,20 +9,20 @@ use hypernode_core::contract::snapshot;
 use hypernode_core::types::cold_key;
 use hypernode_core::types::hash::Hash;
 use hypernode_http::Source;
-use hypernode_runner::access::speaks_for_member;
+use hypernode_runner::access::is_runner_only_record;
 use serde::Serialize;
 
 use super::error::ApiError;
-use super::port::HttpPort;
-use super::service::Service;
-use crate::shell::disk::tokens::Tokens;
+use super::port::HttpPortConfig;
+use super::service::ApiState;
+use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::document::NewRecord;
 
 /// The listener on which a client has connected.
 pub(crate) enum Listener {
     Socket,
     Port {
-        port: Rc<HttpPort>,
+        port: Rc<HttpPortConfig>,
         /// Whether the port answers clients with this IP address.
         is_client_allowed: bool,
     },
@@ -48,7 +48,7 @@ pub(crate) enum Access {
 
 /// A client whose request has passed the access checks.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Client {
+pub(crate) struct AuthorizedClient {
     pub access: Access,
     /// The digest of the token that the client has sent.
     pub token: Option<Hash>,
@@ -57,24 +57,24 @@ pub(crate) struct Client {
 impl Listener {
     /// Checks the address, `Host`, `Origin` and token of a request that requires the access
     /// `needed`.
-    pub(crate) fn admit(
+    pub(crate) fn authorize(
         &self,
-        service: &Service,
+        service: &ApiState,
         request: &Parts,
         needed: Access,
-    ) -> Result<Client, ApiError> {
+    ) -> Result<AuthorizedClient, ApiError> {
         let Listener::Port { port, is_client_allowed } = self else {
-            return Ok(Client { access: Access::Owner, token: None });
+            return Ok(AuthorizedClient { access: Access::Owner, token: None });
         };
         let source = Source::new(request);
         if !is_client_allowed {
-            return Err(foreign_client());
+            return Err(outside_home_network_error());
         }
-        if !source.has_own_host(&port.names) {
+        if !source.has_trusted_host(&port.names) {
             let action = "use its IP address, or add the name to http_names in its configuration";
             return Err(forbidden("foreign_host", "this node does not know that name", action));
         }
-        if !source.has_own_origin(&port.names) {
+        if !source.is_same_origin(&port.names) {
             let action = "open the node's own page; behind a proxy, add its name to http_names";
             return Err(forbidden(
                 "foreign_origin",
@@ -83,7 +83,7 @@ impl Listener {
             ));
         }
         let path = request.uri.path();
-        let token = source.bearer_token().map(Tokens::digest);
+        let token = source.bearer_token().map(TokenFile::digest);
         let access = token.map_or(Ok(Access::None), |token| token_access(service, token));
         // Public routes ignore a wrong token, except `/overview`, from which the page learns that
         // it is logged out.
@@ -91,18 +91,21 @@ impl Listener {
         let access = if is_open { access.unwrap_or(Access::None) } else { access? };
         // A proxy in the home network would let the whole world in. Its name in `http_names` says
         // that the owner wants that.
-        let is_from_outside = source.forwarded_for().is_some_and(|ip| !port.serves(ip, port.at.ip));
+        let is_from_outside =
+            source.forwarded_for().is_some_and(|ip| !port.allows_client(ip, port.at.ip));
         if is_from_outside && access == Access::None && port.names.is_empty() {
-            return Err(foreign_client());
+            return Err(outside_home_network_error());
         }
         match access {
-            _ if is_open || access >= needed.max(Access::Read) => Ok(Client { access, token }),
+            _ if is_open || access >= needed.max(Access::Read) => {
+                Ok(AuthorizedClient { access, token })
+            }
             Access::None => Err(unauthorized(token.is_some())),
             _ if needed == Access::Owner => {
                 let action = "give the command on the node's own machine";
                 Err(forbidden("socket_only", "this is answered on the node's socket only", action))
             }
-            Access::WriteData => Err(data_only()),
+            Access::WriteData => Err(data_only_token_error()),
             Access::Read | Access::Write | Access::Owner => {
                 let flag = if needed == Access::WriteData { "--write-data" } else { "--write" };
                 let action = format!("make one with `hypernode token new NAME {flag}`");
@@ -115,25 +118,32 @@ impl Listener {
 impl Access {
     /// Refuses a record that other members would act on as this member's own statement, unless the
     /// client may make such statements.
-    pub(crate) fn check_record(
+    pub(crate) fn check_may_write_record(
         self,
         NewRecord { topic, content, .. }: &NewRecord,
     ) -> Result<(), ApiError> {
         let is_about_state = topic == snapshot::TOPIC
-            || snapshot::is_topic_of_calls(topic) && speaks_for_member(content);
+            || snapshot::is_topic_of_calls(topic) && is_runner_only_record(content);
         if is_about_state && self < Access::Owner {
             let message = "no token may write snapshots, marks or roots of programs";
             return Err(forbidden("socket_only", message, "run the program on the node's machine"));
         }
         // An order of a cold key makes the members vote.
-        if topic == cold_key::TOPIC && self < Access::Write { Err(data_only()) } else { Ok(()) }
+        if topic == cold_key::TOPIC && self < Access::Write {
+            Err(data_only_token_error())
+        } else {
+            Ok(())
+        }
     }
 }
 
 /// What a token allows at present.
-pub(crate) fn token_access(service: &Service, token: Hash) -> Result<Access, ApiError> {
+pub(crate) fn token_access(service: &ApiState, token: Hash) -> Result<Access, ApiError> {
     let found = service.tokens()?.find(token).map_err(|_| {
-        ApiError::storage("the node cannot read its tokens", "`hypernode token list` says why")
+        ApiError::storage_failed(
+            "the node cannot read its tokens",
+            "`hypernode token list` says why",
+        )
     })?;
     Ok(match found {
         None => Access::None,
@@ -143,12 +153,12 @@ pub(crate) fn token_access(service: &Service, token: Hash) -> Result<Access, Api
     })
 }
 
-fn data_only() -> ApiError {
+fn data_only_token_error() -> ApiError {
     let action = "to act in the member's name, make one with `hypernode token new NAME --write`";
     forbidden("data_only", "this token may write only records and the key-value store", action)
 }
 
-fn foreign_client() -> ApiError {
+fn outside_home_network_error() -> ApiError {
     let action = "connect to the same wifi or router as the node; behind a proxy, add its name to http_names";
     forbidden("foreign_client", "this node answers its home network only", action)
 }

@@ -17,16 +17,16 @@ pub(super) fn ok<T: Serialize>(schema: &'static str, body: T) -> ApiResult {
 
 /// Submits a request to the core, and waits for the answer, which comes once its effects are on
 /// disk.
-pub(super) async fn ask(context: &ApiContext, request: Request) -> Result<Answer, ApiError> {
+pub(super) async fn ask_core(context: &ApiContext, request: Request) -> Result<Answer, ApiError> {
     let (sender, answer) = smol::channel::bounded(1);
     // Sending and receiving fail for the same reason: the core is gone.
     let sent = context.submissions.send(Submission { request, answer: sender }).await;
     let answer = answer.recv().await;
-    answer.ok().filter(|_| sent.is_ok()).ok_or_else(no_storage)
+    answer.ok().filter(|_| sent.is_ok()).ok_or_else(no_storage_error)
 }
 
-pub(super) fn no_storage() -> ApiError {
-    ApiError::storage("the node lost its storage", "ask /v1/status, then try again")
+pub(super) fn no_storage_error() -> ApiError {
+    ApiError::storage_failed("the node lost its storage", "ask /v1/status, then try again")
 }
 
 /// The HTTP status code of `/health`. Some programs look at nothing else.

@@ -14,41 +14,45 @@ use hypernode_core::types::network::Parameter;
 use hypernode_core::types::tx::Tx;
 use serde::Serialize;
 
-use super::answer::{ApiResult, ask, no_storage, ok};
+use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, parse_number};
 use super::{ApiError, figures, past};
 use crate::shell::engine::trace::TraceStep;
 use crate::shell::http::document::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
-    JudgedRound, ListingDocument, MempoolDocument, ProofDocument, RecentDocument, SealDocument,
-    TxIdDocument, find_member,
+    ListingDocument, MempoolDocument, ProofDocument, RecentDocument, RoundWithOutcomes,
+    SealDocument, TxIdDocument, find_member,
 };
 
 /// The most headers in one answer. They take about 300 KiB.
-const HEADERS_MAX: u64 = 512;
-const HEADERS_DEFAULT: u64 = 20;
+const HEADERS_PER_ANSWER_MAX: u64 = 512;
+const HEADERS_PER_ANSWER_DEFAULT: u64 = 20;
 /// The most blocks in one answer.
-const BLOCKS_MAX: u64 = 64;
+const BLOCKS_PER_ANSWER_MAX: u64 = 64;
 /// The most messages of the mempool in one answer.
-const MESSAGES_MAX: u64 = 10_000;
-const MESSAGES_DEFAULT: u64 = 1_000;
+const MESSAGES_PER_ANSWER_MAX: u64 = 10_000;
+const MESSAGES_PER_ANSWER_DEFAULT: u64 = 1_000;
 /// The most recently received blocks in one answer. The node remembers no more.
-const RECENT_MAX: u64 = 256;
+const RECENT_BLOCKS_MAX: u64 = 256;
 
 /// Passes a signed message to the core; its answer comes when the message is on disk.
-pub(crate) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) async fn submit_message(request: &ApiRequest<'_>) -> ApiResult {
     let text = std::str::from_utf8(&request.body).unwrap_or("?").trim();
-    let bytes = hex::decode(text).map_err(|error| ApiError::bad("bad_hex", error.to_string()))?;
-    let tx = Tx::from_bytes(&bytes).map_err(|error| ApiError::bad("bad_tx", error.to_string()))?;
-    match ask(request.context, Request::Submit(Box::new(tx))).await? {
+    let bytes =
+        hex::decode(text).map_err(|error| ApiError::bad_request("bad_hex", error.to_string()))?;
+    let tx = Tx::from_bytes(&bytes)
+        .map_err(|error| ApiError::bad_request("bad_tx", error.to_string()))?;
+    match ask_core(request.context, Request::Submit(Box::new(tx))).await? {
         Answer::Submitted(Ok(id)) => ok("hypernode.tx/1", TxIdDocument { id }),
-        Answer::Submitted(Err(why)) | Answer::Voted(Err(why)) => Err(ApiError::refused(why)),
-        _ => Err(no_storage()),
+        Answer::Submitted(Err(why)) | Answer::Voted(Err(why)) => {
+            Err(ApiError::refused_message(why))
+        }
+        _ => Err(no_storage_error()),
     }
 }
 
 /// Proves that a message is in the sealed block at the query's `height`.
-pub(crate) fn proof(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_inclusion_proof(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let height = height
         .ok_or_else(|| ApiError::bad_query("say in which block the message is: ?height=H"))?;
@@ -60,26 +64,30 @@ pub(crate) fn proof(request: &ApiRequest<'_>) -> ApiResult {
     match engine.read(|db| prove(node, db, height, &id))? {
         Some(proof) => ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() }),
         None => {
-            past::require_records(&engine, height)?;
-            past::require_blocks(&engine, height.0..height.0.saturating_add(1))?;
+            past::require_fetched_records(&engine, height)?;
+            past::require_unpruned_blocks(&engine, height.0..height.0.saturating_add(1))?;
             Err(ApiError::not_found(format!("no sealed block {height} holds this message")))
         }
     }
 }
 
-pub(crate) fn mempool(request: &ApiRequest<'_>) -> ApiResult {
-    let limit = request.query.count("limit", MESSAGES_DEFAULT, MESSAGES_MAX)?;
+pub(crate) fn serve_mempool(request: &ApiRequest<'_>) -> ApiResult {
+    let limit = request.query.bounded_number(
+        "limit",
+        MESSAGES_PER_ANSWER_DEFAULT,
+        MESSAGES_PER_ANSWER_MAX,
+    )?;
     let engine = request.engine();
     let node = engine.node()?;
     let limit = usize::try_from(limit).expect("at most 10,000");
     ok("hypernode.mempool/1", MempoolDocument { messages: node.mempool(limit) })
 }
 
-pub(crate) fn block(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = || ApiError::bad("bad_height", "a height is a whole number");
+pub(crate) fn serve_block(request: &ApiRequest<'_>) -> ApiResult {
+    let bad = || ApiError::bad_request("bad_height", "a height is a whole number");
     let height = Height(parse_number(request.path_parameter).ok_or_else(bad)?);
     let engine = request.engine();
-    past::require_blocks(&engine, height.0..height.0.saturating_add(1))?;
+    past::require_unpruned_blocks(&engine, height.0..height.0.saturating_add(1))?;
     match engine.read(|db| BlockDocument::at(db, engine.names(), height))? {
         Some(document) => ok("hypernode.block/1", document),
         None => Err(ApiError::not_found(format!("the chain has no block {height} yet"))),
@@ -87,8 +95,8 @@ pub(crate) fn block(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Lists blocks with their messages, by default the newest.
-pub(crate) fn blocks(request: &ApiRequest<'_>) -> ApiResult {
-    let heights = requested_heights(request, BLOCKS_MAX)?;
+pub(crate) fn serve_blocks(request: &ApiRequest<'_>) -> ApiResult {
+    let heights = requested_heights(request, BLOCKS_PER_ANSWER_MAX)?;
     let engine = request.engine();
     let read = engine.read(|db| {
         let block = |height| BlockDocument::at(db, engine.names(), Height(height));
@@ -98,7 +106,7 @@ pub(crate) fn blocks(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Describes the slots of a round, by default the current one.
-pub(crate) fn round(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let (node, network, now) = (engine.node()?, engine.network(), request.now());
     let present = network.clock.at(now.wall).map(|(round, _)| round);
@@ -110,12 +118,12 @@ pub(crate) fn round(request: &ApiRequest<'_>) -> ApiResult {
         let message = format!("of round {round} nothing is known yet, the last is {last}");
         return Err(ApiError::not_found(message));
     }
-    past::require_round(&engine, round)?;
-    let found = engine.read(|db| JudgedRound::at(db, (node, network), now.wall, round));
+    past::require_unpruned_round(&engine, round)?;
+    let found = engine.read(|db| RoundWithOutcomes::describe(db, (node, network), now.wall, round));
     ok("hypernode.round/1", found?)
 }
 
-pub(crate) fn account(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
     let from = request.query.number("from").map(Height);
     let engine = request.engine();
     let (node, network) = (engine.node()?, engine.network());
@@ -127,7 +135,7 @@ pub(crate) fn account(request: &ApiRequest<'_>) -> ApiResult {
                 "no member has this name, and it is no address of {}: {error}",
                 network.name
             );
-            ApiError::bad(error.code(), message)
+            ApiError::bad_request(error.code(), message)
         })?;
     let round = network.clock.at(request.now().wall).map_or(Round(0), |(round, _)| round);
     let state = (node.sealed_state(), round);
@@ -139,9 +147,9 @@ pub(crate) fn account(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.account/1", account)
 }
 
-pub(crate) fn message(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_message(request: &ApiRequest<'_>) -> ApiResult {
     #[derive(Serialize)]
-    struct Traced {
+    struct MessageWithTrace {
         #[serde(flatten)]
         found: FoundDocument,
         trace: Vec<TraceStep>,
@@ -153,11 +161,11 @@ pub(crate) fn message(request: &ApiRequest<'_>) -> ApiResult {
     let waiting = node.waiting(&id).cloned();
     let found = engine.read(|db| FoundDocument::search(db, node.names(), waiting, id, from));
     let (found, trace) = (found?, engine.trace().steps(&id));
-    ok("hypernode.message/1", Traced { found, trace })
+    ok("hypernode.message/1", MessageWithTrace { found, trace })
 }
 
-pub(crate) fn seal(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = || ApiError::bad("bad_index", "a seal has a whole number, or is the latest");
+pub(crate) fn serve_seal(request: &ApiRequest<'_>) -> ApiResult {
+    let bad = || ApiError::bad_request("bad_index", "a seal has a whole number, or is the latest");
     let name = request.path_parameter;
     let wanted = match name {
         "latest" => None,
@@ -187,7 +195,7 @@ pub(crate) fn seal(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Builds a checkpoint that a network file can list as the next seal. It covers the last block up
 /// to `round`, and its voters are those seen since `seen_since`.
-pub(crate) fn checkpoint(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_next_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
     let setting = |parameter: Parameter| {
         let value = request.query.number(parameter.name())?;
         Some((parameter, u32::try_from(value).unwrap_or(u32::MAX)))
@@ -213,8 +221,8 @@ pub(crate) fn checkpoint(request: &ApiRequest<'_>) -> ApiResult {
     }
 }
 
-pub(crate) fn recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
-    let count = request.query.count("count", RECENT_MAX, RECENT_MAX)?;
+pub(crate) fn serve_recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
+    let count = request.query.bounded_number("count", RECENT_BLOCKS_MAX, RECENT_BLOCKS_MAX)?;
     let engine = request.engine();
     let count = usize::try_from(count).expect("at most 256");
     let held = engine.recent();
@@ -223,8 +231,8 @@ pub(crate) fn recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.recent/1", RecentDocument { blocks })
 }
 
-pub(crate) fn headers(request: &ApiRequest<'_>) -> ApiResult {
-    let heights = requested_heights(request, HEADERS_MAX)?;
+pub(crate) fn serve_headers(request: &ApiRequest<'_>) -> ApiResult {
+    let heights = requested_heights(request, HEADERS_PER_ANSWER_MAX)?;
     let engine = request.engine();
     let read = engine.read(|db| {
         let header = |height| HeaderDocument::at(db, engine.names(), Height(height));
@@ -235,7 +243,7 @@ pub(crate) fn headers(request: &ApiRequest<'_>) -> ApiResult {
 
 /// The heights that a query asks for: `count` of them from `start`, or else the newest.
 fn requested_heights(request: &ApiRequest<'_>, max: u64) -> Result<Range<u64>, ApiError> {
-    let count = request.query.count("count", HEADERS_DEFAULT, max)?;
+    let count = request.query.bounded_number("count", HEADERS_PER_ANSWER_DEFAULT, max)?;
     let engine = request.engine();
     let start = match request.query.number("start") {
         Some(start) => start,
@@ -246,10 +254,10 @@ fn requested_heights(request: &ApiRequest<'_>, max: u64) -> Result<Range<u64>, A
         }
     };
     let heights = start..start.saturating_add(count);
-    past::require_blocks(&engine, heights.clone()).map(|()| heights)
+    past::require_unpruned_blocks(&engine, heights.clone()).map(|()| heights)
 }
 
 fn parse_message_id(text: &str) -> Result<TxId, ApiError> {
-    let bad = |_| ApiError::bad("bad_id", "the id of a message is 32 bytes in hex");
+    let bad = |_| ApiError::bad_request("bad_id", "the id of a message is 32 bytes in hex");
     hex::decode_array(text).map(|bytes| TxId(Hash(bytes))).map_err(bad)
 }

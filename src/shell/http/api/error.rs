@@ -37,17 +37,17 @@ impl ApiError {
         ApiError { status, code, message, action, allowed: None, retry_after: None }
     }
 
-    pub(super) fn with_action(self, action: &str) -> ApiError {
+    pub(super) fn with_advice(self, action: &str) -> ApiError {
         ApiError { action: action.to_owned(), ..self }
     }
 
     /// A 400 error: the request is malformed.
-    pub(super) fn bad(code: &'static str, message: impl Into<String>) -> ApiError {
+    pub(super) fn bad_request(code: &'static str, message: impl Into<String>) -> ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, code, message, "correct the request")
     }
 
     pub(super) fn bad_query(message: impl Into<String>) -> ApiError {
-        ApiError::bad("bad_query", message)
+        ApiError::bad_request("bad_query", message)
     }
 
     /// A 503 error: the same request may succeed later.
@@ -82,12 +82,12 @@ impl ApiError {
     }
 
     /// A 503 error: the node's storage has failed.
-    pub(super) fn storage(cause: impl Into<String>, action: &str) -> ApiError {
+    pub(super) fn storage_failed(cause: impl Into<String>, action: &str) -> ApiError {
         ApiError::unavailable("storage_failed", cause, action)
     }
 
     /// The error for a submitted message that the rules refuse.
-    pub(super) fn refused(why: Refusal) -> ApiError {
+    pub(super) fn refused_message(why: Refusal) -> ApiError {
         let action = match why {
             Refusal::PoolFull | Refusal::TooEarly => "try again later",
             Refusal::InChain => "nothing: it has done its work",
@@ -231,12 +231,12 @@ impl ApiError {
 
 impl From<&Failure> for ApiError {
     fn from(failure: &Failure) -> ApiError {
-        ApiError::storage(failure.cause.clone(), failure.action)
+        ApiError::storage_failed(failure.cause.clone(), failure.action)
     }
 }
 
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> ApiError {
-        ApiError::storage(error.to_string(), error.action())
+        ApiError::storage_failed(error.to_string(), error.action())
     }
 }

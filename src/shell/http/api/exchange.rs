@@ -20,7 +20,7 @@ use super::answer::ApiResult;
 use super::error::ApiError;
 use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
-use super::service::Service;
+use super::service::ApiState;
 use super::stream::{self, RecordStream};
 use super::{store, writing};
 use crate::shell::http::page;
@@ -32,7 +32,7 @@ pub(crate) const BODY_BYTES_MAX: usize = 16 * 1024;
 /// The longest body with records. One text can take 360 KiB in JSON if every byte is escaped.
 pub(crate) const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
 /// How long a connection may stay open, unless it waits for seals or for the store.
-const TIMEOUT_MS: u64 = 10_000;
+const CONNECTION_TIMEOUT_MS: u64 = 10_000;
 /// The headers of every answer. Browsers must not cache or frame it, guess its type, or let another
 /// site load it. The page loads only its own files.
 const SECURITY_HEADERS: [(&str, &str); 5] = [
@@ -47,8 +47,8 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
 ];
 
 /// The handling of the one request on a connection.
-struct Exchange<'a> {
-    service: &'a Service,
+struct HttpExchange<'a> {
+    service: &'a ApiState,
     listener: &'a Listener,
     connection: &'a Connection,
     /// When the connection is closed, whether or not it has been answered.
@@ -63,15 +63,15 @@ enum Reply {
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
 /// an answer of the given length.
-pub(crate) async fn run(
+pub(crate) async fn serve_connection(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    service: &Service,
+    service: &ApiState,
     listener: &Listener,
     connection: &Connection,
     may_send: impl Fn(usize) -> bool,
 ) {
-    let exchange = Exchange { service, listener, connection, deadline: Cell::default() };
-    exchange.close_after(TIMEOUT_MS);
+    let exchange = HttpExchange { service, listener, connection, deadline: Cell::default() };
+    exchange.close_after(CONNECTION_TIMEOUT_MS);
     let serving = async {
         // The future is boxed, so that its memory is free while a stream runs.
         if let Some(records) = Box::pin(exchange.serve(&mut stream, may_send)).await {
@@ -80,13 +80,13 @@ pub(crate) async fn run(
     };
     let expired = async {
         while let left @ 1.. = exchange.deadline.get().since(service.context.clock.now().mono) {
-            Timer::after(Duration::from_millis(left.min(TIMEOUT_MS))).await;
+            Timer::after(Duration::from_millis(left.min(CONNECTION_TIMEOUT_MS))).await;
         }
     };
     serving.or(expired).await;
 }
 
-impl Exchange<'_> {
+impl HttpExchange<'_> {
     fn close_after(&self, ms: u64) {
         self.deadline.set(self.service.context.clock.now().mono.plus(ms));
     }
@@ -100,7 +100,9 @@ impl Exchange<'_> {
     ) -> Option<RecordStream> {
         let (hand_over, handed) = smol::channel::bounded(1);
         let respond = async |request| match self.dispatch(request).await {
-            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => error_response(&busy()),
+            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => {
+                error_response(&busy_error())
+            }
             Ok(Reply::Whole(status, media_type, bytes)) => response(status, media_type, bytes),
             Ok(Reply::Stream(records)) => {
                 hand_over.try_send(records).unwrap_or_default();
@@ -111,7 +113,7 @@ impl Exchange<'_> {
         let answered = async {
             let serving = server::serve_http1(
                 stream,
-                Duration::from_millis(TIMEOUT_MS),
+                Duration::from_millis(CONNECTION_TIMEOUT_MS),
                 |http| http.max_buf_size(HEAD_BYTES_MAX).keep_alive(false),
                 respond,
             );
@@ -125,14 +127,18 @@ impl Exchange<'_> {
 
     /// Finds the route of a request, checks access, and runs the handler.
     async fn dispatch(&self, request: Request<Incoming>) -> Result<Reply, ApiError> {
-        let Exchange { service, connection, .. } = *self;
+        let HttpExchange { service, connection, .. } = *self;
         let (head, incoming) = request.into_parts();
         let (needed, route) = route::find(&head.method, head.uri.path());
-        let client = self.listener.admit(service, &head, needed)?;
+        let client = self.listener.authorize(service, &head, needed)?;
         let route = route?;
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         let request = |body| -> Result<ApiRequest<'_>, ApiError> {
-            let query = Query::parse(head.uri.query().unwrap_or(""), &route.numbers, route.texts)?;
+            let query = Query::parse(
+                head.uri.query().unwrap_or(""),
+                &route.numeric_query_options,
+                route.text_query_options,
+            )?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
             let context = &service.context;
             Ok(ApiRequest { service, context, connection, client, path_parameter, query, body })
@@ -162,7 +168,7 @@ impl Exchange<'_> {
             }
             (Handler::Store, _) => {
                 service.mark_long_lived(connection)?;
-                let _permit = permit_if_long(&incoming, &service.store_bodies).await;
+                let _permit = acquire_long_body_permit(&incoming, &service.kv_body_permits).await;
                 let body = read_body(incoming, store::BODY_BYTES_MAX).await?;
                 self.close_after(store::TIMEOUT_MS);
                 let (status, media_type, answer) = store::forward(service, &head, body).await?;
@@ -182,9 +188,9 @@ impl Exchange<'_> {
         if matches!(self.listener, Listener::Socket) {
             return read();
         }
-        self.connection.is_queued.set(true);
+        self.connection.is_request_queued.set(true);
         let result = self.service.throttle(read).await;
-        self.connection.is_queued.set(false);
+        self.connection.is_request_queued.set(false);
         result
     }
 
@@ -195,17 +201,17 @@ impl Exchange<'_> {
         request: impl Fn(Bytes) -> Result<ApiRequest<'r>, ApiError>,
         key: Option<&[u8]>,
     ) -> ApiResult {
-        let Exchange { service, connection, .. } = *self;
-        connection.is_queued.set(true);
-        let permit = permit_if_long(&incoming, &service.long_bodies).await;
-        connection.is_queued.set(false);
+        let HttpExchange { service, connection, .. } = *self;
+        connection.is_request_queued.set(true);
+        let permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
+        connection.is_request_queued.set(false);
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
-        if !writing::wants_seal(&request.query)? {
+        if !writing::should_wait_for_seal(&request.query)? {
             return writing::write(&request, key).await?.answer(&service.context);
         }
         let wait_ms = writing::seal_wait_ms(&service.context);
         service.mark_long_lived(connection)?;
-        self.close_after(wait_ms + TIMEOUT_MS);
+        self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
         let accepted = writing::write(&request, key).await?;
         drop((request, permit));
         accepted.answer_when_sealed(service, wait_ms).await
@@ -234,9 +240,9 @@ impl Exchange<'_> {
         drop(fields);
         let writing = async {
             loop {
-                self.close_after(stream::STALL_MS);
+                self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
                 writer.write_all(&std::mem::take(&mut piece)).await.ok()?;
-                self.close_after(stream::STALL_MS);
+                self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
                 piece = records.next(self.service).await?;
             }
         };
@@ -246,12 +252,15 @@ impl Exchange<'_> {
 }
 
 /// Waits for a permit, unless the body is known to be within [`BODY_BYTES_MAX`].
-async fn permit_if_long<'a>(body: &Incoming, permits: &'a Semaphore) -> Option<SemaphoreGuard<'a>> {
+async fn acquire_long_body_permit<'a>(
+    body: &Incoming,
+    permits: &'a Semaphore,
+) -> Option<SemaphoreGuard<'a>> {
     let is_short = body.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
     if is_short { None } else { Some(permits.acquire().await) }
 }
 
-fn busy() -> ApiError {
+fn busy_error() -> ApiError {
     let message = "your programs have too many answers that they have not read yet";
     ApiError::unavailable("busy", message, "ask again in a moment, with fewer requests at once")
 }
@@ -286,6 +295,6 @@ async fn read_body(body: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> 
             let message = format!("the body is longer than {} KiB", bytes_max / 1024);
             ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less")
         }
-        _ => ApiError::bad("bad_body", "the body did not arrive whole"),
+        _ => ApiError::bad_request("bad_body", "the body did not arrive whole"),
     })
 }

@@ -14,7 +14,7 @@ use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 
 /// Answers with the members' figures for a range of rounds, by default all sealed rounds.
-pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_member_statistics(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let (network, state) = (engine.network(), node.sealed_state());
@@ -57,7 +57,7 @@ pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
                 "only the time before {} is sealed",
                 humantime::format_rfc3339_seconds(end)
             );
-            return ApiError::not_found(message).with_action("end the period earlier");
+            return ApiError::not_found(message).with_advice("end the period earlier");
         }
         ApiError::not_found(format!(
             "the network has sealed rounds {first} to {last}, and not {to}"

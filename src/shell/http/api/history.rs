@@ -15,9 +15,9 @@ use crate::shell::net::byte_count;
 
 const SAMPLE_INTERVAL_MS: u64 = 10_000;
 /// The number of samples kept in memory, which cover an hour.
-const RECENT_MAX: usize = 360;
+const RECENT_SAMPLES_MAX: usize = 360;
 /// The upper bounds of the buckets in which the delays of seals are counted.
-pub(crate) const DELAY_BOUNDS_MS: [u64; 9] =
+pub(crate) const SEAL_DELAY_BUCKETS_MS: [u64; 9] =
     [50, 100, 250, 500, 1_000, 2_500, 10_000, 60_000, 600_000];
 
 /// The node's measurements over time, `hypernode.history/1`. The oldest row comes first.
@@ -30,13 +30,13 @@ pub(crate) struct HistoryDocument {
 }
 
 /// Samples the node's resource use and duties, and sums the samples up by hour.
-pub(crate) struct History {
+pub(crate) struct StatusHistory {
     data_dir: Option<PathBuf>,
     /// The counters at the last sample.
     last: Counters,
-    recent: VecDeque<Row>,
+    recent_samples: VecDeque<Row>,
     /// The sum of the current hour's samples so far.
-    hour: Option<Row>,
+    current_hour: Option<Row>,
     pub delays: SealDelays,
 }
 
@@ -45,9 +45,9 @@ pub(crate) struct History {
 pub(crate) struct SealDelays {
     pub count: u64,
     pub sum_ms: u64,
-    /// How many delays were at most each bound of [`DELAY_BOUNDS_MS`]. None exceeds `count`.
-    pub within: [u64; DELAY_BOUNDS_MS.len()],
-    last_index: u64,
+    /// How many delays were at most each bound of [`SEAL_DELAY_BUCKETS_MS`]. None exceeds `count`.
+    pub within: [u64; SEAL_DELAY_BUCKETS_MS.len()],
+    last_seal_index: u64,
 }
 
 /// The cumulative counters at one moment. A sample is the difference between two such readings.
@@ -55,38 +55,38 @@ pub(crate) struct SealDelays {
 struct Counters {
     at: Monotonic,
     cpu_ms: u64,
-    written: u64,
-    traffic: (u64, u64),
+    written_bytes: u64,
+    bytes_received_and_sent: (u64, u64),
     /// Slots forged and missed.
-    duties: (u64, u64),
+    slots_forged_and_missed: (u64, u64),
     delays: SealDelays,
 }
 
-impl History {
+impl StatusHistory {
     /// Starts measuring. Without a data directory, finished hours are not saved.
-    pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> History {
+    pub(crate) fn new(context: &ApiContext, data_dir: Option<&Path>) -> StatusHistory {
         let (delays, now) = (SealDelays::default(), context.clock.now());
         let duties =
             context.engine.borrow().status(now).ok().map(|it| (it.duties.forged, it.duties.missed));
         let last = Counters::now(now.mono, duties.unwrap_or_default(), delays);
-        History {
+        StatusHistory {
             data_dir: data_dir.map(Path::to_owned),
             last,
-            recent: VecDeque::new(),
-            hour: None,
+            recent_samples: VecDeque::new(),
+            current_hour: None,
             delays,
         }
     }
 
     /// Counts the delay of the newest seal, if this node saw it being decided.
-    pub(crate) fn note_seal(&mut self, context: &ApiContext) {
+    pub(crate) fn record_seal_delay(&mut self, context: &ApiContext) {
         let Ok(status) = context.engine.borrow().status(context.clock.now()) else { return };
         let delays = &mut self.delays;
         let is_new =
-            std::mem::replace(&mut delays.last_index, status.seal.index) != status.seal.index;
+            std::mem::replace(&mut delays.last_seal_index, status.seal.index) != status.seal.index;
         let Some(delay) = status.seal.delay_ms.filter(|_| is_new) else { return };
         (delays.count, delays.sum_ms) = (delays.count + 1, delays.sum_ms + delay);
-        for (within, bound) in delays.within.iter_mut().zip(DELAY_BOUNDS_MS) {
+        for (within, bound) in delays.within.iter_mut().zip(SEAL_DELAY_BUCKETS_MS) {
             *within += u64::from(delay <= bound);
         }
     }
@@ -99,13 +99,13 @@ impl History {
     }
 
     /// Saves the current hour when the node stops.
-    pub(crate) fn finish(&mut self, context: &ApiContext) {
+    pub(crate) fn save_on_shutdown(&mut self, context: &ApiContext) {
         self.sample(context);
         self.save_hour();
     }
 
     /// Bytes of the database, and free bytes on its disk.
-    pub(crate) fn disk(&self) -> Option<(u64, u64)> {
+    pub(crate) fn database_and_free_bytes(&self) -> Option<(u64, u64)> {
         let dir = self.data_dir.as_ref()?;
         let (database, disk) =
             (dir.join("chain/data.mdb").metadata().ok()?, rustix::fs::statvfs(dir).ok()?);
@@ -116,30 +116,33 @@ impl History {
     pub(crate) fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
         let stored = self.file().map(|file| file.read(now, hours)).transpose();
         let stored = stored.map_err(|error| {
-            ApiError::storage(format!("status.history: {error}"), "delete that file")
+            ApiError::storage_failed(format!("status.history: {error}"), "delete that file")
         })?;
         let mut hours = stored.unwrap_or_default();
-        hours.retain(|row| self.hour.is_none_or(|present| row.at < present.at));
-        hours.extend(self.hour);
-        Ok(HistoryDocument { hours, recent: self.recent.iter().copied().collect() })
+        hours.retain(|row| self.current_hour.is_none_or(|present| row.at < present.at));
+        hours.extend(self.current_hour);
+        Ok(HistoryDocument { hours, recent: self.recent_samples.iter().copied().collect() })
     }
 
     fn sample(&mut self, context: &ApiContext) {
         let (now, last) = (context.clock.now(), self.last);
         let status = context.engine.borrow().status(now).ok();
-        let duties = status.as_ref().map_or(last.duties, |it| (it.duties.forged, it.duties.missed));
+        let duties = status
+            .as_ref()
+            .map_or(last.slots_forged_and_missed, |it| (it.duties.forged, it.duties.missed));
         self.last = Counters::now(now.mono, duties, self.delays);
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
-        (row.database_bytes, row.disk_free_bytes) = self.disk().unwrap_or_default();
+        (row.database_bytes, row.disk_free_bytes) =
+            self.database_and_free_bytes().unwrap_or_default();
         if status.as_ref().is_some_and(|it| health::judge(it).health == Health::Healthy) {
             row.healthy_seconds = row.seconds;
         }
-        if self.recent.len() == RECENT_MAX {
-            self.recent.pop_front();
+        if self.recent_samples.len() == RECENT_SAMPLES_MAX {
+            self.recent_samples.pop_front();
         }
-        self.recent.push_back(row);
+        self.recent_samples.push_back(row);
         // With a wrong clock the row would take the place of another hour.
         if status.is_none_or(|it| it.clock.trusted) {
             self.add_to_hour(&row, Timestamp(now.wall.0 / HOUR_MS * HOUR_MS));
@@ -147,17 +150,19 @@ impl History {
     }
 
     fn add_to_hour(&mut self, row: &Row, at: Timestamp) {
-        if self.hour.is_none_or(|hour| hour.at != at) {
+        if self.current_hour.is_none_or(|hour| hour.at != at) {
             self.save_hour();
             // The node may have run in this hour before.
             let stored = self.file().and_then(|file| file.read(at, 1).ok()?.pop());
-            self.hour = Some(stored.unwrap_or(Row { at, ..Row::default() }));
+            self.current_hour = Some(stored.unwrap_or(Row { at, ..Row::default() }));
         }
-        self.hour.iter_mut().for_each(|hour| hour.add(row));
+        self.current_hour.iter_mut().for_each(|hour| hour.merge_next_period(row));
     }
 
     fn save_hour(&self) {
-        if let Some(Err(error)) = self.file().zip(self.hour).map(|(file, hour)| file.write(&hour)) {
+        if let Some(Err(error)) =
+            self.file().zip(self.current_hour).map(|(file, hour)| file.write(&hour))
+        {
             log::warn!("the last hour is missing in the history of the status: {error}");
         }
     }
@@ -168,14 +173,14 @@ impl History {
 }
 
 impl Counters {
-    fn now(at: Monotonic, duties: (u64, u64), delays: SealDelays) -> Counters {
-        let written = process::bytes_written().unwrap_or(0);
+    fn now(at: Monotonic, slots_forged_and_missed: (u64, u64), delays: SealDelays) -> Counters {
+        let written_bytes = process::bytes_written().unwrap_or(0);
         Counters {
             at,
             cpu_ms: process::cpu_ms(),
-            written,
-            traffic: byte_count::totals(),
-            duties,
+            written_bytes,
+            bytes_received_and_sent: byte_count::total_received_and_sent(),
+            slots_forged_and_missed,
             delays,
         }
     }
@@ -186,13 +191,13 @@ impl Counters {
             // Rounding each end, and not the difference, makes the seconds of many rows add up.
             seconds: self.at.0 / 1000 - last.at.0 / 1000,
             cpu_ms: self.cpu_ms.saturating_sub(last.cpu_ms),
-            written_bytes: self.written.saturating_sub(last.written),
-            received_bytes: self.traffic.0 - last.traffic.0,
-            sent_bytes: self.traffic.1 - last.traffic.1,
+            written_bytes: self.written_bytes.saturating_sub(last.written_bytes),
+            received_bytes: self.bytes_received_and_sent.0 - last.bytes_received_and_sent.0,
+            sent_bytes: self.bytes_received_and_sent.1 - last.bytes_received_and_sent.1,
             seals,
             seal_delay_ms: (self.delays.sum_ms - last.delays.sum_ms).checked_div(seals),
-            forged: self.duties.0.saturating_sub(last.duties.0),
-            missed: self.duties.1.saturating_sub(last.duties.1),
+            forged: self.slots_forged_and_missed.0.saturating_sub(last.slots_forged_and_missed.0),
+            missed: self.slots_forged_and_missed.1.saturating_sub(last.slots_forged_and_missed.1),
             ..Row::default()
         }
     }

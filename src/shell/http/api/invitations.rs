@@ -7,7 +7,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::OpenInvitation;
 use hypernode_core::types::key::PublicKey;
 
-use super::answer::{ApiResult, ask, no_storage, ok};
+use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
 use crate::shell::host::random;
@@ -17,19 +17,23 @@ use crate::shell::http::document::{
 
 /// An invitation for the owner of a one-time key. The node does not remember it.
 pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = |_| ApiError::bad("bad_key", "a public key is 32 bytes in hex");
+    let bad = |_| ApiError::bad_request("bad_key", "a public key is 32 bytes in hex");
     let key = request.path_parameter.parse().map_err(bad)?;
     ok("hypernode.invitation/1", sign(request.context, &key)?)
 }
 
 /// Makes or revokes invitations, or declines a request to join.
-pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let change = request.json("bad_invitation")?;
+pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
+    let change = request.parse_json_body("bad_invitation")?;
     if let InvitationChange::Make { key } = change {
         return ok("hypernode.invitation/1", sign_and_remember(request.context, key).await?);
     }
     if let InvitationChange::Line { address } = &change {
-        return make_line(request.context, address.as_deref().unwrap_or_default().trim()).await;
+        return create_full_invitation(
+            request.context,
+            address.as_deref().unwrap_or_default().trim(),
+        )
+        .await;
     }
     let (wanted, ended) = plan_revocation(request.context, &change)?;
     submit_order(request.context, wanted).await?;
@@ -48,13 +52,14 @@ async fn sign_and_remember(
 
 /// Makes a one-time key and answers with the complete invitation line, for clients that cannot make
 /// a key.
-async fn make_line(context: &ApiContext, address: &str) -> ApiResult {
+async fn create_full_invitation(context: &ApiContext, address: &str) -> ApiResult {
     let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
-    let address = address.map_err(|why| ApiError::bad("bad_invitation", why))?;
-    let secret =
-        random::bytes().map_err(|error| ApiError::storage(error.to_string(), "try again"))?;
-    let line =
-        sign_and_remember(context, one_time_key(&secret).public()).await?.line(secret, address);
+    let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
+    let secret = random::bytes()
+        .map_err(|error| ApiError::storage_failed(error.to_string(), "try again"))?;
+    let line = sign_and_remember(context, one_time_key(&secret).public())
+        .await?
+        .complete_with_secret(secret, address);
     let line = line.ok_or_else(|| {
         let message = "this node does not know where others can reach it";
         let action = "give its address, such as 192.168.1.11:6969";
@@ -116,7 +121,7 @@ fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInv
 }
 
 async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
-    match ask(context, Request::Invitation(Box::new(order))).await? {
+    match ask_core(context, Request::Invitation(Box::new(order))).await? {
         Answer::Voted(Ok(())) => Ok(()),
         Answer::Voted(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
             "not_revoked",
@@ -124,6 +129,6 @@ async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<()
             "an invitation admits nobody: decline the requests that you do not want",
         )),
         Answer::Voted(Err(_)) => Err(ApiError::cannot_invite()),
-        _ => Err(no_storage()),
+        _ => Err(no_storage_error()),
     }
 }

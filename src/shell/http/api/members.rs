@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
-use hypernode_core::membership::admission::Admission;
+use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::node::Node;
 use hypernode_core::node::SwitchStatus;
 use hypernode_core::rules::quorum::is_two_thirds;
@@ -16,18 +16,18 @@ use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
 use super::ApiError;
-use super::answer::{ApiResult, ask, no_storage, ok};
+use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use crate::shell::http::document::{
     ListingDocument, MembersDocument, OutagesDocument, RecoveryOrder, VoteError, VoteOrder,
-    WantedDecision, WatchDocument, WatchOrder, WithReach, find_member,
+    WantedDecision, WatchDocument, WatchOrder, WithReachability, find_member,
 };
 
 #[derive(Serialize)]
 struct Members {
     #[serde(flatten)]
     members: MembersDocument,
-    admissions: Vec<Admission>,
+    admissions: Vec<AdmissionProgress>,
 }
 
 /// The members, and what they are deciding.
@@ -43,7 +43,10 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     });
     let keys: BTreeSet<_> = members.requests.iter().map(|it| it.public_key).chain(voted).collect();
     let admissions = node.admissions(&Vec::from_iter(keys), now);
-    let document = WithReach { document: Members { members, admissions }, reach: node.reach() };
+    let document = WithReachability {
+        document: Members { members, admissions },
+        reach: node.member_connectivity(),
+    };
     ok("hypernode.members/1", document)
 }
 
@@ -57,7 +60,7 @@ pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
     let find = |who: String| {
         find_member(state.members(), &who).ok_or_else(|| {
             ApiError::not_found("no member has this name or address")
-                .with_action("see who there is with `hypernode members`")
+                .with_advice("see who there is with `hypernode members`")
         })
     };
     let wanted = request.query.text("member")?.map(find).transpose()?;
@@ -67,7 +70,7 @@ pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Answers with the members that are away, for `hypernode watch`.
-pub(crate) fn absences(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     ok("hypernode.watch/1", WatchDocument::new(node, request.now().wall, &[]))
@@ -75,15 +78,15 @@ pub(crate) fn absences(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Takes a watcher's report, and answers with the members that are away and the notices that it
 /// must send.
-pub(crate) async fn poll_notices(request: &ApiRequest<'_>) -> ApiResult {
-    let mut order: WatchOrder = request.json("bad_watch")?;
+pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
+    let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
     if let Some(report) = order.sending.take() {
-        ask(request.context, Request::Sending(Box::new(report))).await?;
+        ask_core(request.context, Request::Sending(Box::new(report))).await?;
     }
     let Answer::Watched(notices) =
-        ask(request.context, Request::Watch(Box::new(order.call()))).await?
+        ask_core(request.context, Request::Watch(Box::new(order.call()))).await?
     else {
-        return Err(no_storage());
+        return Err(no_storage_error());
     };
     let engine = request.engine();
     let node = engine.node()?;
@@ -92,7 +95,7 @@ pub(crate) async fn poll_notices(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Votes for a decision, or takes the vote back.
 pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
-    let order: VoteOrder = request.json("bad_vote")?;
+    let order: VoteOrder = request.parse_json_body("bad_vote")?;
     let vote = {
         let (engine, is_for) = (request.engine(), order.is_for);
         let node = engine.node()?;
@@ -103,7 +106,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
                     .rules
                     .as_ref()
                     .ok_or_else(|| ApiError::refused_vote(Refusal::Unregistered))?;
-                check_upgrade(&status, node.switch_status(request.now()), is_for && !force)
+                check_upgrade(&status, node.rule_switch_status(request.now()), is_for && !force)
                     .map(|()| Request::Upgrade { is_for })
             }
             _ => order
@@ -112,10 +115,10 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         };
         vote.map_err(|why| ApiError::bad_vote(&why))?
     };
-    match ask(request.context, vote).await? {
+    match ask_core(request.context, vote).await? {
         Answer::Voted(Ok(())) => list(request),
         Answer::Voted(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
-        _ => Err(no_storage()),
+        _ => Err(no_storage_error()),
     }
 }
 
@@ -137,13 +140,13 @@ fn check_upgrade(
 
 /// The checkpoint with which the network goes on without some members. It does not count until the
 /// network file lists it.
-pub(crate) async fn recover(request: &ApiRequest<'_>) -> ApiResult {
-    let RecoveryOrder { gone } = request.json("bad_recovery")?;
+pub(crate) async fn build_recovery_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
+    let RecoveryOrder { gone } = request.parse_json_body("bad_recovery")?;
     let is_alone = {
         let (engine, now) = (request.engine(), request.now());
         let node = engine.node()?;
-        let gone = find_gone(node, &gone, now)?;
-        let is_alone = check_survivors(node, engine.network(), &gone, now)? == 1;
+        let gone = resolve_lost_members(node, &gone, now)?;
+        let is_alone = check_remaining_voters(node, engine.network(), &gone, now)? == 1;
         let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
         let status = node.status(now);
         // The last member may hold a header whose messages went with their forger.
@@ -156,9 +159,9 @@ pub(crate) async fn recover(request: &ApiRequest<'_>) -> ApiResult {
         }
         is_alone
     };
-    ask(request.context, Request::Heartbeat).await?;
+    ask_core(request.context, Request::Heartbeat).await?;
     if is_alone {
-        ask(request.context, Request::ForgeAlone).await?;
+        ask_core(request.context, Request::ForgeAlone).await?;
     }
     let message = "this node does not have a whole round of blocks after the last seal yet";
     let action = "ask again in a round; `hypernode status` says whether it forges";
@@ -167,7 +170,7 @@ pub(crate) async fn recover(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Looks up the addresses of the members that are said to be gone. Fails if one of them is
 /// connected.
-fn find_gone(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
+fn resolve_lost_members(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
     let find = |who: &String| {
         let member = find_member(node.sealed_state().members(), who);
         let address =
@@ -183,7 +186,7 @@ fn find_gone(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, Ap
 }
 
 /// Checks that the other voters cannot seal, and that those who stay could. Returns how many stay.
-fn check_survivors(
+fn check_remaining_voters(
     node: &Node,
     network: &Network,
     gone: &[Address],

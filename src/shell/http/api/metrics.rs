@@ -10,17 +10,17 @@ use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
 use super::answer::ApiResult;
-use super::history::DELAY_BOUNDS_MS;
+use super::history::SEAL_DELAY_BUCKETS_MS;
 use super::request::ApiRequest;
-use super::service::Service;
+use super::service::ApiState;
 use crate::shell::host::process;
 use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument, judge_health};
 use crate::shell::net::byte_count;
 
 pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The most members that get a time series of their own.
-const MEMBERS_MAX: usize = 64;
-const HEALTHS: [Health; 6] = [
+const MEMBER_SERIES_MAX: usize = 64;
+const HEALTH_STATES: [Health; 6] = [
     Health::Healthy,
     Health::Starting,
     Health::Syncing,
@@ -31,124 +31,152 @@ const HEALTHS: [Health; 6] = [
 
 /// Builds the text of the metrics.
 #[derive(Default)]
-struct Metrics(String);
+struct MetricsWriter(String);
 
 /// Milliseconds, shown as seconds.
-struct Seconds(i128);
+struct MillisAsSeconds(i128);
 
 /// Renders all metrics. Values that are not known are left out.
 pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
     let service = request.service;
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-    let (status, mut metrics) = (engine.status(now), Metrics::default());
+    let (status, mut metrics) = (engine.status(now), MetricsWriter::default());
     let name =
         status.as_ref().ok().and_then(|it| it.name).map(|it| it.to_string()).unwrap_or_default();
     let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
     let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
-    metrics.family("info", "The version of the program, its network and its name.", [(labels, 1)]);
-    metrics.health(&judge_health(&engine, &status));
+    metrics.write_family(
+        "info",
+        "The version of the program, its network and its name.",
+        [(labels, 1)],
+    );
+    metrics.write_health(&judge_health(&engine, &status));
     if let (Ok(status), Ok(node)) = (&status, engine.node()) {
-        metrics.chain(status);
-        metrics.node(status);
-        metrics.storage(status);
-        metrics.members(&MembersDocument::new(node, engine.network(), now), &node.reach().unknown);
+        metrics.write_chain(status);
+        metrics.write_node(status);
+        metrics.write_storage(status);
+        metrics.write_members(
+            &MembersDocument::new(node, engine.network(), now),
+            &node.member_connectivity().unknown,
+        );
     }
     let spaces = super::spaces::list(service).spaces;
     let running = spaces.iter().map(|it| {
         (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
     });
-    metrics.family("space_running", "Whether a key space runs, and has caught up.", running);
+    metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
     let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
-    metrics.family("space_bytes", "Size of a key space's state.", sizes);
+    metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
     let archive = super::troubles::archive_state(service);
     let pushed = archive.map(|it| it.last_success.unwrap_or(0));
     let help = "When a push last left a whole archive; 0 if none has.";
-    metrics.optional("archive_last_success_timestamp_seconds", help, pushed);
+    metrics.write_optional("archive_last_success_timestamp_seconds", help, pushed);
     let tasks = service.tasks.reports();
     let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
-    metrics.family("task_up", "Whether a task beside the core works.", up);
+    metrics.write_family("task_up", "Whether a task beside the core works.", up);
     let restarts = tasks.iter().map(|it| (label("task", &it.name), it.restarts));
-    metrics.family("task_restarts_total", "How often it was started again.", restarts);
-    metrics.delays(service);
-    metrics.process(service);
+    metrics.write_family("task_restarts_total", "How often it was started again.", restarts);
+    metrics.write_seal_delays(service);
+    metrics.write_process(service);
     Ok((StatusCode::OK, metrics.0.into()))
 }
 
-impl Metrics {
-    fn health(&mut self, verdict: &Verdict) {
-        self.flag("healthy", "Whether all is well.", verdict.health == Health::Healthy);
-        let states = HEALTHS.map(|it| (label("state", it.name()), u8::from(it == verdict.health)));
-        self.family("health", "1 for the health that the node has.", states);
+impl MetricsWriter {
+    fn write_health(&mut self, verdict: &Verdict) {
+        self.write_flag("healthy", "Whether all is well.", verdict.health == Health::Healthy);
+        let states =
+            HEALTH_STATES.map(|it| (label("state", it.name()), u8::from(it == verdict.health)));
+        self.write_family("health", "1 for the health that the node has.", states);
         let mut codes: Vec<&str> = verdict.reasons.iter().map(|it| it.code.as_str()).collect();
         codes.sort_unstable();
         codes.dedup();
         let help = "1 for each reason that status gives.";
-        self.family("health_reason", help, codes.iter().map(|it| (label("code", it), 1)));
+        self.write_family("health_reason", help, codes.iter().map(|it| (label("code", it), 1)));
     }
 
-    fn chain(&mut self, status: &Status) {
+    fn write_chain(&mut self, status: &Status) {
         let seal = &status.seal;
-        self.value("height", "Height of the newest block.", status.tip.point.height);
-        self.optional("round", "The present round.", status.round);
-        self.value("round_seconds", "Length of a round.", seconds(status.round_ms));
+        self.write_value("height", "Height of the newest block.", status.tip.point.height);
+        self.write_optional("round", "The present round.", status.round);
+        self.write_value("round_seconds", "Length of a round.", seconds(status.round_ms));
         let help = "Ends of chains that the node knows; more than 1 is a fork.";
-        self.value("chain_tips", help, status.chain_tips);
-        self.flag("sync_behind", "Whether the node is catching up.", status.sync.behind);
+        self.write_value("chain_tips", help, status.chain_tips);
+        self.write_flag("sync_behind", "Whether the node is catching up.", status.sync.behind);
         let refused =
             status.refused_blocks.iter().map(|(code, count)| (label("code", code), count));
-        self.family("blocks_refused_total", "Blocks that were against the rules.", refused);
-        self.value("seal_index", "Number of the newest seal.", seal.newest_index());
-        self.value("seal_height", "Height up to which blocks are final.", seal.final_height());
+        self.write_family("blocks_refused_total", "Blocks that were against the rules.", refused);
+        self.write_value("seal_index", "Number of the newest seal.", seal.newest_index());
+        self.write_value(
+            "seal_height",
+            "Height up to which blocks are final.",
+            seal.final_height(),
+        );
         let help =
             "Rounds since the newest round seal, without those in which the network is idle.";
-        self.optional("seal_age_rounds", help, health::seal_age(status));
+        self.write_optional("seal_age_rounds", help, health::seal_age(status));
         let help = "Whether the next seal is late.";
-        self.flag("seal_late", help, seal.open.as_ref().is_some_and(|it| it.late));
-        self.value("offences", "Proofs that a member has signed twice.", status.evidence_count);
-        self.value("mempool_messages", "Messages that wait for a block.", status.mempool.messages);
-        self.value("mempool_bytes", "Their size.", status.mempool.bytes);
+        self.write_flag("seal_late", help, seal.open.as_ref().is_some_and(|it| it.late));
+        self.write_value(
+            "offences",
+            "Proofs that a member has signed twice.",
+            status.evidence_count,
+        );
+        self.write_value(
+            "mempool_messages",
+            "Messages that wait for a block.",
+            status.mempool.messages,
+        );
+        self.write_value("mempool_bytes", "Their size.", status.mempool.bytes);
     }
 
-    fn node(&mut self, status: &Status) {
+    fn write_node(&mut self, status: &Status) {
         let (peers, clock) = (&status.peers, &status.clock);
-        self.flag("is_member", "Whether this node is a member.", status.masternode);
+        self.write_flag("is_member", "Whether this node is a member.", status.masternode);
         let help = "Slots of this node in which it forged.";
-        self.value("slots_forged_total", help, status.duties.forged);
+        self.write_value("slots_forged_total", help, status.duties.forged);
         let help = "Slots of this node that needed a block and got none.";
-        self.value("slots_missed_total", help, status.duties.missed);
+        self.write_value("slots_missed_total", help, status.duties.missed);
         let help = "Whether the sign state lets the node sign.";
-        self.flag("sign_state_proven", help, status.sign_state.proven);
+        self.write_flag("sign_state_proven", help, status.sign_state.proven);
         let ways = [("out", peers.dialled), ("in", peers.accepted)];
         let help = "Connections to other nodes.";
-        self.family("peers", help, ways.map(|(way, count)| (label("direction", way), count)));
-        self.value("peers_members", "Members that are connected.", peers.masternodes);
-        self.value("peers_banned", "Peers that are banned.", peers.banned);
-        self.flag("clock_trusted", "Whether the node trusts its clock.", clock.trusted);
+        self.write_family("peers", help, ways.map(|(way, count)| (label("direction", way), count)));
+        self.write_value("peers_members", "Members that are connected.", peers.masternodes);
+        self.write_value("peers_banned", "Peers that are banned.", peers.banned);
+        self.write_flag("clock_trusted", "Whether the node trusts its clock.", clock.trusted);
         let help = "Whether the system has synchronised the clock.";
-        self.flag("clock_synchronised", help, clock.synchronised);
+        self.write_flag("clock_synchronised", help, clock.synchronised);
         let help = "How far the peers' clocks are from ours.";
-        self.optional("clock_offset_seconds", help, clock.peers_offset_ms.map(seconds));
+        self.write_optional("clock_offset_seconds", help, clock.peers_offset_ms.map(seconds));
         let help = "Whether members decide on something that this version lacks.";
-        self.flag("update_needed", help, status.update.is_some());
+        self.write_flag("update_needed", help, status.update.is_some());
     }
 
-    fn storage(&mut self, status: &Status) {
+    fn write_storage(&mut self, status: &Status) {
         let (disk, kept) = (status.disk, status.kept.as_ref());
         let help = "What the rows of the database and the files of programs take.";
-        self.optional("database_used_bytes", help, disk.map(|it| it.used_bytes));
+        self.write_optional("database_used_bytes", help, disk.map(|it| it.used_bytes));
         let help = "How much more it can take.";
-        self.optional("database_room_bytes", help, disk.map(|it| it.room_bytes));
+        self.write_optional("database_room_bytes", help, disk.map(|it| it.room_bytes));
         let growth = disk.and_then(|it| it.growth_bytes_per_day);
-        self.optional("database_daily_growth_bytes", "Its growth in a day.", growth);
+        self.write_optional("database_daily_growth_bytes", "Its growth in a day.", growth);
         let left = disk.and_then(|it| it.full_at).map(|at| seconds(at.since(status.time)));
-        self.optional("database_full_in_seconds", "Time until its disk or its map is full.", left);
+        self.write_optional(
+            "database_full_in_seconds",
+            "Time until its disk or its map is full.",
+            left,
+        );
         let help = "From this height on, no block is pruned.";
-        self.optional("first_height", help, kept.map(|it| it.first_height));
+        self.write_optional("first_height", help, kept.map(|it| it.first_height));
         let missing = kept.map(|it| it.fetching_records.map_or(0, |it| it.all - it.have));
-        self.optional("records_missing", "Older records that are still to be fetched.", missing);
+        self.write_optional(
+            "records_missing",
+            "Older records that are still to be fetched.",
+            missing,
+        );
     }
 
-    fn members(&mut self, document: &MembersDocument, unknown: &[String]) {
+    fn write_members(&mut self, document: &MembersDocument, unknown: &[String]) {
         let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
         let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
         let states = [
@@ -161,31 +189,39 @@ impl Metrics {
             (label("state", name), members.iter().filter(|it| it.state == state).count())
         });
         let unknown = (label("state", "unknown"), unknown.len());
-        self.family("members", "Members by their state.", counts.into_iter().chain([unknown]));
+        self.write_family(
+            "members",
+            "Members by their state.",
+            counts.into_iter().chain([unknown]),
+        );
         let known =
             members.iter().filter(|it| matches!(it.state, MemberState::Up | MemberState::Away));
         let named = known.filter_map(|it| {
             Some((label("member", it.name?), u8::from(it.state == MemberState::Up)))
         });
         let help = "Whether a member with a name is there, as long as that is known.";
-        self.family("member_up", help, named.take(MEMBERS_MAX));
-        self.value("join_requests", "Who wants to become a member.", document.requests.len());
+        self.write_family("member_up", help, named.take(MEMBER_SERIES_MAX));
+        self.write_value("join_requests", "Who wants to become a member.", document.requests.len());
         let help = "Decisions that some members are for.";
-        self.value("open_decisions", help, document.decisions.len());
+        self.write_value("open_decisions", help, document.decisions.len());
         let parts = |version: &str| {
             version.split('.').map(|it| it.parse().unwrap_or(0)).collect::<Vec<u64>>()
         };
         let versions = members.iter().filter_map(|it| it.version.as_deref());
         let newer = versions.filter(|it| parts(it) > parts(env!("CARGO_PKG_VERSION"))).count();
-        self.value("update_newer_members", "Connected members that run a newer version.", newer);
+        self.write_value(
+            "update_newer_members",
+            "Connected members that run a newer version.",
+            newer,
+        );
     }
 
-    fn delays(&mut self, service: &Service) {
+    fn write_seal_delays(&mut self, service: &ApiState) {
         let delays = service.history.borrow().delays;
         let name = "seal_delay_seconds";
         let help = "Time from the end of a round's last slot to its seal.";
         self.write_header(name, help, "histogram");
-        for (bound, count) in DELAY_BOUNDS_MS.into_iter().zip(delays.within) {
+        for (bound, count) in SEAL_DELAY_BUCKETS_MS.into_iter().zip(delays.within) {
             self.write_sample(name, &format!("_bucket{}", label("le", seconds(bound))), count);
         }
         self.write_sample(name, &format!("_bucket{}", label("le", "+Inf")), delays.count);
@@ -193,41 +229,46 @@ impl Metrics {
         self.write_sample(name, "_count", delays.count);
     }
 
-    fn process(&mut self, service: &Service) {
-        let (now, disk) = (service.context.clock.now(), service.history.borrow().disk());
-        let (received, sent) = byte_count::totals();
-        self.value("received_bytes_total", "Bytes from other nodes.", received);
-        self.value("sent_bytes_total", "Bytes to other nodes.", sent);
+    fn write_process(&mut self, service: &ApiState) {
+        let (now, disk) =
+            (service.context.clock.now(), service.history.borrow().database_and_free_bytes());
+        let (received, sent) = byte_count::total_received_and_sent();
+        self.write_value("received_bytes_total", "Bytes from other nodes.", received);
+        self.write_value("sent_bytes_total", "Bytes to other nodes.", sent);
         let help = "Size of the database.";
-        self.optional("database_bytes", help, disk.map(|(database, _)| database));
-        self.optional("disk_free_bytes", "Free space on its disk.", disk.map(|(_, free)| free));
+        self.write_optional("database_bytes", help, disk.map(|(database, _)| database));
+        self.write_optional(
+            "disk_free_bytes",
+            "Free space on its disk.",
+            disk.map(|(_, free)| free),
+        );
         let help = "Bytes that the process has written to disks.";
-        self.optional("disk_written_bytes_total", help, process::bytes_written());
+        self.write_optional("disk_written_bytes_total", help, process::bytes_written());
         let help = "Streams, and writers that wait for a seal.";
-        self.value("api_streams", help, service.long_lived_count());
+        self.write_value("api_streams", help, service.long_lived_count());
         let help = "CPU time of the process.";
-        self.value("process_cpu_seconds_total", help, seconds(process::cpu_ms()));
+        self.write_value("process_cpu_seconds_total", help, seconds(process::cpu_ms()));
         let help = "Memory of the process, without mapped files.";
-        self.optional("process_memory_bytes", help, process::memory_bytes());
+        self.write_optional("process_memory_bytes", help, process::memory_bytes());
         let help = "Time since the process started.";
-        self.value("process_uptime_seconds", help, seconds(now.mono.0));
+        self.write_value("process_uptime_seconds", help, seconds(now.mono.0));
     }
 
-    fn flag(&mut self, name: &str, help: &str, is: bool) {
-        self.value(name, help, u8::from(is));
+    fn write_flag(&mut self, name: &str, help: &str, is: bool) {
+        self.write_value(name, help, u8::from(is));
     }
 
-    fn value(&mut self, name: &str, help: &str, value: impl Display) {
-        self.optional(name, help, Some(value));
+    fn write_value(&mut self, name: &str, help: &str, value: impl Display) {
+        self.write_optional(name, help, Some(value));
     }
 
-    fn optional(&mut self, name: &str, help: &str, value: Option<impl Display>) {
-        self.family(name, help, value.map(|value| (String::new(), value)));
+    fn write_optional(&mut self, name: &str, help: &str, value: Option<impl Display>) {
+        self.write_family(name, help, value.map(|value| (String::new(), value)));
     }
 
     /// Writes a metric with its series. It is a counter if its name ends in `_total`, and otherwise
     /// a gauge.
-    fn family(
+    fn write_family(
         &mut self,
         name: &str,
         help: &str,
@@ -252,11 +293,11 @@ fn label(name: &str, value: impl Display) -> String {
     format!("{{{name}=\"{value}\"}}")
 }
 
-fn seconds(ms: impl Into<i128>) -> Seconds {
-    Seconds(ms.into())
+fn seconds(ms: impl Into<i128>) -> MillisAsSeconds {
+    MillisAsSeconds(ms.into())
 }
 
-impl Display for Seconds {
+impl Display for MillisAsSeconds {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (sign, ms) = (if self.0 < 0 { "-" } else { "" }, self.0.abs());
         let text = format!("{sign}{}.{:03}", ms / 1000, ms % 1000);

@@ -1,7 +1,7 @@
 //! The routes about the node itself: its health, status and peers, and the overview that the page
 //! shows. Clients without a token get no addresses or paths.
 
-use hypernode_core::membership::admission::Admission;
+use hypernode_core::membership::admission::AdmissionProgress;
 use hypernode_core::monitor::health::Verdict;
 use hypernode_core::node::SwitchStatus;
 use serde::Serialize;
@@ -10,13 +10,13 @@ use super::access::Access;
 use super::answer::{ApiResult, ok, status_code};
 use super::error::ApiError;
 use super::request::ApiRequest;
-use super::service::Service;
+use super::service::ApiState;
 use super::spaces;
-use crate::shell::disk::status_history::HOURS;
+use crate::shell::disk::status_history::HOURS_KEPT;
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::{
     AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, SpacesDocument,
-    StatusDocument, WatchDocument, WithReach, judge_health, redact_for_public,
+    StatusDocument, WatchDocument, WithReachability, judge_health, redact_for_public,
 };
 
 const HISTORY_HOURS_DEFAULT: u64 = 24;
@@ -35,23 +35,25 @@ struct Overview {
     last_id: u64,
 }
 
-pub(crate) fn health(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_health(request: &ApiRequest<'_>) -> ApiResult {
     let verdict = visible_health(request.service, request.client.access);
     let status = status_code(verdict.health);
     ok("hypernode.health/1", verdict).map(|(_, json)| (status, json))
 }
 
 /// Answers with everything that the page refreshes each second.
-pub(crate) fn overview(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     let access = request.client.access;
     let after = request.query.number("after");
     let (engine, now, traffic) =
         (request.engine(), request.now(), request.service.traffic.borrow());
     let network = engine.network();
     let read = |node| {
-        engine.read(|db| OverviewDocument::new(db, (node, network), now, &traffic.after(after)))
+        engine.read(|db| {
+            OverviewDocument::new(db, (node, network), now, &traffic.events_after(after))
+        })
     };
-    let known = engine.node().ok().map(read).transpose().map_err(hide_cause)?;
+    let known = engine.node().ok().map(read).transpose().map_err(redact_storage_error)?;
     let known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(request.service, access));
     let mut tasks = request.service.tasks.reports();
@@ -67,19 +69,19 @@ pub(crate) fn overview(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The members' last 30 days.
-pub(crate) fn days(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_daily_uptime(request: &ApiRequest<'_>) -> ApiResult {
     let (engine, now) = (request.engine(), request.now());
-    let node = engine.node().map_err(hide_cause)?;
+    let node = engine.node().map_err(redact_storage_error)?;
     let days = engine.read(|db| DaysDocument::read(db, (node, engine.network()), now));
-    ok("hypernode.days/1", days.map_err(hide_cause)?)
+    ok("hypernode.days/1", days.map_err(redact_storage_error)?)
 }
 
-pub(crate) fn status(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
     #[derive(Serialize)]
     struct Status {
         #[serde(flatten)]
         node: StatusDocument,
-        admission: Option<Admission>,
+        admission: Option<AdmissionProgress>,
         switch: Option<SwitchStatus>,
         #[serde(flatten)]
         spaces: SpacesDocument,
@@ -94,17 +96,17 @@ pub(crate) fn status(request: &ApiRequest<'_>) -> ApiResult {
     let away = engine.node().map_or(Vec::new(), |it| WatchDocument::new(it, now.wall, &[]).away);
     let node = StatusDocument::new(status, &request.context.refused.counts(), now.mono.0);
     let node = StatusDocument { verdict, ..node };
-    let switch = engine.node().ok().and_then(|node| node.switch_status(now));
+    let switch = engine.node().ok().and_then(|node| node.rule_switch_status(now));
     ok("hypernode.status/1", Status { node, admission, switch, spaces, tasks, away })
 }
 
-pub(crate) fn halt(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_halt_reason(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     ok("hypernode.halt/1", HaltDocument::new(node.halted()))
 }
 
-pub(crate) fn peers(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_peers(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
     let now = request.now();
@@ -113,22 +115,22 @@ pub(crate) fn peers(request: &ApiRequest<'_>) -> ApiResult {
     ended.sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
     let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };
-    ok("hypernode.peers/1", WithReach { document, reach: node.reach() })
+    ok("hypernode.peers/1", WithReachability { document, reach: node.member_connectivity() })
 }
 
-pub(crate) fn history(request: &ApiRequest<'_>) -> ApiResult {
-    let hours = request.query.count("hours", HISTORY_HOURS_DEFAULT, HOURS)?;
+pub(crate) fn serve_status_history(request: &ApiRequest<'_>) -> ApiResult {
+    let hours = request.query.bounded_number("hours", HISTORY_HOURS_DEFAULT, HOURS_KEPT)?;
     let document = request.service.history.borrow().document(request.now().wall, hours)?;
     ok("hypernode.history/1", document)
 }
 
-fn visible_health(service: &Service, access: Access) -> Verdict {
+fn visible_health(service: &ApiState, access: Access) -> Verdict {
     let engine = service.context.engine.borrow();
     let verdict = judge_health(&engine, &engine.status(service.context.clock.now()));
     if access == Access::None { redact_for_public(verdict) } else { verdict }
 }
 
 /// Replaces the message of a storage error, which may name a path.
-fn hide_cause(error: impl Into<ApiError>) -> ApiError {
+fn redact_storage_error(error: impl Into<ApiError>) -> ApiError {
     ApiError { message: "the node cannot read its database".to_owned(), ..error.into() }
 }

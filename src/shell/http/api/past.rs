@@ -12,10 +12,13 @@ use super::error::ApiError;
 use crate::shell::engine::Engine;
 
 /// The most members that an error names as still having a pruned block.
-const HOLDERS_MAX: usize = 3;
+const NAMED_BLOCK_HOLDERS_MAX: usize = 3;
 
 /// Fails if one of these blocks is pruned.
-pub(crate) fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(), ApiError> {
+pub(crate) fn require_unpruned_blocks(
+    engine: &Engine,
+    heights: Range<u64>,
+) -> Result<(), ApiError> {
     let missing = |db: &dyn Reader| {
         let below = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
         below.map(Height).find(|height| tables::main_hash(db, *height).is_none())
@@ -27,7 +30,7 @@ pub(crate) fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(),
 }
 
 /// Fails if blocks of this round may be pruned.
-pub(crate) fn require_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
+pub(crate) fn require_unpruned_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
     match engine.read(|db| pruned::is_round_below(db, round))? {
         true => Err(pruned_error(engine, &format!("round {round}"), Height(1))),
         false => Ok(()),
@@ -35,7 +38,7 @@ pub(crate) fn require_round(engine: &Engine, round: Round) -> Result<(), ApiErro
 }
 
 /// Fails if records from this height on are still being fetched.
-pub(crate) fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
+pub(crate) fn require_fetched_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
     let missing = engine.read(pruned::missing_records)?;
     let Some((until, Fetching { have, all })) = missing.filter(|(until, _)| from <= *until) else {
         return Ok(());
@@ -65,7 +68,7 @@ pub(crate) fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiEr
     let message = format!(
         "{what} is pruned: this node has everything from block {first} and seal {seal} on, and of older blocks those with records"
     );
-    let holders: Vec<String> = node.holders(height).take(HOLDERS_MAX).collect();
+    let holders: Vec<String> = node.holders(height).take(NAMED_BLOCK_HOLDERS_MAX).collect();
     let archive = "an archive that was pushed in time has it (`hypernode archive restore`)";
     let action = match holders.is_empty() {
         true => format!("no connected member has all blocks; {archive}"),

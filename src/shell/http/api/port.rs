@@ -5,21 +5,21 @@ use std::net::IpAddr;
 use hypernode_core::types::endpoint::Endpoint;
 
 /// The default port, used if the configuration gives only an address.
-pub(crate) const PORT: u16 = 8080;
+pub(crate) const DEFAULT_PORT: u16 = 8080;
 
 /// The configuration of the API's TCP port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HttpPort {
+pub(crate) struct HttpPortConfig {
     pub at: Endpoint,
     /// Whether only clients in the home network are answered.
-    pub is_home_only: bool,
+    pub is_home_network_only: bool,
     /// Further host names that requests may use (`http_names`), in lower case.
     pub names: Vec<String>,
 }
 
-impl HttpPort {
+impl HttpPortConfig {
     /// Whether the port answers this client, which has connected to our address `own`.
-    pub(crate) fn serves(&self, client: IpAddr, own: IpAddr) -> bool {
+    pub(crate) fn allows_client(&self, client: IpAddr, own: IpAddr) -> bool {
         let is_home = match (client.to_canonical(), own) {
             (IpAddr::V4(ip), _) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
             // Devices in a home network have public IPv6 addresses in the same /64.
@@ -32,7 +32,7 @@ impl HttpPort {
                     || ip.is_unicast_link_local()
             }
         };
-        is_home || !self.is_home_only
+        is_home || !self.is_home_network_only
     }
 }
 
@@ -40,10 +40,10 @@ impl HttpPort {
 mod tests {
     use super::*;
 
-    fn port() -> HttpPort {
-        HttpPort {
+    fn port() -> HttpPortConfig {
+        HttpPortConfig {
             at: "[::]:80".parse().unwrap(),
-            is_home_only: true,
+            is_home_network_only: true,
             names: vec!["node.example.org".into()],
         }
     }
@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn home_is_private_addresses_and_the_own_ipv6_network() {
         let serves = |client: &str| {
-            port().serves(client.parse().unwrap(), "2001:db8:1:2::9".parse().unwrap())
+            port().allows_client(client.parse().unwrap(), "2001:db8:1:2::9".parse().unwrap())
         };
         for client in
             ["127.0.0.1", "::ffff:192.168.1.2", "10.0.0.1", "fe80::1", "fd00::1", "2001:db8:1:2::1"]

@@ -13,7 +13,7 @@ use super::{ApiContext, ApiError, past};
 use crate::shell::http::document::{PageRequest, RecordDocument, RecordSearch, find_member};
 
 /// The most records that a query can ask for.
-const COUNT_MAX: u64 = 1_000;
+const RECORDS_PER_QUERY_MAX: u64 = 1_000;
 
 /// Lists the records of all members: from a height on, before a height, or the newest.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
@@ -26,30 +26,34 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     }
     let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let counted = ["last", "limit"].into_iter().find(|name| request.query.has_number(name));
-    let count = counted.map(|name| request.query.count(name, 1, COUNT_MAX)).transpose()?;
+    let count = counted
+        .map(|name| request.query.bounded_number(name, 1, RECORDS_PER_QUERY_MAX))
+        .transpose()?;
     let part =
         PageRequest { count: count.map(size), skip: request.query.number("skip").map_or(0, size) };
     let engine = request.engine();
     let node = engine.node()?;
-    let filter = filter(node, engine.network(), &request.query)?;
+    let filter = filter_from_query(node, engine.network(), &request.query)?;
     let page = engine.read(|db| {
         let mut search = RecordSearch::new(db, node, &filter);
         if request.query.number("programs") == Some(0) {
-            search = search.without_programs();
+            search = search.without_program_records();
         }
         match before.is_some() || counted == Some("last") {
-            true => {
-                search.downwards(from.unwrap_or_default(), before.unwrap_or(Height(u64::MAX)), part)
-            }
-            false => search.upwards(from, part),
+            true => search.search_backward(
+                from.unwrap_or_default(),
+                before.unwrap_or(Height(u64::MAX)),
+                part,
+            ),
+            false => search.search_forward(from, part),
         }
     })?;
-    past::require_records(&engine, page.document.searched.from)?;
+    past::require_fetched_records(&engine, page.document.searched.from)?;
     ok("hypernode.records/1", page)
 }
 
 /// Builds a filter from the options `topic`, `prefix` and `sender`.
-pub(crate) fn filter(
+pub(crate) fn filter_from_query(
     node: &Node,
     network: &Network,
     query: &Query<'_>,
@@ -65,7 +69,7 @@ pub(crate) fn filter(
             member.or_else(of_key).or_else(|| Address::parse(&who, network.prefix()).ok());
         address.ok_or_else(|| {
             ApiError::bad_query("the sender is no member's name, no address and no public key")
-                .with_action("for a former member, give its address")
+                .with_advice("for a former member, give its address")
         })
     };
     let sender = query.text("sender")?.map(address_of).transpose()?;
@@ -73,8 +77,8 @@ pub(crate) fn filter(
 }
 
 /// Answers with the record of this node whose number is in the path.
-pub(crate) fn read_own(request: &ApiRequest<'_>) -> ApiResult {
-    let bad = || ApiError::bad("bad_number", "the number of a record is a whole number");
+pub(crate) fn serve_own_record(request: &ApiRequest<'_>) -> ApiResult {
+    let bad = || ApiError::bad_request("bad_number", "the number of a record is a whole number");
     let number = parse_number(request.path_parameter).ok_or_else(bad)?;
     ok("hypernode.record/1", own_record(request.context, number)?)
 }
@@ -84,7 +88,7 @@ pub(crate) fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocu
     let node = engine.node()?;
     let found = engine.read(|db| RecordDocument::own(db, node, number))?;
     if found.is_none() {
-        past::require_records(&engine, Height(1))?;
+        past::require_fetched_records(&engine, Height(1))?;
     }
     found.ok_or_else(|| ApiError::not_found(format!("this node has written no record {number}")))
 }

@@ -8,21 +8,21 @@ use hypernode_core::types::clock::Now;
 use hypernode_http::server::Connection;
 use serde::de::DeserializeOwned;
 
-use super::access::Client;
-use super::service::Service;
+use super::access::AuthorizedClient;
+use super::service::ApiState;
 use super::{ApiContext, ApiError};
 use crate::shell::disk::text_encoding;
 use crate::shell::engine::Engine;
 
 /// The most characters of an unknown option's name that an error repeats.
-const NAME_CHARS_MAX: usize = 40;
+const QUOTED_OPTION_CHARS_MAX: usize = 40;
 
 /// A request that has passed the access checks, with what its handler needs to answer it.
 pub(crate) struct ApiRequest<'a> {
-    pub service: &'a Service,
+    pub service: &'a ApiState,
     pub context: &'a ApiContext,
     pub connection: &'a Connection,
-    pub client: Client,
+    pub client: AuthorizedClient,
     /// The last segment of the path, such as the height in `/v1/blocks/{height}`.
     pub path_parameter: &'a str,
     pub query: Query<'a>,
@@ -33,7 +33,7 @@ pub(crate) struct ApiRequest<'a> {
 /// The options in the query of a URL, decoded as forms encode them.
 pub(crate) struct Query<'a> {
     raw: &'a str,
-    numbers: BTreeMap<&'static str, u64>,
+    numeric_options: BTreeMap<&'static str, u64>,
 }
 
 impl ApiRequest<'_> {
@@ -47,8 +47,11 @@ impl ApiRequest<'_> {
 
     /// Parses the body as JSON, which may be UTF-16 or have a byte order mark. `code` is the error
     /// code for an invalid body.
-    pub(crate) fn json<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
-        let bad = |why: &dyn std::fmt::Display| ApiError::bad(code, why.to_string());
+    pub(crate) fn parse_json_body<T: DeserializeOwned>(
+        &self,
+        code: &'static str,
+    ) -> Result<T, ApiError> {
+        let bad = |why: &dyn std::fmt::Display| ApiError::bad_request(code, why.to_string());
         let text = text_encoding::decode(self.body.to_vec()).map_err(|error| bad(&error))?;
         serde_json::from_str(&text).map_err(|error| bad(&error))
     }
@@ -61,7 +64,7 @@ impl<'a> Query<'a> {
         numeric: &[&'static str],
         texts: &[&str],
     ) -> Result<Self, ApiError> {
-        let mut numbers = BTreeMap::new();
+        let mut numeric_options = BTreeMap::new();
         let pairs = form_urlencoded::parse(raw.as_bytes());
         for (name, value) in pairs.filter(|(name, _)| !texts.contains(&&**name)) {
             let Some(&name) = numeric.iter().find(|it| **it == name) else {
@@ -69,28 +72,33 @@ impl<'a> Query<'a> {
                     none if none.is_empty() => "this path takes none".to_owned(),
                     names => format!("the options are {names}"),
                 };
-                let name: String = name.chars().take(NAME_CHARS_MAX).collect();
+                let name: String = name.chars().take(QUOTED_OPTION_CHARS_MAX).collect();
                 return Err(ApiError::bad_query(format!("unknown option {name:?}; {known}")));
             };
             let value = parse_number(&value)
                 .ok_or_else(|| ApiError::bad_query(format!("{name} is a whole number")))?;
-            if numbers.insert(name, value).is_some() {
+            if numeric_options.insert(name, value).is_some() {
                 return Err(duplicate_option(name));
             }
         }
-        Ok(Query { raw, numbers })
+        Ok(Query { raw, numeric_options })
     }
 
     pub(crate) fn number(&self, name: &str) -> Option<u64> {
-        self.numbers.get(name).copied()
+        self.numeric_options.get(name).copied()
     }
 
     pub(crate) fn has_number(&self, name: &str) -> bool {
-        self.numbers.contains_key(name)
+        self.numeric_options.contains_key(name)
     }
 
     /// The value of a numeric option that must be from 1 to `max`.
-    pub(crate) fn count(&self, name: &str, default: u64, max: u64) -> Result<u64, ApiError> {
+    pub(crate) fn bounded_number(
+        &self,
+        name: &str,
+        default: u64,
+        max: u64,
+    ) -> Result<u64, ApiError> {
         match self.number(name).unwrap_or(default) {
             count if (1..=max).contains(&count) => Ok(count),
             _ => Err(ApiError::bad_query(format!("{name} is 1 to {max}"))),

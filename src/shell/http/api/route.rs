@@ -26,65 +26,68 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     vec![
         post("/v1/records", WriteData, WriteRecords)
             .summary("Write a record, or a list of them")
-            .texts(&["wait"]),
+            .text_options(&["wait"]),
         get("/v1/records", Read, Sync(records::list))
             .summary("The records of all members, in the order of the chain")
-            .numbers(&["from", "before", "last", "limit", "skip", "programs"])
-            .texts(&["topic", "prefix", "sender"]),
-        get("/v1/records/{number}", Read, Sync(records::read_own)).summary("A record of this node"),
+            .numeric_options(&["from", "before", "last", "limit", "skip", "programs"])
+            .text_options(&["topic", "prefix", "sender"]),
+        get("/v1/records/{number}", Read, Sync(records::serve_own_record))
+            .summary("A record of this node"),
         get("/v1/stream", Read, Stream)
             .summary("Sealed records as server-sent events")
-            .numbers(&["from", "progress", "chain"])
-            .texts(&["topic", "prefix", "sender", "after"])
+            .numeric_options(&["from", "progress", "chain"])
+            .text_options(&["topic", "prefix", "sender", "after"])
             .media_type(stream::MEDIA_TYPE),
-        get("/v1/proofs/{id}", Read, Sync(chain::proof))
+        get("/v1/proofs/{id}", Read, Sync(chain::serve_inclusion_proof))
             .summary("The proof that a sealed block holds a record")
-            .numbers(&["height", "first"]),
-        get("/health", Access::None, Sync(overview::health)).summary("Whether the node is well"),
+            .numeric_options(&["height", "first"]),
+        get("/health", Access::None, Sync(overview::serve_health))
+            .summary("Whether the node is well"),
         get("/metrics", Access::None, Sync(metrics::render))
             .summary("Metrics for Prometheus")
             .media_type(metrics::MEDIA_TYPE),
-        get("/v1/status", Read, Sync(overview::status))
+        get("/v1/status", Read, Sync(overview::serve_status))
             .summary("All that `hypernode status` shows"),
-        get("/v1/history", Read, Sync(overview::history))
+        get("/v1/history", Read, Sync(overview::serve_status_history))
             .summary("A row for each hour in which the node ran, the oldest first")
-            .numbers(&["hours"]),
-        get("/v1/peers", Read, Sync(overview::peers))
+            .numeric_options(&["hours"]),
+        get("/v1/peers", Read, Sync(overview::serve_peers))
             .summary("Connections, and those that ended lately"),
-        get("/v1/halt", Read, Sync(overview::halt)).summary("Why the node has halted, if it has"),
+        get("/v1/halt", Read, Sync(overview::serve_halt_reason))
+            .summary("Why the node has halted, if it has"),
         get("/v1/tokens", Owner, Sync(tokens::list)).summary("The tokens, without their secrets"),
-        post("/v1/tokens", Owner, Sync(tokens::change)).summary("Make or revoke a token"),
+        post("/v1/tokens", Owner, Sync(tokens::create_or_revoke)).summary("Make or revoke a token"),
         get("/v1/kv", Read, Store)
             .summary("Keys with their values")
-            .numbers(&["limit", "stale", "revision"])
-            .texts(&["key", "key_base64", "prefix", "prefix_base64", "from", "from_base64"]),
+            .numeric_options(&["limit", "stale", "revision"])
+            .text_options(&["key", "key_base64", "prefix", "prefix_base64", "from", "from_base64"]),
         post("/v1/kv/put", WriteData, Store).summary("Give a key a value"),
         post("/v1/kv/delete", WriteData, Store).summary("Delete a key, or all with a prefix"),
         post("/v1/kv/txn", WriteData, Store).summary("A transaction in etcd's JSON"),
         get("/v1/kv/changes", Read, Store)
             .summary("The changes from a revision on; waits eight seconds for one")
-            .numbers(&["from"])
-            .texts(&["key", "key_base64", "prefix", "prefix_base64"]),
+            .numeric_options(&["from"])
+            .text_options(&["key", "key_base64", "prefix", "prefix_base64"]),
         get("/v1/kv/records", Read, Store)
             .summary("The texts that were appended to a topic")
-            .numbers(&["from", "limit", "stale"])
-            .texts(&["topic"]),
+            .numeric_options(&["from", "limit", "stale"])
+            .text_options(&["topic"]),
         post("/v1/kv/records", WriteData, Store).summary("Append a text to a topic"),
         get("/v1/kv/epoch", Read, Store).summary("How many calls of each gateway have run"),
         post("/v1/kv/calls", WriteData, Store)
             .summary("The numbered calls of a gateway, in postcard"),
         post("/v1/kv/query", Read, Store).summary("A read of a gateway, in protobuf"),
-        get("/v1/fresh", Read, Async(|it| Box::pin(spaces::fresh(it))))
+        get("/v1/fresh", Read, Async(|it| Box::pin(spaces::serve_fresh_read_height(it))))
             .summary("A height above which nothing was final anywhere"),
-        get("/v1/spaces", Read, Sync(spaces::read))
+        get("/v1/spaces", Read, Sync(spaces::serve_key_spaces))
             .summary("How the key spaces of this node are")
-            .numbers(&["height"]),
-        post("/v1/spaces", Owner, Sync(spaces::report))
+            .numeric_options(&["height"]),
+        post("/v1/spaces", Owner, Sync(spaces::receive_key_space_report))
             .summary("A program says how its key space is"),
         get("/v1/snapshots", Owner, Async(|it| Box::pin(spaces::fetch_snapshot_part(it))))
             .summary("Fetch a part of a snapshot from another member")
-            .numbers(&["height", "part", "source"])
-            .texts(&["topic"])
+            .numeric_options(&["height", "part", "source"])
+            .text_options(&["topic"])
             .media_type("application/octet-stream"),
         post("/v1/snapshots", Owner, Async(|it| Box::pin(spaces::announce_snapshot(it))))
             .summary("Tell all members that this one holds a snapshot"),
@@ -92,59 +95,60 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Members, parameters, requests to join, and open decisions"),
         post("/v1/votes", Write, Async(|it| Box::pin(members::vote(it))))
             .summary("Vote for a decision, or take the vote back"),
-        get("/v1/figures", Read, Sync(figures::read))
+        get("/v1/figures", Read, Sync(figures::serve_member_statistics))
             .summary("What members have done in some rounds")
-            .numbers(&["from", "to", "since", "until", "left"]),
+            .numeric_options(&["from", "to", "since", "until", "left"]),
         get("/v1/outages", Read, Sync(members::outages))
             .summary("When members were out, and why")
-            .numbers(&["since"])
-            .texts(&["member"]),
-        get("/v1/addresses/{address}", Read, Sync(chain::account))
+            .numeric_options(&["since"])
+            .text_options(&["member"]),
+        get("/v1/addresses/{address}", Read, Sync(chain::serve_account))
             .summary("A member's registration, blocks and messages")
-            .numbers(&["from"]),
-        get("/v1/watch", Read, Sync(members::absences))
+            .numeric_options(&["from"]),
+        get("/v1/watch", Read, Sync(members::serve_absent_members))
             .summary("Who is away, and who tells this node's owner"),
-        post("/v1/watch", Write, Async(|it| Box::pin(members::poll_notices(it))))
+        post("/v1/watch", Write, Async(|it| Box::pin(members::poll_outage_alerts(it))))
             .summary("The same for a program that writes to owners, with what it is to write"),
         get("/v1/invitations/{key}", Write, Sync(invitations::sign_for_key))
             .summary("Sign an invitation, without remembering it"),
-        post("/v1/invitations", Write, Async(|it| Box::pin(invitations::change(it))))
+        post("/v1/invitations", Write, Async(|it| Box::pin(invitations::change_invitations(it))))
             .summary("Make or revoke invitations, or decline a request"),
-        get("/v1/blocks", Read, Sync(chain::blocks))
+        get("/v1/blocks", Read, Sync(chain::serve_blocks))
             .summary("Blocks with their messages")
-            .numbers(&["start", "count"]),
-        get("/v1/blocks/{height}", Read, Sync(chain::block)).summary("A block with its messages"),
-        get("/v1/blocks/recent", Read, Sync(chain::recent_blocks))
+            .numeric_options(&["start", "count"]),
+        get("/v1/blocks/{height}", Read, Sync(chain::serve_block))
+            .summary("A block with its messages"),
+        get("/v1/blocks/recent", Read, Sync(chain::serve_recent_blocks))
             .summary("The blocks that came in last, also replaced ones")
-            .numbers(&["count"]),
-        get("/v1/headers", Read, Sync(chain::headers))
+            .numeric_options(&["count"]),
+        get("/v1/headers", Read, Sync(chain::serve_headers))
             .summary("Blocks without their messages")
-            .numbers(&["start", "count"]),
-        get("/v1/round", Read, Sync(chain::round))
+            .numeric_options(&["start", "count"]),
+        get("/v1/round", Read, Sync(chain::serve_round))
             .summary("Who has the slots of a round, and what became of them")
-            .numbers(&["round"]),
-        get("/v1/seals/{index}", Read, Sync(chain::seal))
+            .numeric_options(&["round"]),
+        get("/v1/seals/{index}", Read, Sync(chain::serve_seal))
             .summary("A seal, who signed it, and who votes next"),
-        get("/v1/mempool", Read, Sync(chain::mempool))
+        get("/v1/mempool", Read, Sync(chain::serve_mempool))
             .summary("Messages that wait for a block")
-            .numbers(&["limit"]),
-        get("/v1/txs/{id}", Read, Sync(chain::message))
+            .numeric_options(&["limit"]),
+        get("/v1/txs/{id}", Read, Sync(chain::serve_message))
             .summary("A message, and the block that has it")
-            .numbers(&["from"]),
-        post("/v1/txs", Write, Async(|it| Box::pin(chain::submit(it))))
+            .numeric_options(&["from"]),
+        post("/v1/txs", Write, Async(|it| Box::pin(chain::submit_message(it))))
             .summary("Submit a message that another program has signed"),
-        get("/v1/checkpoint", Read, Sync(chain::checkpoint))
+        get("/v1/checkpoint", Read, Sync(chain::serve_next_checkpoint))
             .summary("An entry for the network file, when seals have stopped")
-            .numbers(&["round", "seen_since"])
-            .numbers(&Parameter::ALL.map(Parameter::name)),
-        post("/v1/recovery", Write, Async(|it| Box::pin(members::recover(it))))
+            .numeric_options(&["round", "seen_since"])
+            .numeric_options(&Parameter::ALL.map(Parameter::name)),
+        post("/v1/recovery", Write, Async(|it| Box::pin(members::build_recovery_checkpoint(it))))
             .summary("The checkpoint with which the network goes on without some members"),
         get("/", Access::None, PageFile).summary("The page"),
         get("/page/{file}", Access::None, PageFile).summary("A file of the page"),
-        get("/overview", Access::None, Sync(overview::overview))
+        get("/overview", Access::None, Sync(overview::serve_overview))
             .summary("Health, members and the round, as the page shows them")
-            .numbers(&["after"]),
-        get("/overview/days", Access::None, Sync(overview::days))
+            .numeric_options(&["after"]),
+        get("/overview/days", Access::None, Sync(overview::serve_daily_uptime))
             .summary("The members' last 30 days"),
     ]
 });
@@ -156,14 +160,14 @@ pub(crate) struct Route {
     /// The path, whose last segment may be a parameter in braces.
     path: &'static str,
     /// The access that a client needs at least.
-    access: Access,
+    required_access: Access,
     #[allow(dead_code, reason = "the test that writes the OpenAPI file reads it")]
     summary: &'static str,
     pub handler: Handler,
     /// The names of the query's options that are whole numbers.
-    pub numbers: Vec<&'static str>,
+    pub numeric_query_options: Vec<&'static str>,
     /// The names of the query's options that are texts.
-    pub texts: &'static [&'static str],
+    pub text_query_options: &'static [&'static str],
     pub media_type: &'static str,
 }
 
@@ -185,12 +189,12 @@ impl Route {
         Route { summary, ..self }
     }
 
-    fn numbers(self, names: &[&'static str]) -> Route {
-        Route { numbers: [&self.numbers[..], names].concat(), ..self }
+    fn numeric_options(self, names: &[&'static str]) -> Route {
+        Route { numeric_query_options: [&self.numeric_query_options[..], names].concat(), ..self }
     }
 
-    fn texts(self, texts: &'static [&'static str]) -> Route {
-        Route { texts, ..self }
+    fn text_options(self, text_query_options: &'static [&'static str]) -> Route {
+        Route { text_query_options, ..self }
     }
 
     fn media_type(self, media_type: &'static str) -> Route {
@@ -215,7 +219,7 @@ pub(crate) fn find(method: &Method, path: &str) -> (Access, Result<&'static Rout
         matching.min_by_key(|it| it.path.ends_with('}'))
     };
     if let Some(route) = route_for(method) {
-        return (route.access, Ok(route));
+        return (route.required_access, Ok(route));
     }
     let error = match (route_for(&Method::GET), route_for(&Method::POST)) {
         (Some(_), Some(_)) => ApiError::method_not_allowed("GET, POST"),
@@ -223,12 +227,12 @@ pub(crate) fn find(method: &Method, path: &str) -> (Access, Result<&'static Rout
         (None, Some(_)) => ApiError::method_not_allowed("POST"),
         (None, None) => ApiError::not_found("there is nothing of this name"),
     };
-    (access_without_route(method, path), Err(error))
+    (access_for_unknown_route(method, path), Err(error))
 }
 
 /// The access that a client needs to learn that a request has no route. With less, it gets the same
 /// 401 or 403 as for the routes nearby.
-fn access_without_route(method: &Method, path: &str) -> Access {
+fn access_for_unknown_route(method: &Method, path: &str) -> Access {
     let is_store = path == "/v1/kv" || path.starts_with("/v1/kv/");
     let is_read = method == Method::GET || is_store && !hypernode_etcd::is_write(method, path);
     match path {
@@ -241,9 +245,18 @@ fn access_without_route(method: &Method, path: &str) -> Access {
     }
 }
 
-fn get(path: &'static str, access: Access, handler: Handler) -> Route {
-    let (method, numbers) = (Method::GET, Vec::new());
-    Route { method, path, access, handler, summary: "", numbers, texts: &[], media_type: JSON }
+fn get(path: &'static str, required_access: Access, handler: Handler) -> Route {
+    let (method, numeric_query_options) = (Method::GET, Vec::new());
+    Route {
+        method,
+        path,
+        required_access,
+        handler,
+        summary: "",
+        numeric_query_options,
+        text_query_options: &[],
+        media_type: JSON,
+    }
 }
 
 fn post(path: &'static str, access: Access, handler: Handler) -> Route {

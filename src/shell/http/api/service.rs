@@ -14,79 +14,79 @@ use smol::lock::{Mutex, Semaphore};
 
 use super::ApiContext;
 use super::error::ApiError;
-use super::history::History;
-use super::port::HttpPort;
-use crate::shell::disk::tokens::Tokens;
-use crate::shell::host::tasks::Tasks;
+use super::history::StatusHistory;
+use super::port::HttpPortConfig;
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
-use space_watch::{Reports, SpaceWatch};
-use traffic::Traffic;
+use space_watch::{KeySpaceMonitor, KeySpaceReports};
+use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
 pub(crate) mod space_watch;
 mod traffic;
 
 /// The most long-lived connections, such as streams and writers that wait for a seal.
-pub(crate) const LONG_LIVED_MAX: usize = 256;
+pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
 /// The most long bodies with records that are read at the same time. Further writers wait.
-pub(crate) const LONG_BODIES_MAX: usize = 4;
+pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
 /// The most long requests to the key-value store at the same time. Further ones wait.
-pub(crate) const STORE_BODIES_MAX: usize = 16;
+pub(crate) const CONCURRENT_KV_BODIES_MAX: usize = 16;
 /// Once clients have caused this much work, their work pauses for as long as it took.
 const WORK_SLICE_MS: u64 = 4;
 
 /// The state that all connections of the API share.
-pub(crate) struct Service {
+pub(crate) struct ApiState {
     pub context: ApiContext,
-    pub port: RefCell<Option<Rc<HttpPort>>>,
-    pub history: RefCell<History>,
-    pub traffic: RefCell<Traffic>,
+    pub port: RefCell<Option<Rc<HttpPortConfig>>>,
+    pub history: RefCell<StatusHistory>,
+    pub traffic: RefCell<RecentTraffic>,
     pub blocks: RefCell<BlockCache>,
-    pub long_bodies: Semaphore,
+    pub long_body_permits: Semaphore,
     pub data_dir: Option<PathBuf>,
     /// The last report of each key space, and when it came.
-    pub spaces: RefCell<Reports>,
-    pub space_watch: RefCell<SpaceWatch>,
+    pub key_space_reports: RefCell<KeySpaceReports>,
+    pub key_space_monitor: RefCell<KeySpaceMonitor>,
     /// Closed when the key-value store is first needed. Nothing is ever sent.
-    pub store_start: (Sender<()>, Receiver<()>),
-    pub store_bodies: Semaphore,
+    pub kv_store_start_signal: (Sender<()>, Receiver<()>),
+    pub kv_body_permits: Semaphore,
     /// Held while an answer of the store is read. They can be long, so we read one at a time.
-    pub store_reading: Mutex<()>,
-    pub tasks: Tasks,
-    tokens: Option<Tokens>,
+    pub kv_response_lock: Mutex<()>,
+    pub tasks: JobSupervisor,
+    tokens: Option<TokenFile>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
-    /// never exceeds `LONG_LIVED_MAX` + 1.
-    long_lived: Rc<()>,
-    sealed: Cell<Height>,
-    round_seal: Cell<u64>,
+    /// never exceeds `LONG_LIVED_CONNECTIONS_MAX` + 1.
+    long_lived_connections: Rc<()>,
+    sealed_height: Cell<Height>,
+    last_round_seal_index: Cell<u64>,
     /// Wakes all who wait for a seal. Nothing is ever sent: the channel is closed and replaced at
     /// each seal.
     seal_signal: RefCell<(Sender<()>, Receiver<()>)>,
     /// Milliseconds of work since the last pause.
-    worked_ms: Mutex<u64>,
+    work_since_pause_ms: Mutex<u64>,
 }
 
-impl Service {
-    pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> Service {
-        Service {
+impl ApiState {
+    pub(crate) fn new(context: ApiContext, data_dir: Option<&Path>) -> ApiState {
+        ApiState {
             port: RefCell::default(),
-            history: RefCell::new(History::new(&context, data_dir)),
+            history: RefCell::new(StatusHistory::new(&context, data_dir)),
             traffic: RefCell::default(),
             blocks: RefCell::default(),
-            long_bodies: Semaphore::new(LONG_BODIES_MAX),
+            long_body_permits: Semaphore::new(CONCURRENT_LONG_BODIES_MAX),
             data_dir: data_dir.map(Path::to_owned),
-            spaces: RefCell::default(),
-            space_watch: RefCell::default(),
-            store_start: smol::channel::bounded(1),
-            store_bodies: Semaphore::new(STORE_BODIES_MAX),
-            store_reading: Mutex::new(()),
-            tasks: Tasks::default(),
-            tokens: data_dir.map(Tokens::in_dir),
-            long_lived: Rc::new(()),
-            sealed: Cell::default(),
-            round_seal: Cell::default(),
+            key_space_reports: RefCell::default(),
+            key_space_monitor: RefCell::default(),
+            kv_store_start_signal: smol::channel::bounded(1),
+            kv_body_permits: Semaphore::new(CONCURRENT_KV_BODIES_MAX),
+            kv_response_lock: Mutex::new(()),
+            tasks: JobSupervisor::default(),
+            tokens: data_dir.map(TokenFile::in_dir),
+            long_lived_connections: Rc::new(()),
+            sealed_height: Cell::default(),
+            last_round_seal_index: Cell::default(),
             seal_signal: RefCell::new(smol::channel::bounded(1)),
-            worked_ms: Mutex::new(0),
+            work_since_pause_ms: Mutex::new(0),
             context,
         }
     }
@@ -96,11 +96,11 @@ impl Service {
     pub(crate) fn tick(&self, now: Monotonic) {
         let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
         let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
-        if sealed.is_some_and(|sealed| self.sealed.replace(sealed) != sealed) {
+        if sealed.is_some_and(|sealed| self.sealed_height.replace(sealed) != sealed) {
             self.seal_signal.replace(smol::channel::bounded(1));
         }
-        if round_seal.is_some_and(|index| self.round_seal.replace(index) != index) {
-            self.history.borrow_mut().note_seal(&self.context);
+        if round_seal.is_some_and(|index| self.last_round_seal_index.replace(index) != index) {
+            self.history.borrow_mut().record_seal_delay(&self.context);
         }
         self.history.borrow_mut().tick(&self.context, now);
     }
@@ -114,7 +114,7 @@ impl Service {
     /// Does a piece of work for a client. Clients take turns and get half of the time at most, so
     /// that no number of them delays a vote.
     pub(crate) async fn throttle<T>(&self, work: impl FnOnce() -> T) -> T {
-        let mut worked_ms = self.worked_ms.lock().await;
+        let mut worked_ms = self.work_since_pause_ms.lock().await;
         if *worked_ms >= WORK_SLICE_MS {
             Timer::after(Duration::from_millis(*worked_ms)).await;
             *worked_ms = 0;
@@ -128,26 +128,26 @@ impl Service {
 
     /// Counts a connection as long-lived until it closes. Fails if there are too many of those.
     pub(crate) fn mark_long_lived(&self, connection: &Connection) -> Result<(), ApiError> {
-        debug_assert!(self.long_lived_count() <= LONG_LIVED_MAX);
-        if self.long_lived_count() < LONG_LIVED_MAX {
-            connection.long_lived.get_or_init(|| Rc::clone(&self.long_lived));
+        debug_assert!(self.long_lived_count() <= LONG_LIVED_CONNECTIONS_MAX);
+        if self.long_lived_count() < LONG_LIVED_CONNECTIONS_MAX {
+            connection.long_lived_permit.get_or_init(|| Rc::clone(&self.long_lived_connections));
             return Ok(());
         }
-        let message = format!("{LONG_LIVED_MAX} clients wait for seals already");
+        let message = format!("{LONG_LIVED_CONNECTIONS_MAX} clients wait for seals already");
         let error = ApiError::unavailable("busy", message, "close a stream, or try again later");
         Err(ApiError { retry_after: Some(5), ..error })
     }
 
     pub(crate) fn long_lived_count(&self) -> usize {
-        Rc::strong_count(&self.long_lived) - 1
+        Rc::strong_count(&self.long_lived_connections) - 1
     }
 
     /// Lets the key-value store start, unless it has started already.
-    pub(crate) fn start_store(&self) {
-        self.store_start.0.close();
+    pub(crate) fn start_kv_store(&self) {
+        self.kv_store_start_signal.0.close();
     }
 
-    pub(crate) fn tokens(&self) -> Result<&Tokens, ApiError> {
+    pub(crate) fn tokens(&self) -> Result<&TokenFile, ApiError> {
         self.tokens.as_ref().ok_or_else(|| ApiError::not_found("this API has no tokens"))
     }
 }

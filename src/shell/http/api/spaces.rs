@@ -20,38 +20,38 @@ use hypernode_runner::{Outlook, Phase, Report};
 use serde_json::json;
 
 use super::access::Access;
-use super::answer::{ApiResult, ask, ok};
+use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use super::service::Service;
-use super::service::space_watch::SILENT_MS;
+use super::service::ApiState;
+use super::service::space_watch::REPORT_TIMEOUT_MS;
 use super::{ApiContext, ApiError, troubles, writing};
 use crate::shell::disk::snapshot_file;
 use crate::shell::http::document::{RootDocument, SpaceDocument, SpacesDocument};
 
 /// The most key spaces whose reports are kept. Beyond that, the oldest report is evicted.
-const SPACES_MAX: usize = 64;
+const TRACKED_KEY_SPACES_MAX: usize = 64;
 /// A key space is no longer listed after this time without a report.
 const REPORT_EXPIRY_MS: u64 = 24 * 3_600_000;
 /// The most snapshots that the answer to a report lists.
-const SNAPSHOTS_MAX: usize = 3;
+const SNAPSHOTS_PER_ANSWER_MAX: usize = 3;
 /// The `Retry-After` of a fresh read while voters are away, who will not be back at once.
-const AWAY_RETRY_SECONDS: u64 = 30;
+const NO_QUORUM_RETRY_SECONDS: u64 = 30;
 
 /// Asks the voters for a height above which nothing was final anywhere.
-pub(crate) async fn fresh(request: &ApiRequest<'_>) -> ApiResult {
-    request.connection.is_queued.set(true);
+pub(crate) async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
+    request.connection.is_request_queued.set(true);
     // A program that could read but not write would look healthy.
     require_rules_2(request.context)?;
-    let Answer::Fresh(Some(height)) = ask(request.context, Request::Fresh).await? else {
+    let Answer::Fresh(Some(height)) = ask_core(request.context, Request::Fresh).await? else {
         let engine = request.engine();
-        return Err(no_quorum(engine.node()?.fresh_read_failure(request.now())));
+        return Err(no_quorum_error(engine.node()?.fresh_read_failure(request.now())));
     };
     ok("hypernode.fresh/1", json!({ "height": height }))
 }
 
 /// An error without `retry_after` tells a program that only a write can help. The answers of 0.2.0
 /// never have it.
-fn no_quorum(failure: FreshReadFailure) -> ApiError {
+fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
     let (message, action, retry_after) = match failure {
         FreshReadFailure::NotConnected => (
             "this node is not connected with enough voters to ask them",
@@ -61,7 +61,7 @@ fn no_quorum(failure: FreshReadFailure) -> ApiError {
         FreshReadFailure::VotersAway => (
             "too many voters are away to know the newest state",
             "`hypernode members` says who",
-            Some(AWAY_RETRY_SECONDS),
+            Some(NO_QUORUM_RETRY_SECONDS),
         ),
         FreshReadFailure::Connecting => (
             "too few voters are connected at present to know the newest state",
@@ -85,28 +85,32 @@ pub(super) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
 
 /// Stores a program's report on its key space, and answers with the voters and the agreed
 /// snapshots.
-pub(crate) fn report(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     let answer = store_report(request);
     troubles::check_spaces(request.service);
     answer
 }
 
 fn store_report(request: &ApiRequest<'_>) -> ApiResult {
-    let report: Report = request.json("bad_report")?;
+    let report: Report = request.parse_json_body("bad_report")?;
     let (engine, now) = (request.engine(), request.now());
     if !snapshot::is_topic_of_calls(&report.topic) {
-        return Err(ApiError::bad("bad_report", "the topic of a key space is PROGRAM:NAME"));
+        return Err(ApiError::bad_request(
+            "bad_report",
+            "the topic of a key space is PROGRAM:NAME",
+        ));
     }
-    let (topic, mut reports) = (report.topic.clone(), request.service.spaces.borrow_mut());
+    let (topic, mut reports) =
+        (report.topic.clone(), request.service.key_space_reports.borrow_mut());
     reports.insert(topic.clone(), (report, now.mono));
-    if reports.len() > SPACES_MAX {
+    if reports.len() > TRACKED_KEY_SPACES_MAX {
         let oldest = reports.iter().min_by_key(|(_, (_, at))| *at).map(|it| it.0.clone());
         reports.remove(&oldest.expect("there are reports"));
     }
     let agreed = |db: &dyn Reader| {
         let gone = snapshot::calls_gone_below(db, &topic);
         snapshot::snapshots(db, &topic)
-            .take(SNAPSHOTS_MAX)
+            .take(SNAPSHOTS_PER_ANSWER_MAX)
             .filter(|it| it.height >= gone)
             .map(to_runner_snapshot)
             .collect()
@@ -129,7 +133,7 @@ fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
 
 /// Lists the key spaces. Clients on the socket also get the data directory. With `height`, a
 /// program gets the hash of that block, to check that its state belongs to our chain.
-pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
+pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let is_owner = request.client.access == Access::Owner;
     let data_dir = request.service.data_dir.as_ref().filter(|_| is_owner);
@@ -147,7 +151,7 @@ pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
             "spaces": spaces,
             "data_dir": data_dir,
             "network_id": engine.network().id(),
-            "switch_height": node.and_then(|node| node.sealed_state().switch_height()),
+            "switch_height": node.and_then(|node| node.sealed_state().rule_switch_height()),
             "final_height": final_height,
             "block": block.ok().flatten(),
         }),
@@ -155,13 +159,13 @@ pub(crate) fn read(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The key spaces that have reported since the node has started.
-pub(crate) fn list(service: &Service) -> SpacesDocument {
+pub(crate) fn list(service: &ApiState) -> SpacesDocument {
     let engine = service.context.engine.borrow();
     let now = service.context.clock.now().mono;
     let document = |(report, at): &(Report, Monotonic)| {
         let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
             report.clone();
-        if phase != Phase::Stopped && now.since(*at) > SILENT_MS {
+        if phase != Phase::Stopped && now.since(*at) > REPORT_TIMEOUT_MS {
             (phase, reason) = (Phase::Stopped, Some("its program does not run".to_owned()));
         }
         if phase == Phase::Running
@@ -194,7 +198,7 @@ pub(crate) fn list(service: &Service) -> SpacesDocument {
             calls_gone_below,
         }
     };
-    let reports = service.spaces.borrow();
+    let reports = service.key_space_reports.borrow();
     let recent = reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
     SpacesDocument { spaces: recent.map(document).collect() }
 }
@@ -209,9 +213,10 @@ fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
 /// Writes the record that says that this member holds a snapshot. Others will rely on that, so the
 /// file must exist.
 pub(crate) async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
-    let held: Snapshot = request.json("bad_snapshot")?;
+    let held: Snapshot = request.parse_json_body("bad_snapshot")?;
     let data_dir = request.service.data_dir.as_ref();
-    let length = data_dir.and_then(|dir| snapshot_file::length(dir, &held.topic, held.height));
+    let length =
+        data_dir.and_then(|dir| snapshot_file::snapshot_size(dir, &held.topic, held.height));
     if length != Some(held.bytes) {
         let action = "keep the key space in programs/ in the node's data directory";
         let message = "the node cannot read this snapshot";
@@ -239,7 +244,7 @@ pub(crate) async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
         part: Box::new(part),
         source: number("source").try_into().unwrap_or(0),
     };
-    let Answer::SnapshotPart(Some(bytes)) = ask(request.context, fetch).await? else {
+    let Answer::SnapshotPart(Some(bytes)) = ask_core(request.context, fetch).await? else {
         return Err(ApiError::unavailable(
             "no_snapshot",
             "the member that was asked does not send it",

@@ -17,59 +17,60 @@ use smol::Timer;
 
 use super::ApiError;
 use super::request::text_option;
-use super::service::{STORE_BODIES_MAX, Service};
+use super::service::{ApiState, CONCURRENT_KV_BODIES_MAX};
 use super::spaces::require_rules_2;
 use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
 
 /// The key space that the node runs itself.
-pub(crate) const DEFAULT_SPACE: &str = "default";
+pub(crate) const DEFAULT_KEY_SPACE: &str = "default";
 /// The longest body of a request to the store.
 pub(crate) const BODY_BYTES_MAX: usize = 128 * 1024;
-pub(crate) const MEMORY_BYTES: usize = STORE_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
+pub(crate) const BUFFER_MEMORY_BYTES_MAX: usize =
+    CONCURRENT_KV_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
 /// How long a connection may wait for the store, which itself gives up after 30 seconds.
 pub(crate) const TIMEOUT_MS: u64 = 40_000;
 /// How often we try to connect to a store that is starting.
 const CONNECT_TRIES: u32 = 60;
-const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often we check whether a store that somebody else has started still runs.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const EXTERNAL_STORE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts the store once any member has used it. Only if all members run it can they compare their
 /// states and prune old calls.
-pub(crate) fn start_if_used(service: &Service) {
+pub(crate) fn start_if_used(service: &ApiState) {
     let is_used = |topic: String| {
         service.context.engine.borrow().read(|db| RecordIndex::has_topic(db, &topic))
     };
-    if !service.store_start.0.is_closed()
-        && topic(DEFAULT_SPACE).is_ok_and(|it| is_used(it).unwrap_or(false))
+    if !service.kv_store_start_signal.0.is_closed()
+        && key_space_topic(DEFAULT_KEY_SPACE).is_ok_and(|it| is_used(it).unwrap_or(false))
     {
-        service.start_store();
+        service.start_kv_store();
     }
 }
 
 /// Runs the store from when it is needed, until the future is dropped.
-pub(crate) async fn run(service: &Service, mut command: Command) {
-    service.store_start.1.recv().await.unwrap_or_default();
-    let Ok(dir) = directory(service.data_dir.as_deref(), DEFAULT_SPACE) else { return };
+pub(crate) async fn run(service: &ApiState, mut command: Command) {
+    service.kv_store_start_signal.1.recv().await.unwrap_or_default();
+    let Ok(dir) = key_space_dir(service.data_dir.as_deref(), DEFAULT_KEY_SPACE) else { return };
     while Server::Space(dir.clone()).answers().await {
-        Timer::after(CHECK_INTERVAL).await;
+        Timer::after(EXTERNAL_STORE_POLL_INTERVAL).await;
     }
     service.tasks.run(Job::Store, async || child::run_once(&mut command).await).await;
 }
 
 /// Forwards a request to the store. Returns the status, the media type and the body of its answer.
 pub(crate) async fn forward(
-    service: &Service,
+    service: &ApiState,
     head: &Parts,
     body: Bytes,
 ) -> Result<(StatusCode, &'static str, Bytes), ApiError> {
     let name = text_option(head.uri.query().unwrap_or(""), "space")?
-        .unwrap_or_else(|| DEFAULT_SPACE.to_owned());
-    let store = Server::Space(directory(service.data_dir.as_deref(), &name)?);
+        .unwrap_or_else(|| DEFAULT_KEY_SPACE.to_owned());
+    let store = Server::Space(key_space_dir(service.data_dir.as_deref(), &name)?);
     require_rules_2(&service.context)?;
-    if name == DEFAULT_SPACE {
-        service.start_store();
+    if name == DEFAULT_KEY_SPACE {
+        service.start_kv_store();
     }
     let mut request = Request::builder()
         .method(if head.method == Method::HEAD { &Method::GET } else { &head.method })
@@ -77,15 +78,19 @@ pub(crate) async fn forward(
     if let Some(key) = head.headers.get("idempotency-key") {
         request = request.header("idempotency-key", key);
     }
-    let phase = service.spaces.borrow().get(&topic(&name)?).map(|(report, _)| report.phase);
+    let phase = service
+        .key_space_reports
+        .borrow()
+        .get(&key_space_topic(&name)?)
+        .map(|(report, _)| report.phase);
     let is_running = phase == Some(hypernode_runner::Phase::Running);
-    if !is_running && !wait_for_start(&store, name == DEFAULT_SPACE).await {
-        return Err(not_running(service, &name));
+    if !is_running && !wait_for_start(&store, name == DEFAULT_KEY_SPACE).await {
+        return Err(not_running_error(service, &name));
     }
     let read = async |response: hyper::Response<_>| {
         let is_json =
             response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json");
-        let (status, _turn) = (response.status(), service.store_reading.lock().await);
+        let (status, _turn) = (response.status(), service.kv_response_lock.lock().await);
         let media_type = if is_json { "application/json" } else { "application/octet-stream" };
         Ok((status, media_type, http::whole(response).await))
     };
@@ -97,7 +102,7 @@ pub(crate) async fn forward(
             "the answer is longer than 4 MiB",
             "ask for less, or on etcd's port",
         )),
-        Err(_) if !store.answers().await && !is_write => Err(not_running(service, &name)),
+        Err(_) if !store.answers().await && !is_write => Err(not_running_error(service, &name)),
         Err(_) => Err(ApiError::unavailable(
             "unavailable",
             "the key-value store does not answer",
@@ -111,31 +116,32 @@ async fn wait_for_start(store: &Server, is_ours: bool) -> bool {
         if store.answers().await {
             return true;
         }
-        Timer::after(CONNECT_PAUSE).await;
+        Timer::after(CONNECT_RETRY_DELAY).await;
     }
     false
 }
 
-fn not_running(service: &Service, name: &str) -> ApiError {
-    let reason =
-        topic(name).ok().and_then(|topic| service.spaces.borrow().get(&topic)?.0.reason.clone());
+fn not_running_error(service: &ApiState, name: &str) -> ApiError {
+    let reason = key_space_topic(name)
+        .ok()
+        .and_then(|topic| service.key_space_reports.borrow().get(&topic)?.0.reason.clone());
     let message = format!(
         "the key space {name} does not run on this node{}",
         reason.map(|it| format!(": {it}")).unwrap_or_default()
     );
     let action = match name {
-        DEFAULT_SPACE => "see `hypernode status`, and the node's log",
+        DEFAULT_KEY_SPACE => "see `hypernode status`, and the node's log",
         _ => &format!("run `hypernode kv serve --space {name} --listen off` there"),
     };
     ApiError::unavailable("unavailable", message, action)
 }
 
-fn topic(name: &str) -> Result<String, ApiError> {
+fn key_space_topic(name: &str) -> Result<String, ApiError> {
     hypernode_runner::topic(Store::NAME, name)
         .map_err(|why| ApiError::bad_query(format!("space: {why}")))
 }
 
-fn directory(data_dir: Option<&Path>, name: &str) -> Result<PathBuf, ApiError> {
+fn key_space_dir(data_dir: Option<&Path>, name: &str) -> Result<PathBuf, ApiError> {
     let data_dir = data_dir.ok_or_else(|| ApiError::not_found("this API has no store"))?;
-    Ok(hypernode_runner::directory(data_dir, &topic(name)?))
+    Ok(hypernode_runner::directory(data_dir, &key_space_topic(name)?))
 }

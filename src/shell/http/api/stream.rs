@@ -20,56 +20,56 @@ use hypernode_core::types::point::Point;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::access::{self, Access, Client};
+use super::access::{self, Access, AuthorizedClient};
 use super::error::ApiError;
 use super::request::{ApiRequest, parse_number};
 use super::service::block_cache::{self, RecordEvent};
-use super::service::{LONG_LIVED_MAX, Service};
+use super::service::{ApiState, LONG_LIVED_CONNECTIONS_MAX};
 use super::{past, records};
 use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
 
 pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 /// A client that reads nothing for this long is disconnected. It can resume from its last id.
-pub(crate) const STALL_MS: u64 = 60_000;
+pub(crate) const CLIENT_STALL_TIMEOUT_MS: u64 = 60_000;
 /// The memory of all streams. Each long-lived connection holds one piece or one request, and the
 /// cache may hold an extra block of 4 MiB.
-pub(crate) const MEMORY_BYTES: usize =
-    LONG_LIVED_MAX * 32 * 1024 + block_cache::BYTES_MAX + (4 << 20);
+pub(crate) const ALL_STREAMS_MEMORY_BYTES: usize =
+    LONG_LIVED_CONNECTIONS_MAX * 32 * 1024 + block_cache::CACHED_BYTES_MAX + (4 << 20);
 /// A stream is sent in pieces. A piece ends with the event that brings it to this length.
-const PIECE_BYTES: usize = 4 * 1024;
-const PIECE_BLOCKS: usize = 16;
+const CHUNK_BYTES: usize = 4 * 1024;
+const BLOCKS_PER_CHUNK_MAX: usize = 16;
 /// After this time without events a comment is sent, so that proxies keep the connection open.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The programs whose calls have other results above the switch.
-const SWITCHED_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
+const UPGRADE_SENSITIVE_TOPICS: [&str; 2] = ["kv1:", "evm1:"];
 
 /// One client's stream of sealed records.
 pub(crate) struct RecordStream {
-    client: Client,
+    client: AuthorizedClient,
     filter: Filter,
-    at: Position,
+    at: StreamPosition,
     /// The stream's first event, until it is sent.
-    opening: Option<String>,
+    pending_first_event: Option<String>,
     /// With `progress=1`, the sealed height that was last sent to the client, if any.
-    progress: Option<Option<Height>>,
+    last_sent_sealed_height: Option<Option<Height>>,
     /// With `chain=1`, the heights of the switch and of the block that were last sent to the
     /// client.
-    chain: Option<SentHeights>,
+    last_sent_heights: Option<SentHeights>,
 }
 
 #[derive(Default)]
 struct SentHeights {
-    switch: Option<Height>,
+    rules_switch: Option<Height>,
     block: Option<Height>,
 }
 
 /// A position in the chain: after the first `passed` records, of any topic, of the block at
 /// `height`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Position {
+struct StreamPosition {
     height: Height,
-    passed: usize,
+    records_passed: usize,
 }
 
 impl RecordStream {
@@ -78,39 +78,52 @@ impl RecordStream {
         let &ApiRequest { service, client, ref query, .. } = request;
         let engine = service.context.engine.borrow();
         let node = engine.node()?;
-        let filter = records::filter(node, engine.network(), query)?;
+        let filter = records::filter_from_query(node, engine.network(), query)?;
         let last_id =
             last_id.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
         let last_id = last_id.or(query.text("after")?);
         let at = match last_id {
-            Some(id) => Position::parse(&id).ok_or_else(|| {
-                ApiError::bad("bad_event_id", "the id of an event is two numbers, such as 4711-2")
+            Some(id) => StreamPosition::parse(&id).ok_or_else(|| {
+                ApiError::bad_request(
+                    "bad_event_id",
+                    "the id of an event is two numbers, such as 4711-2",
+                )
             })?,
             None => {
                 let from = query.number("from").map(Height);
-                Position { height: from.unwrap_or(node.sealed_height().next()), passed: 0 }
+                StreamPosition {
+                    height: from.unwrap_or(node.sealed_height().next()),
+                    records_passed: 0,
+                }
             }
         };
-        engine.read(|db| require_calls(db, &filter, at.height))??;
-        let progress = (query.number("progress") > Some(0)).then_some(None);
-        let chain = (query.number("chain") > Some(0)).then(SentHeights::default);
+        engine.read(|db| require_unpruned_calls(db, &filter, at.height))??;
+        let last_sent_sealed_height = (query.number("progress") > Some(0)).then_some(None);
+        let last_sent_heights = (query.number("chain") > Some(0)).then(SentHeights::default);
         // The first event gives the client an id to resume from, in case it loses the connection
         // before its first record. The event has no data, since many clients take all data for a
         // record.
-        let opening = Some(format!("retry: 2000\nid: {at}\n\n"));
-        let stream = RecordStream { client, filter, at, progress, chain, opening };
-        stream.require_new_runner(node)?;
+        let pending_first_event = Some(format!("retry: 2000\nid: {at}\n\n"));
+        let stream = RecordStream {
+            client,
+            filter,
+            at,
+            last_sent_sealed_height,
+            last_sent_heights,
+            pending_first_event,
+        };
+        stream.reject_outdated_runner(node)?;
         Ok(stream)
     }
 
     /// Fails for the runner of release 0.2.0 once the switch is made. It would run the calls by the
     /// old rules.
-    fn require_new_runner(&self, node: &Node) -> Result<(), ApiError> {
+    fn reject_outdated_runner(&self, node: &Node) -> Result<(), ApiError> {
         let topic = self.filter.topic.as_deref().unwrap_or_default();
-        let is_old_runner = self.progress.is_some()
-            && self.chain.is_none()
-            && SWITCHED_PROGRAMS.iter().any(|name| topic.starts_with(name));
-        if !is_old_runner || node.sealed_state().switch_height().is_none() {
+        let is_old_runner = self.last_sent_sealed_height.is_some()
+            && self.last_sent_heights.is_none()
+            && UPGRADE_SENSITIVE_TOPICS.iter().any(|name| topic.starts_with(name));
+        if !is_old_runner || node.sealed_state().rule_switch_height().is_none() {
             return Ok(());
         }
         let message = "this program is too old for the rules of its network; update it";
@@ -120,14 +133,14 @@ impl RecordStream {
 
     /// Waits for the next bytes to send. Returns `None` if the token is revoked, the storage fails,
     /// or needed calls are pruned.
-    pub(crate) async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
-        if let Some(opening) = self.opening.take() {
+    pub(crate) async fn next(&mut self, service: &ApiState) -> Option<Vec<u8>> {
+        if let Some(opening) = self.pending_first_event.take() {
             return Some(opening.into_bytes());
         }
         let mut quiet = Timer::after(KEEP_ALIVE_INTERVAL);
         loop {
             let seal = service.next_seal();
-            let (piece, is_at_end) = service.throttle(|| self.read(service)).await?;
+            let (piece, is_at_end) = service.throttle(|| self.read_chunk(service)).await?;
             if !piece.is_empty() {
                 return Some(piece);
             }
@@ -150,7 +163,7 @@ impl RecordStream {
     }
 
     /// Reads the next piece of events, and says whether the stream has reached the sealed height.
-    fn read(&mut self, service: &Service) -> Option<(Vec<u8>, bool)> {
+    fn read_chunk(&mut self, service: &ApiState) -> Option<(Vec<u8>, bool)> {
         let may_read =
             |token| access::token_access(service, token).is_ok_and(|it| it >= Access::Read);
         if !self.client.token.is_none_or(may_read) {
@@ -158,14 +171,17 @@ impl RecordStream {
         }
         let engine = service.context.engine.borrow();
         let node = engine.node().ok()?;
-        self.require_new_runner(node).ok()?;
-        if let (Some(sent), Some(height)) = (&mut self.chain, node.sealed_state().switch_height()) {
-            if sent.switch.replace(height).is_none() {
+        self.reject_outdated_runner(node).ok()?;
+        if let (Some(sent), Some(height)) =
+            (&mut self.last_sent_heights, node.sealed_state().rule_switch_height())
+        {
+            if sent.rules_switch.replace(height).is_none() {
                 return Some((format!(": switch {height}\n\n").into_bytes(), false));
             }
         }
         // While older records are being fetched, the stream waits rather than skip one.
-        if past::require_records(&engine, self.at.height).is_err_and(|it| it.retry_after.is_some())
+        if past::require_fetched_records(&engine, self.at.height)
+            .is_err_and(|it| it.retry_after.is_some())
         {
             return Some((Vec::new(), true));
         }
@@ -177,7 +193,7 @@ impl RecordStream {
         let (mut piece, sealed) = (read.ok()??, node.sealed_height());
         let is_at_end = self.at.height > sealed;
         if self
-            .progress
+            .last_sent_sealed_height
             .as_mut()
             .filter(|_| is_at_end)
             .is_some_and(|sent| sent.replace(sealed) != Some(sealed))
@@ -187,36 +203,36 @@ impl RecordStream {
         Some((piece, is_at_end))
     }
 
-    fn read_blocks(&mut self, service: &Service, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
-        require_calls(db, &self.filter, self.at.height).ok()?;
+    fn read_blocks(&mut self, service: &ApiState, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
+        require_unpruned_calls(db, &self.filter, self.at.height).ok()?;
         let (search, end) =
             (RecordSearch::new(db, node, &self.filter), node.sealed_height().next());
         let mut piece = Vec::new();
-        for _ in 0..PIECE_BLOCKS {
-            let height = search.next_block(self.at.height.max(Height(1))).min(end);
+        for _ in 0..BLOCKS_PER_CHUNK_MAX {
+            let height = search.next_candidate_height(self.at.height.max(Height(1))).min(end);
             if height > self.at.height {
-                self.at = Position { height, passed: 0 };
+                self.at = StreamPosition { height, records_passed: 0 };
             }
             if self.at.height >= end {
                 break;
             }
             let point = Point { height, hash: tables::main_hash(db, height)? };
             let events = service.blocks.borrow_mut().get(point, || block_events(db, node, height));
-            for event in events.iter().skip(self.at.passed) {
-                self.at.passed += 1;
+            for event in events.iter().skip(self.at.records_passed) {
+                self.at.records_passed += 1;
                 if self.filter.matches(&event.sender, &event.topic) {
-                    let sent = self.chain.as_mut();
+                    let sent = self.last_sent_heights.as_mut();
                     if sent.is_some_and(|sent| sent.block.replace(height) != Some(height)) {
                         piece.extend(format!(": block {height} {}\n\n", point.hash).bytes());
                     }
                     piece.extend_from_slice(&event.text);
                 }
-                if piece.len() >= PIECE_BYTES {
+                if piece.len() >= CHUNK_BYTES {
                     piece.shrink_to_fit();
                     return Some(piece);
                 }
             }
-            self.at = Position { height: height.next(), passed: 0 };
+            self.at = StreamPosition { height: height.next(), records_passed: 0 };
         }
         Some(piece)
     }
@@ -224,7 +240,7 @@ impl RecordStream {
 
 /// Fails if calls of the wanted topic from a height on are pruned, since a program must not miss
 /// any.
-fn require_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), ApiError> {
+fn require_unpruned_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), ApiError> {
     let gone = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
     let message = || format!("the calls of this topic below block {gone} are pruned");
     (from >= gone).then_some(()).ok_or_else(|| {
@@ -233,10 +249,10 @@ fn require_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), A
 }
 
 fn block_events(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {
-    let event = |(record, passed): (RecordDocument, usize)| {
+    let event = |(record, records_passed): (RecordDocument, usize)| {
         // JSON escapes line ends, so it is one line.
         let json = Document::new("hypernode.record/1", &record).to_json();
-        let head = format!("id: {}\ndata: ", Position { height, passed });
+        let head = format!("id: {}\ndata: ", StreamPosition { height, records_passed });
         let text = [head.as_bytes(), json.trim_ascii_end(), b"\n\n"].concat().into();
         RecordEvent { sender: record.sender, topic: record.topic, text }
     };
@@ -248,18 +264,18 @@ fn block_events(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent
         .collect()
 }
 
-impl Position {
-    fn parse(text: &str) -> Option<Position> {
+impl StreamPosition {
+    fn parse(text: &str) -> Option<StreamPosition> {
         let (height, passed) = text.trim().split_once('-')?;
-        Some(Position {
+        Some(StreamPosition {
             height: Height(parse_number(height)?),
-            passed: parse_number(passed)?.try_into().ok()?,
+            records_passed: parse_number(passed)?.try_into().ok()?,
         })
     }
 }
 
-impl fmt::Display for Position {
+impl fmt::Display for StreamPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.height, self.passed)
+        write!(f, "{}-{}", self.height, self.records_passed)
     }
 }

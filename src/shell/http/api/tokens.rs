@@ -50,10 +50,10 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Creates or revokes a token.
-pub(crate) fn change(request: &ApiRequest<'_>) -> ApiResult {
-    match request.json("bad_token_order")? {
+pub(crate) fn create_or_revoke(request: &ApiRequest<'_>) -> ApiResult {
+    match request.parse_json_body("bad_token_order")? {
         TokenOrder::New { write: true, write_data: true, .. } => {
-            Err(ApiError::bad("bad_token_order", "write and write_data exclude each other"))
+            Err(ApiError::bad_request("bad_token_order", "write and write_data exclude each other"))
         }
         TokenOrder::New { name, write, write_data } => {
             let known = Token { name, write, write_data, created: request.now().wall };
@@ -69,12 +69,12 @@ pub(crate) fn change(request: &ApiRequest<'_>) -> ApiResult {
 
 fn to_api_error(error: TokenError) -> ApiError {
     match error {
-        TokenError::Io(..) => ApiError::storage(error.to_string(), error.action()),
+        TokenError::Io(..) => ApiError::storage_failed(error.to_string(), error.advice()),
         TokenError::BadName => {
-            ApiError::bad(error.code(), error.to_string()).with_action(error.action())
+            ApiError::bad_request(error.code(), error.to_string()).with_advice(error.advice())
         }
         TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => {
-            ApiError::unprocessable(error.code(), error.to_string(), error.action())
+            ApiError::unprocessable(error.code(), error.to_string(), error.advice())
         }
     }
 }

@@ -8,49 +8,50 @@ use hypernode_core::monitor::health::{self, Health, Reason};
 use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
-use super::service::Service;
+use super::service::ApiState;
 use super::service::space_watch::{NodeCondition, warning};
 use crate::shell::archive::state::ArchiveState;
 
 /// This link exists if the owner has enabled the EVM's service.
-const EVM_ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/hypernode-evm.service";
+const EVM_SERVICE_ENABLED_LINK: &str =
+    "/etc/systemd/system/multi-user.target.wants/hypernode-evm.service";
 /// How long after the node's start the EVM's service may take to send its first report.
-const EVM_START_MS: u64 = 180_000;
+const EVM_START_GRACE_MS: u64 = 180_000;
 
 /// Checks the key spaces and the archive, and passes the problems to the engine.
-pub(crate) fn check(service: &Service) {
+pub(crate) fn update_health_problems(service: &ApiState) {
     let now = service.context.clock.now();
     let mut reasons = check_spaces(service);
-    let has_evm = service.spaces.borrow().keys().any(|topic| topic.starts_with("evm1:"));
-    if !has_evm && now.mono.0 > EVM_START_MS && Path::new(EVM_ENABLED).exists() {
+    let has_evm = service.key_space_reports.borrow().keys().any(|topic| topic.starts_with("evm1:"));
+    if !has_evm && now.mono.0 > EVM_START_GRACE_MS && Path::new(EVM_SERVICE_ENABLED_LINK).exists() {
         let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
         reasons.push(warning("space_down", text.to_owned()));
     }
-    reasons.extend(archive_state(service).and_then(|state| failed_push(&state, now)));
-    service.context.engine.borrow_mut().set_troubles(reasons);
+    reasons.extend(archive_state(service).and_then(|state| archive_push_problem(&state, now)));
+    service.context.engine.borrow_mut().set_shell_health_problems(reasons);
 }
 
 /// Judges the key spaces. This also runs at each report, since a program can restart between two
 /// periodic checks.
-pub(crate) fn check_spaces(service: &Service) -> Vec<Reason> {
+pub(crate) fn check_spaces(service: &ApiState) -> Vec<Reason> {
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-    let reports = service.spaces.borrow();
-    let may_run = !reports.is_empty()
+    let reports = service.key_space_reports.borrow();
+    let can_run_key_spaces = !reports.is_empty()
         && engine.node().is_ok_and(|node| {
             node.sealed_state().has_rules_2()
                 && health::judge(&node.status(now)).health == Health::Healthy
         });
     let store = service.tasks.reports().into_iter().find(|task| task.name == "store");
-    let at = NodeCondition { now: now.mono, store, may_run };
-    service.space_watch.borrow_mut().check(&reports, &at)
+    let at = NodeCondition { now: now.mono, store, can_run_key_spaces };
+    service.key_space_monitor.borrow_mut().check(&reports, &at)
 }
 
 /// The outcome of the last push to an archive, if this node has ever pushed.
-pub(crate) fn archive_state(service: &Service) -> Option<ArchiveState> {
+pub(crate) fn archive_state(service: &ApiState) -> Option<ArchiveState> {
     ArchiveState::read(service.data_dir.as_deref()?)
 }
 
-fn failed_push(state: &ArchiveState, now: Now) -> Option<Reason> {
+fn archive_push_problem(state: &ArchiveState, now: Now) -> Option<Reason> {
     let error = plain(state.error.as_ref()?);
     let backup = match state.last_success {
         Some(at) => {

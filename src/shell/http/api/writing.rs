@@ -15,26 +15,26 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::super::document::{NewRecord, RecordDocument, WrittenDocument, judge_health};
-use super::answer::{ApiResult, ask, no_storage, ok};
+use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, Query};
-use super::service::Service;
+use super::service::ApiState;
 use super::{ApiContext, ApiError, records};
 use crate::shell::engine::Engine;
 
 /// The most records in a list.
-const LIST_MAX: usize = 1_000;
+const RECORDS_PER_REQUEST_MAX: usize = 1_000;
 /// How many rounds a writer waits for a seal. The quota may hold a record back for two rounds.
-const WAIT_ROUNDS: u64 = 5;
-const WAIT_MS_MIN: u64 = 30_000;
+const SEAL_WAIT_ROUNDS: u64 = 5;
+const SEAL_WAIT_MS_MIN: u64 = 30_000;
 
 /// The records of one request, which the core has accepted and saved. They may not be sealed yet.
-pub(crate) struct Accepted {
-    numbers: Vec<u64>,
-    is_list: bool,
+pub(crate) struct AcceptedRecords {
+    record_numbers: Vec<u64>,
+    is_list_request: bool,
 }
 
 /// Whether the query of a write asks to wait for its seal.
-pub(crate) fn wants_seal(query: &Query<'_>) -> Result<bool, ApiError> {
+pub(crate) fn should_wait_for_seal(query: &Query<'_>) -> Result<bool, ApiError> {
     match query.text("wait")?.as_deref() {
         None => Ok(false),
         Some("sealed") => Ok(true),
@@ -44,7 +44,7 @@ pub(crate) fn wants_seal(query: &Query<'_>) -> Result<bool, ApiError> {
 
 /// How long a writer waits for a seal.
 pub(crate) fn seal_wait_ms(context: &ApiContext) -> u64 {
-    (WAIT_ROUNDS * context.engine.borrow().network().clock.round_ms()).max(WAIT_MS_MIN)
+    (SEAL_WAIT_ROUNDS * context.engine.borrow().network().clock.round_ms()).max(SEAL_WAIT_MS_MIN)
 }
 
 /// Checks and writes the records in a request's body, all or none. `key` is the header
@@ -52,15 +52,15 @@ pub(crate) fn seal_wait_ms(context: &ApiContext) -> u64 {
 pub(crate) async fn write(
     request: &ApiRequest<'_>,
     key: Option<&[u8]>,
-) -> Result<Accepted, ApiError> {
+) -> Result<AcceptedRecords, ApiError> {
     let ApiRequest { context, client, body, .. } = request;
     // Skipping other bytes finds the bracket in UTF-16, too, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
     let list = match is_list {
-        true => parse_records(request.json("bad_record")?)?,
-        false => vec![request.json("bad_record")?],
+        true => parse_records(request.parse_json_body("bad_record")?)?,
+        false => vec![request.parse_json_body("bad_record")?],
     };
-    list.iter().try_for_each(|new| client.access.check_record(new))?;
+    list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
     check_records(context, &list, is_list)?;
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         let key = key.map(|key| match at {
@@ -76,12 +76,14 @@ pub(crate) async fn write(
 pub(crate) async fn submit(
     context: &ApiContext,
     orders: Vec<WriteOrder>,
-    is_list: bool,
-) -> Result<Accepted, ApiError> {
-    match ask(context, Request::WriteAll(orders)).await? {
-        Answer::WrittenAll(Ok(numbers)) => Ok(Accepted { numbers, is_list }),
+    is_list_request: bool,
+) -> Result<AcceptedRecords, ApiError> {
+    match ask_core(context, Request::WriteAll(orders)).await? {
+        Answer::WrittenAll(Ok(record_numbers)) => {
+            Ok(AcceptedRecords { record_numbers, is_list_request })
+        }
         Answer::WrittenAll(Err(why)) => Err(explain_refusal(context, why)),
-        _ => Err(no_storage()),
+        _ => Err(no_storage_error()),
     }
 }
 
@@ -92,7 +94,7 @@ fn parse_records(list: Vec<Value>) -> Result<Vec<NewRecord>, ApiError> {
             false => Err(r#"expected an object, such as {"content": "hello"}"#.to_owned()),
         };
         record.map_err(|why| {
-            ApiError::bad("bad_record", format!("record {position} of the list: {why}"))
+            ApiError::bad_request("bad_record", format!("record {position} of the list: {why}"))
         })
     };
     (1..).zip(list).map(record).collect()
@@ -100,12 +102,12 @@ fn parse_records(list: Vec<Value>) -> Result<Vec<NewRecord>, ApiError> {
 
 /// Checks that the numbers in a list are consecutive, and not used by other texts. The answer to a
 /// list has no texts, so the client could not notice a clash itself.
-fn check_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
+fn check_record_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
     let next = |new: &NewRecord| new.number.map(|number| number.saturating_add(1));
     if list[0].number == Some(0) || list.windows(2).any(|pair| pair[1].number != next(&pair[0])) {
         let message =
             "the numbers in a list must follow each other, from 1 or higher; or no record has one";
-        return Err(ApiError::bad("bad_record", message));
+        return Err(ApiError::bad_request("bad_record", message));
     }
     let node = engine.node()?;
     let taken = engine.read(|db| RecordDocument::first_conflicting_number(db, node, list))?;
@@ -122,9 +124,11 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
     if list.is_empty() {
         return Err(ApiError::unprocessable("empty", "the list is empty", "give a record"));
     }
-    if list.len() > LIST_MAX {
-        let message =
-            format!("the list has {} records, at most {LIST_MAX} are possible", list.len());
+    if list.len() > RECORDS_PER_REQUEST_MAX {
+        let message = format!(
+            "the list has {} records, at most {RECORDS_PER_REQUEST_MAX} are possible",
+            list.len()
+        );
         return Err(ApiError::unprocessable("too_many", message, "send several lists"));
     }
     let engine = context.engine.borrow();
@@ -149,23 +153,25 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
         );
         return Err(ApiError::unprocessable("too_many", message, "send shorter lists"));
     }
-    if is_list { check_numbers(&engine, list) } else { Ok(()) }
+    if is_list { check_record_numbers(&engine, list) } else { Ok(()) }
 }
 
-impl Accepted {
+impl AcceptedRecords {
     /// Answers at once, and says whether the records are sealed.
     pub(crate) fn answer(self, context: &ApiContext) -> ApiResult {
-        match (self.is_list, self.is_sealed(context)?) {
+        match (self.is_list_request, self.is_sealed(context)?) {
             (true, sealed) => {
-                ok("hypernode.written/1", WrittenDocument { numbers: self.numbers, sealed })
+                ok("hypernode.written/1", WrittenDocument { numbers: self.record_numbers, sealed })
             }
-            (false, _) => ok("hypernode.record/1", records::own_record(context, self.numbers[0])?),
+            (false, _) => {
+                ok("hypernode.record/1", records::own_record(context, self.record_numbers[0])?)
+            }
         }
     }
 
     /// Answers when all records are sealed. After `wait_ms` it answers with 202: the records are
     /// saved, and will be sealed later.
-    pub(crate) async fn answer_when_sealed(self, service: &Service, wait_ms: u64) -> ApiResult {
+    pub(crate) async fn answer_when_sealed(self, service: &ApiState, wait_ms: u64) -> ApiResult {
         let mut late = Timer::after(Duration::from_millis(wait_ms));
         while !self.is_sealed(&service.context)? {
             let sealed = async {
@@ -186,7 +192,8 @@ impl Accepted {
     /// Whether all records are sealed. Checking the last is enough, since the chain takes them in
     /// order.
     fn is_sealed(&self, context: &ApiContext) -> Result<bool, ApiError> {
-        let (engine, last) = (context.engine.borrow(), self.numbers.iter().max().unwrap_or(&0));
+        let (engine, last) =
+            (context.engine.borrow(), self.record_numbers.iter().max().unwrap_or(&0));
         let node = engine.node()?;
         Ok(engine.read(|db| node.is_sealed_record(db, *last))?)
     }

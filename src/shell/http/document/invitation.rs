@@ -114,7 +114,7 @@ pub fn one_time_key(secret: &[u8; 16]) -> SecretKey {
 
 impl InvitationDocument {
     /// Completes the invitation with its secret. Returns `None` if no endpoint is known.
-    pub(crate) fn line(
+    pub(crate) fn complete_with_secret(
         &self,
         secret: [u8; 16],
         address: Option<HostPort>,

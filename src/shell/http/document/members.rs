@@ -20,15 +20,17 @@ use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{self, Name};
 use hypernode_core::types::network::Source;
-use hypernode_core::types::network::{BEAT_ROUNDS, Network, Parameters, SWITCH, Setting};
+use hypernode_core::types::network::{
+    BEAT_ROUNDS, Network, Parameters, SWITCH_PARAMETER_ID, Setting,
+};
 use hypernode_core::types::version;
 use serde::{Deserialize, Serialize};
 
 /// More than this part of the weight must be for a decision, in percent.
-const NEEDED_PERCENT: u64 = 67;
+const DECISION_THRESHOLD_PERCENT: u64 = 67;
 /// The chain shows a member as up if it was heard within this many rounds before the newest seal,
 /// since a heartbeat may be late. So a lack of new seals makes nobody count as away.
-const UP_ROUNDS: u64 = 2;
+const ONLINE_WINDOW_ROUNDS: u64 = 2;
 
 /// The members, parameters and open decisions of the network (`hypernode.members/1`).
 #[derive(Debug, Serialize, Deserialize)]
@@ -169,7 +171,7 @@ impl MembersDocument {
             own: node.address().to_string(),
             requests: node
                 .join_requests()
-                .map(|it| request_document(it, node, state, network))
+                .map(|it| join_request_document(it, node, state, network))
                 .collect(),
             others: node.other_hosts(),
             decisions: Vec::new(),
@@ -190,7 +192,7 @@ impl MembersDocument {
     }
 
     /// Whether the voters that run could not seal without this node.
-    pub(crate) fn needs_own_vote(&self) -> bool {
+    pub(crate) fn quorum_needs_this_node(&self) -> bool {
         let voters = || self.members.iter().chain(&self.leaving).filter(|it| it.votes);
         let own =
             voters().find(|it| it.address == self.own).map(|it| name::title(it.name, &it.address));
@@ -245,7 +247,7 @@ fn indispensable_voters(voters: Vec<&MemberDocument>) -> Option<Vec<String>> {
     is_two_thirds(present, all).then_some(names)
 }
 
-fn request_document(
+fn join_request_document(
     invited: &Invited,
     node: &Node,
     state: &SealedState,
@@ -255,7 +257,7 @@ fn request_document(
     RequestDocument {
         name: request.name,
         public_key: request.applicant,
-        invited_by: title(&network.address_of(inviter), state),
+        invited_by: name_or_address(&network.address_of(inviter), state),
         until: request.voucher.until().plus(INVITATION_MS).0 / 1000,
         voted: node.is_for_admitting(&request.applicant),
     }
@@ -280,11 +282,12 @@ fn member_document(
     // Connections show an absence sooner than blocks, unless it began before this node started.
     let since = heard.and_then(|heard| {
         let (last, key) = (end_of(heard.last_round), &heard.public_key);
-        let is_silent = Beats::of(state, network).from(heard.last_round.next()).0 + UP_ROUNDS - 1
-            <= state.round.0;
+        let is_silent =
+            Beats::of(state, network).from(heard.last_round.next()).0 + ONLINE_WINDOW_ROUNDS - 1
+                <= state.round.0;
         // A sign of life counts as long as a block would, or while the connection lasts.
         let is_connected = versions.contains_key(&hn.address.to_string());
-        let lately = end_of(Round(state.round.0.saturating_sub(UP_ROUNDS - 1)));
+        let lately = end_of(Round(state.round.0.saturating_sub(ONLINE_WINDOW_ROUNDS - 1)));
         let is_seen =
             presence.seen_at(key).is_some_and(|at| at > last && (is_connected || at > lately));
         presence.not_up_since(key).or(Some(last).filter(|_| is_silent && !is_seen))
@@ -331,7 +334,7 @@ fn decision_document(
     let is_for = |key: &&PublicKey| {
         ballots.get(*key).is_some_and(|it| it.iter().any(|it| it.decision == tally.decision))
     };
-    let address = |key: &PublicKey| title(&network.address_of(key), state);
+    let address = |key: &PublicKey| name_or_address(&network.address_of(key), state);
     let (kind, name, weight) = match tally.decision {
         Decision::Admit { member, name, weight } => {
             let is_member = state.registered(&member).is_some();
@@ -347,8 +350,10 @@ fn decision_document(
         Decision::Admit { member, .. }
         | Decision::Drop { member }
         | Decision::Void { member }
-        | Decision::Unvoid { member } => (title(&member, state), None),
-        Decision::Set(setting) if setting.parameter == SWITCH => (NEW_RULES.to_owned(), None),
+        | Decision::Unvoid { member } => (name_or_address(&member, state), None),
+        Decision::Set(setting) if setting.parameter == SWITCH_PARAMETER_ID => {
+            (NEW_RULES_LABEL.to_owned(), None)
+        }
         Decision::Set(setting) if is_upgrade(&setting, node) => ("rules 2".to_owned(), None),
         // A parameter of a newer version has no name here, so it is shown by its number.
         Decision::Set(setting) => match setting.name() {
@@ -368,7 +373,7 @@ fn decision_document(
         replaces: replaced.map(|address| address.to_string()),
         yes: ballots.keys().filter(is_for).map(address).collect(),
         percent: (tally.weight * 100).checked_div(tally.total).unwrap_or(0),
-        needed: NEEDED_PERCENT,
+        needed: DECISION_THRESHOLD_PERCENT,
         warning: None,
         voted: is_for(&&node.public_key()),
         decision: to_wanted_decision(&tally.decision, node, network),
@@ -400,15 +405,15 @@ fn to_wanted_decision(
 }
 
 /// How the vote for the switch (§22) is shown to users.
-const NEW_RULES: &str = "the rules of version 0.3";
+const NEW_RULES_LABEL: &str = "the rules of version 0.3";
 
 /// Whether `members upgrade` votes for this setting.
 fn is_upgrade(setting: &Setting, node: &Node) -> bool {
-    setting.parameter == SWITCH
+    setting.parameter == SWITCH_PARAMETER_ID
         || setting.parameter == BEAT_ROUNDS && !node.sealed_state().has_rules_2()
 }
 
 /// How people call a member: by its name, or by its address if it has none.
-fn title(address: &Address, state: &SealedState) -> String {
+fn name_or_address(address: &Address, state: &SealedState) -> String {
     name::title(state.name_of(address), &address.to_string())
 }

@@ -10,7 +10,7 @@ use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 
 /// The most outages in one answer (400 KiB), and also the most undecided periods.
-const OUTAGES_MAX: usize = 2_000;
+const OUTAGES_PER_ANSWER_MAX: usize = 2_000;
 
 /// The members' outages and uptime (`hypernode.outages/1`).
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,8 +21,8 @@ pub(crate) struct OutagesDocument {
     /// How many older outages did not fit into the answer.
     pub left_out: usize,
     /// The periods in which it is unclear which of two members was offline, newest first.
-    pub undecided: Vec<UndecidedDocument>,
-    pub members: Vec<PresenceDocument>,
+    pub undecided: Vec<UnattributedOutageDocument>,
+    pub members: Vec<UptimeDocument>,
 }
 
 /// A period in which a member was offline.
@@ -37,7 +37,7 @@ pub(crate) struct OutageDocument {
 /// A time in which a member reached nobody, and either its own line or the other member was the
 /// cause.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct UndecidedDocument {
+pub(crate) struct UnattributedOutageDocument {
     pub name: Option<Name>,
     pub address: String,
     pub other_name: Option<Name>,
@@ -48,7 +48,7 @@ pub(crate) struct UndecidedDocument {
 
 /// How long a member was online, offline, or in an unknown state.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct PresenceDocument {
+pub(crate) struct UptimeDocument {
     pub name: Option<Name>,
     pub address: String,
     /// The fraction of the known time in which the member was online; null if none is known.
@@ -72,8 +72,8 @@ impl OutagesDocument {
             for outage in history.outages().into_iter().filter(|it| is_listed(it.to)) {
                 outages.push(OutageDocument { name, address: address.clone(), outage });
             }
-            for it in history.undecided().into_iter().filter(|it| is_listed(it.to)) {
-                undecided.push(UndecidedDocument {
+            for it in history.unattributed_outages().into_iter().filter(|it| is_listed(it.to)) {
+                undecided.push(UnattributedOutageDocument {
                     name,
                     address: address.clone(),
                     other_name: state.name_of(&it.other),
@@ -83,10 +83,10 @@ impl OutagesDocument {
                 });
             }
             let tally = history.tally(since, now);
-            members.push(PresenceDocument {
+            members.push(UptimeDocument {
                 name,
                 address,
-                present: tally.per_mille().map(fraction),
+                present: tally.uptime_per_mille().map(fraction),
                 present_ms: tally.present_ms,
                 out_ms: tally.out_ms,
                 unknown_ms: tally.unknown_ms,
@@ -94,9 +94,9 @@ impl OutagesDocument {
         }
         outages.sort_by_key(|it| Reverse(it.outage.from));
         undecided.sort_by_key(|it| Reverse(it.from));
-        let left_out = outages.len().saturating_sub(OUTAGES_MAX);
-        outages.truncate(OUTAGES_MAX);
-        undecided.truncate(OUTAGES_MAX);
+        let left_out = outages.len().saturating_sub(OUTAGES_PER_ANSWER_MAX);
+        outages.truncate(OUTAGES_PER_ANSWER_MAX);
+        undecided.truncate(OUTAGES_PER_ANSWER_MAX);
         OutagesDocument { time: now, outages, left_out, undecided, members }
     }
 }

@@ -3,7 +3,7 @@
 
 use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::monitor::health::{Verdict, idle_ms};
+use hypernode_core::monitor::health::{Verdict, idle_ms_until_next_beat};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
 use hypernode_core::types::name::{Name, title};
@@ -12,15 +12,15 @@ use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
 
 use super::members::{MemberState, MembersDocument};
-use super::round::{JudgedRound, SlotOutcome, SlotState};
+use super::round::{RoundWithOutcomes, SlotOutcome, SlotState};
 use super::seal::SealDocument;
 
 /// The most members that are shown.
-pub(super) const MEMBERS_MAX: usize = 64;
+pub(super) const SHOWN_MEMBERS_MAX: usize = 64;
 /// How many characters of its address are shown for a member without a name.
-const LABEL_LENGTH: usize = 8;
+const SHORT_ADDRESS_CHARS: usize = 8;
 /// A longer word in a text is taken for an address or a key, and hidden from the public.
-const WORD_MAX: usize = 24;
+const UNREDACTED_WORD_LENGTH_MAX: usize = 24;
 
 /// The public summary of the network that the node's page shows (`hypernode.overview/1`).
 #[derive(Debug, Default, Serialize)]
@@ -134,17 +134,17 @@ impl OverviewDocument {
         traffic: &[TrafficEvent],
     ) -> OverviewDocument {
         let (status, peers) = (node.status(now), node.peers(now));
-        let name = label(status.name, &status.address);
+        let name = name_or_short_address(status.name, &status.address);
         let mut members = MembersDocument::new(node, network, now).members;
-        let (member_count, unknown) = (members.len(), node.reach().unknown);
+        let (member_count, unknown) = (members.len(), node.member_connectivity().unknown);
         let peer_of =
             |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
         // If not all members fit, prefer this node and its peers.
         members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
-        members.truncate(MEMBERS_MAX);
-        members.sort_by_key(|it| label(it.name, &it.address));
+        members.truncate(SHOWN_MEMBERS_MAX);
+        members.sort_by_key(|it| name_or_short_address(it.name, &it.address));
         let members = members.into_iter().map(|member| MemberView {
-            name: label(member.name, &member.address),
+            name: name_or_short_address(member.name, &member.address),
             state: member.state,
             unknown: unknown.contains(&title(member.name, &member.address)),
             since: member.since,
@@ -156,7 +156,9 @@ impl OverviewDocument {
         let index = status.seal.newest_index();
         let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
         let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
-        let round = status.round.map(|round| JudgedRound::at(db, (node, network), now.wall, round));
+        let round = status
+            .round
+            .map(|round| RoundWithOutcomes::describe(db, (node, network), now.wall, round));
         let seal = &status.seal;
         OverviewDocument {
             text_max: if status.beats.is_some() { LONG_CONTENT_MAX } else { CONTENT_MAX },
@@ -167,11 +169,14 @@ impl OverviewDocument {
                 height: seal.final_height(),
                 delay_ms: seal.delay_ms.filter(|_| seal.quick.is_none()),
             }),
-            idle_ms: idle_ms(&status),
+            idle_ms: idle_ms_until_next_beat(&status),
             member_count,
             members: members.collect(),
             round: round.map(RoundView::from),
-            signers: signers.take(MEMBERS_MAX).map(|it| label(it.name, &it.address)).collect(),
+            signers: signers
+                .take(SHOWN_MEMBERS_MAX)
+                .map(|it| name_or_short_address(it.name, &it.address))
+                .collect(),
             traffic: traffic.iter().filter_map(|it| TrafficView::new(it, &name, &peers)).collect(),
             name,
             ..OverviewDocument::without_database(network, now)
@@ -179,16 +184,20 @@ impl OverviewDocument {
     }
 }
 
-impl From<JudgedRound> for RoundView {
-    fn from(judged: JudgedRound) -> RoundView {
-        let JudgedRound { round, starts_at, forged_until, ends_at, voting_starts_at, .. } = judged;
-        let JudgedRound { sealed, is_final, slots, .. } = judged;
+impl From<RoundWithOutcomes> for RoundView {
+    fn from(judged: RoundWithOutcomes) -> RoundView {
+        let RoundWithOutcomes { round, starts_at, forged_until, ends_at, voting_starts_at, .. } =
+            judged;
+        let RoundWithOutcomes { sealed, is_final, slots, .. } = judged;
         let slots = slots.into_iter().map(|slot| SlotView {
             outcome: slot.outcome(),
             slot: slot.facts.slot,
             starts_at: slot.facts.starts_at,
             state: slot.facts.state,
-            juror: slot.facts.juror.map(|address| label(slot.facts.juror_name, &address)),
+            juror: slot
+                .facts
+                .juror
+                .map(|address| name_or_short_address(slot.facts.juror_name, &address)),
             own: slot.facts.own,
             height: slot.facts.height,
             messages: slot.facts.messages,
@@ -211,15 +220,19 @@ impl TrafficView {
     /// Returns `None` unless the peer is a member that is still connected.
     fn new(seen: &TrafficEvent, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
         let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
-        let (own, other) = (own.to_owned(), label(peer.name, peer.address.as_ref()?));
+        let (own, other) =
+            (own.to_owned(), name_or_short_address(peer.name, peer.address.as_ref()?));
         let (from, to) = if seen.is_sent { (own, other) } else { (other, own) };
         Some(TrafficView { id: seen.id, at: seen.at, kind: seen.kind, from, to })
     }
 }
 
 /// A member's name, or the start of its address if it has none.
-pub(super) fn label(name: Option<Name>, address: &str) -> String {
-    name.map_or_else(|| address.chars().take(LABEL_LENGTH).collect(), |name| name.to_string())
+pub(super) fn name_or_short_address(name: Option<Name>, address: &str) -> String {
+    name.map_or_else(
+        || address.chars().take(SHORT_ADDRESS_CHARS).collect(),
+        |name| name.to_string(),
+    )
 }
 
 /// Redacts a health verdict for the public: hides words that may be hosts, addresses or paths.
@@ -229,7 +242,9 @@ pub(crate) fn redact_for_public(mut verdict: Verdict) -> Verdict {
         let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
         let is_time =
             matches!(inner.as_bytes(), [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
-        !is_page && !is_time && (inner.len() > WORD_MAX || inner.contains(['.', ':', '@', '/']))
+        !is_page
+            && !is_time
+            && (inner.len() > UNREDACTED_WORD_LENGTH_MAX || inner.contains(['.', ':', '@', '/']))
     };
     // Applicants are not members, and have not agreed to be shown.
     verdict.reasons.retain(|reason| reason.code != "applicants");

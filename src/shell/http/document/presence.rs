@@ -4,7 +4,7 @@
 //! figures, which know only whole rounds.
 
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::monitor::outages::{self, Cause};
+use hypernode_core::monitor::outages::{self, OutageCause};
 use hypernode_core::node::Node;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
@@ -14,16 +14,16 @@ use serde::Serialize;
 
 use super::figures::FiguresDocument;
 use super::outages::fraction;
-use super::overview::{MEMBERS_MAX, label};
+use super::overview::{SHOWN_MEMBERS_MAX, name_or_short_address};
 
-const DAYS: u64 = 30;
+const SHOWN_DAYS: u64 = 30;
 const DAY_MS: u64 = 86_400_000;
 /// The most outages that are shown for one member.
-const OUTAGES_MAX: usize = 10;
+const OUTAGES_PER_MEMBER_MAX: usize = 10;
 /// A shorter absence is not an outage, since a heartbeat may be one round late.
 const OUTAGE_ROUNDS_MIN: u64 = 2;
 /// The most per-member counters that one search for outages reads, which bounds its time.
-const FIGURES_MAX: usize = 40_000;
+const COUNTER_READS_PER_SEARCH_MAX: usize = 40_000;
 
 /// Each member's uptime by day, and its recent outages (`hypernode.days/1`).
 #[derive(Debug, Serialize)]
@@ -50,7 +50,7 @@ struct Outage {
     from: Timestamp,
     /// When the outage ended, or the current time if it is ongoing.
     to: Timestamp,
-    cause: Cause,
+    cause: OutageCause,
     is_ongoing: bool,
     /// Whether both the start and the end of the outage were observed.
     is_exact: bool,
@@ -60,10 +60,10 @@ struct Outage {
 
 /// The counters of one member at the seal of a round.
 #[derive(Debug, Clone, Copy)]
-struct Counters {
+struct PresenceCounters {
     round: Round,
-    rounds: u64,
-    heard: u64,
+    total_rounds: u64,
+    rounds_online: u64,
 }
 
 impl DaysDocument {
@@ -74,9 +74,9 @@ impl DaysDocument {
         now: Now,
     ) -> DaysDocument {
         let state = node.sealed_state();
-        let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(DAYS);
+        let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(SHOWN_DAYS);
         let days: Vec<Timestamp> =
-            (first_day..first_day + DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
+            (first_day..first_day + SHOWN_DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
         let first_of = |time: Timestamp| network.clock.first_round_from(time);
         let figures = |from: Timestamp, until: Timestamp| {
             let (from, next) = (first_of(from), first_of(until).min(state.round.next()));
@@ -85,19 +85,19 @@ impl DaysDocument {
         };
         let by_day: Vec<_> = days.iter().map(|day| figures(*day, day.plus(DAY_MS))).collect();
         let month = figures(days[0], now.wall);
-        let shown = state.figures.members.len().clamp(1, MEMBERS_MAX);
-        let lookups = FIGURES_MAX / shown / state.figures.members.len().max(1);
-        let histories = node.outages(now, state.members().take(MEMBERS_MAX));
+        let shown = state.figures.members.len().clamp(1, SHOWN_MEMBERS_MAX);
+        let lookups = COUNTER_READS_PER_SEARCH_MAX / shown / state.figures.members.len().max(1);
+        let histories = node.outages(now, state.members().take(SHOWN_MEMBERS_MAX));
         let members = histories.map(|(member, history)| {
             let address = member.address.to_string();
             let of = |figures: &Option<FiguresDocument>| {
                 figures.as_ref()?.members.iter().find(|it| it.address == address).cloned()
             };
             let known_since = history.known_since().unwrap_or(now.wall);
-            let recorded = |from, to| history.tally(from, to).per_mille().map(fraction);
+            let recorded = |from, to| history.tally(from, to).uptime_per_mille().map(fraction);
             let present = days.iter().zip(&by_day).map(|(day, figures)| {
                 match day.plus(DAY_MS) <= known_since {
-                    true => of(figures).and_then(|it| heard_fraction(it.rounds, it.of_rounds)),
+                    true => of(figures).and_then(|it| uptime_fraction(it.rounds, it.of_rounds)),
                     false => recorded(*day, day.plus(DAY_MS)),
                 }
             });
@@ -105,10 +105,13 @@ impl DaysDocument {
             let older = sealed_outages(db, network, state, &member.address, days[0], lookups);
             let outages = newer.chain(older.filter(|it| it.to <= known_since));
             MemberDays {
-                name: label(member.name, &address),
+                name: name_or_short_address(member.name, &address),
                 present: present.collect(),
                 present_month: recorded(days[0], now.wall),
-                outages: outages.filter(|it| it.to >= days[0]).take(OUTAGES_MAX).collect(),
+                outages: outages
+                    .filter(|it| it.to >= days[0])
+                    .take(OUTAGES_PER_MEMBER_MAX)
+                    .collect(),
                 median_latency_ms: of(&month).and_then(|it| it.median_latency_ms),
             }
         });
@@ -144,11 +147,11 @@ fn sealed_outages(
     let read = |round: Round| read_counters(db, member, round);
     let ends = read(network.clock.first_round_from(since).max(joined)).zip(read(state.round));
     let start = |round: Round| network.clock.start_of(round.next(), Slot(0));
-    let gaps = ends.map(|ends| find_gaps(ends, lookups, read)).unwrap_or_default();
+    let gaps = ends.map(|ends| find_offline_periods(ends, lookups, read)).unwrap_or_default();
     gaps.into_iter().map(move |(before, last)| Outage {
         from: start(before),
         to: start(last),
-        cause: Cause::Unknown,
+        cause: OutageCause::Unknown,
         is_ongoing: false,
         is_exact: false,
         confirmed: true,
@@ -156,34 +159,40 @@ fn sealed_outages(
 }
 
 /// `heard / all`, rounded down to thousandths so that only a day without a gap gives 1.
-fn heard_fraction(heard: u64, all: u64) -> Option<f32> {
+fn uptime_fraction(heard: u64, all: u64) -> Option<f32> {
     u16::try_from((heard * 1000).checked_div(all)?).ok().map(fraction)
 }
 
-fn read_counters(db: &dyn Reader, member: &Address, round: Round) -> Option<Counters> {
+fn read_counters(db: &dyn Reader, member: &Address, round: Round) -> Option<PresenceCounters> {
     let (round, figures) = tables::figures_from(db, round)?;
-    Some(Counters { round, rounds: figures.rounds, heard: figures.of(member)?.rounds })
+    Some(PresenceCounters {
+        round,
+        total_rounds: figures.rounds,
+        rounds_online: figures.of(member)?.rounds,
+    })
 }
 
 /// Bisects between two readings for periods in which a member was never heard. Returns the round
 /// before each and its last round, newest first. Counters only grow, so an interval in which the
 /// member was always or never heard need not be split.
-fn find_gaps(
-    ends: (Counters, Counters),
+fn find_offline_periods(
+    ends: (PresenceCounters, PresenceCounters),
     mut lookups: usize,
-    read: impl Fn(Round) -> Option<Counters>,
+    read: impl Fn(Round) -> Option<PresenceCounters>,
 ) -> Vec<(Round, Round)> {
-    let is_outage =
-        |(first, last): &(Counters, Counters)| last.rounds - first.rounds >= OUTAGE_ROUNDS_MIN;
-    let (mut found, mut open): (Vec<(Counters, Counters)>, _) = (Vec::new(), vec![ends]);
-    while let Some((first, last)) = open.pop().filter(|_| found.len() <= OUTAGES_MAX) {
-        let heard = last.heard.saturating_sub(first.heard);
-        if heard >= last.rounds.saturating_sub(first.rounds) {
+    let is_outage = |(first, last): &(PresenceCounters, PresenceCounters)| {
+        last.total_rounds - first.total_rounds >= OUTAGE_ROUNDS_MIN
+    };
+    let (mut found, mut open): (Vec<(PresenceCounters, PresenceCounters)>, _) =
+        (Vec::new(), vec![ends]);
+    while let Some((first, last)) = open.pop().filter(|_| found.len() <= OUTAGES_PER_MEMBER_MAX) {
+        let heard = last.rounds_online.saturating_sub(first.rounds_online);
+        if heard >= last.total_rounds.saturating_sub(first.total_rounds) {
             continue;
         }
         if heard == 0 {
             match found.last_mut() {
-                Some(later) if later.0.rounds == last.rounds => later.0 = first,
+                Some(later) if later.0.total_rounds == last.total_rounds => later.0 = first,
                 Some(later) if !is_outage(later) => *later = (first, last),
                 Some(_) | None => found.push((first, last)),
             }
@@ -199,7 +208,7 @@ fn find_gaps(
             break;
         }
     }
-    let outages = found.into_iter().filter(is_outage).take(OUTAGES_MAX);
+    let outages = found.into_iter().filter(is_outage).take(OUTAGES_PER_MEMBER_MAX);
     outages.map(|(first, last)| (first.round, last.round)).collect()
 }
 
@@ -214,11 +223,18 @@ mod tests {
             away.iter().map(|(before, last)| round.clamp(*before, *last) - before).sum::<u64>()
         };
         let read = |round: Round| {
-            Some(Counters { round, rounds: round.0, heard: round.0 - missed(round.0) })
+            Some(PresenceCounters {
+                round,
+                total_rounds: round.0,
+                rounds_online: round.0 - missed(round.0),
+            })
         };
         let ends = read(Round(0)).zip(read(Round(40_000))).unwrap();
         let found = |lookups| {
-            find_gaps(ends, lookups, read).iter().map(|(a, b)| (a.0, b.0)).collect::<Vec<_>>()
+            find_offline_periods(ends, lookups, read)
+                .iter()
+                .map(|(a, b)| (a.0, b.0))
+                .collect::<Vec<_>>()
         };
         assert_eq!(found(80), [away[3], away[2], away[0]]);
         assert_eq!(found(20), [away[3]], "the newest come first");

@@ -24,9 +24,9 @@ pub(crate) struct RecordSearch<'a> {
     db: &'a dyn Reader,
     node: &'a Node,
     filter: &'a Filter,
-    selection: Selection,
+    index_selection: Selection,
     /// If the records of programs are left out: their topics, as far as we have met them.
-    hidden: Option<RefCell<BTreeSet<String>>>,
+    hidden_program_topics: Option<RefCell<BTreeSet<String>>>,
 }
 
 /// The limit and offset of one page of results.
@@ -54,11 +54,11 @@ pub(crate) struct RecordsPage {
 
 impl RecordsDocument {
     /// How many of the newest records are shown by default, however old they are.
-    pub(crate) const NEWEST: usize = 100;
+    pub(crate) const DEFAULT_RECORD_COUNT: usize = 100;
 
     /// The first of the blocks whose records are all shown by default.
     pub(crate) fn first_recent_height(tip: Height) -> Height {
-        search::recent(tip)
+        search::default_start_height(tip)
     }
 
     /// The records in the blocks from a height on, of all topics or of one. By default those of the
@@ -70,39 +70,40 @@ impl RecordsDocument {
         from: Option<Height>,
     ) -> RecordsDocument {
         let filter = Filter { topic: topic.map(str::to_owned), ..Filter::default() };
-        RecordSearch::new(db, node, &filter).upwards(from, PageRequest::default()).document
+        RecordSearch::new(db, node, &filter).search_forward(from, PageRequest::default()).document
     }
 }
 
 impl<'a> RecordSearch<'a> {
     pub(crate) fn new(db: &'a dyn Reader, node: &'a Node, filter: &'a Filter) -> RecordSearch<'a> {
-        let selection = node.record_index().select(db, filter);
-        RecordSearch { db, node, filter, selection, hidden: None }
+        let index_selection = node.record_index().select(db, filter);
+        RecordSearch { db, node, filter, index_selection, hidden_program_topics: None }
     }
 
     /// Leaves out the records of programs. The index skips their blocks, unless there are too many
     /// topics.
-    pub(crate) fn without_programs(mut self) -> RecordSearch<'a> {
+    pub(crate) fn without_program_records(mut self) -> RecordSearch<'a> {
         let mut hidden = BTreeSet::new();
         if let Some(mut topics) = indexed_topics(self.db) {
             hidden.extend(
                 topics.iter().filter(|it| is_program_topic(it)).take(HIDDEN_TOPICS_MAX).cloned(),
             );
             topics.retain(|topic| !is_program_topic(topic));
-            self.selection = self.node.record_index().select_among(self.db, self.filter, &topics);
+            self.index_selection =
+                self.node.record_index().select_in_topics(self.db, self.filter, &topics);
         }
-        RecordSearch { hidden: Some(RefCell::new(hidden)), ..self }
+        RecordSearch { hidden_program_topics: Some(RefCell::new(hidden)), ..self }
     }
 
     /// The oldest records from a height on.
-    pub(crate) fn upwards(&self, from: Option<Height>, part: PageRequest) -> RecordsPage {
+    pub(crate) fn search_forward(&self, from: Option<Height>, part: PageRequest) -> RecordsPage {
         let tip = tip(self.db);
         let from = from.unwrap_or_else(|| self.default_start()).max(Height(1));
         let (mut records, mut to) = (Vec::new(), Height(from.0 - 1));
         let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
         let count = part.count.unwrap_or(usize::MAX);
         while to < tip && budget.has_remaining() && records.len() < count {
-            to = self.next_block(to.next()).min(tip);
+            to = self.next_candidate_height(to.next()).min(tip);
             let found = self.read_block(&mut budget, to);
             let skipped = if to == from { part.skip.min(found.len()) } else { 0 };
             let remaining = count - records.len();
@@ -116,7 +117,7 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// The newest records from `lowest` on and below `limit`, in the order of the chain.
-    pub(crate) fn downwards(
+    pub(crate) fn search_backward(
         &self,
         lowest: Height,
         limit: Height,
@@ -127,7 +128,7 @@ impl<'a> RecordSearch<'a> {
         let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
         let count = part.count.unwrap_or(usize::MAX);
         while from > lowest && budget.has_remaining() && records.len() < count {
-            from = self.selection.below(self.db, from).unwrap_or(lowest).max(lowest);
+            from = self.index_selection.below(self.db, from).unwrap_or(lowest).max(lowest);
             let found = self.read_block(&mut budget, from);
             let skipped = if from.next() == limit { part.skip.min(found.len()) } else { 0 };
             let remaining = count - records.len();
@@ -146,8 +147,8 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// The lowest height from `from` on at which the index allows a matching record.
-    pub(crate) fn next_block(&self, from: Height) -> Height {
-        self.selection.at_or_above(self.db, from)
+    pub(crate) fn next_candidate_height(&self, from: Height) -> Height {
+        self.index_selection.at_or_above(self.db, from)
     }
 
     /// All matching records of the block at `height`.
@@ -156,9 +157,11 @@ impl<'a> RecordSearch<'a> {
     }
 
     fn read_block(&self, budget: &mut ScanBudget, height: Height) -> Vec<RecordDocument> {
-        let Some((point, messages)) = budget.read(self.db, height) else { return Vec::new() };
+        let Some((point, messages)) = budget.read_and_count_block(self.db, height) else {
+            return Vec::new();
+        };
         let is_wanted = |sender: &PublicKey, record: &Record| {
-            self.filter.matches(sender, &record.topic) && !self.hide(&record.topic)
+            self.filter.matches(sender, &record.topic) && !self.hide_if_program_topic(&record.topic)
         };
         let (names, sealed) = (self.node.names(), self.node.sealed_height());
         let mut records = records_in_block(self.db, names, &point, sealed, messages, is_wanted);
@@ -168,8 +171,9 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// Whether the records of a topic are left out. If so, the topic is noted.
-    fn hide(&self, topic: &str) -> bool {
-        let Some(hidden) = self.hidden.as_ref().filter(|_| is_program_topic(topic)) else {
+    fn hide_if_program_topic(&self, topic: &str) -> bool {
+        let Some(hidden) = self.hidden_program_topics.as_ref().filter(|_| is_program_topic(topic))
+        else {
             return false;
         };
         if hidden.borrow().len() < HIDDEN_TOPICS_MAX {
@@ -180,16 +184,17 @@ impl<'a> RecordSearch<'a> {
 
     /// The default start of a search, which covers both the recent blocks and the newest records.
     fn default_start(&self) -> Height {
-        let part = PageRequest { count: Some(RecordsDocument::NEWEST), skip: 0 };
-        let newest = self.downwards(Height(1), Height(u64::MAX), part).document.records;
-        let recent = search::recent(tip(self.db));
+        let part = PageRequest { count: Some(RecordsDocument::DEFAULT_RECORD_COUNT), skip: 0 };
+        let newest = self.search_backward(Height(1), Height(u64::MAX), part).document.records;
+        let recent = search::default_start_height(tip(self.db));
         newest.first().and_then(|it| it.height).map_or(recent, |oldest| oldest.min(recent))
     }
 
     fn page(&self, records: Vec<RecordDocument>, searched: Searched, skip: usize) -> RecordsPage {
         let follow_from = searched.to.min(self.node.sealed_height()).next().max(searched.from);
-        let older = self.selection.below(self.db, searched.from).map(|_| searched.from);
-        let hidden_topics = self.hidden.as_ref().map(|it| it.borrow().iter().cloned().collect());
+        let older = self.index_selection.below(self.db, searched.from).map(|_| searched.from);
+        let hidden_topics =
+            self.hidden_program_topics.as_ref().map(|it| it.borrow().iter().cloned().collect());
         RecordsPage {
             document: RecordsDocument { records, searched, follow_from, older },
             skip,

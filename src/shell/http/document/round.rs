@@ -77,7 +77,7 @@ pub struct TestDocument {
 
 /// `hypernode.round/1` with the keys that rules 2 need. A node of 0.2.0 answers without them.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct JudgedRound {
+pub(crate) struct RoundWithOutcomes {
     pub round: Round,
     pub starts_at: Timestamp,
     pub forged_until: Timestamp,
@@ -93,15 +93,15 @@ pub(crate) struct JudgedRound {
     pub is_final: bool,
     /// When the vote on the round's seal begins.
     pub voting_starts_at: Option<Timestamp>,
-    pub slots: Vec<JudgedSlot>,
+    pub slots: Vec<SlotWithOutcome>,
     /// The slots after the forging slots. With a pace they have jurors, who forge only for records.
     #[serde(default)]
-    pub seal_slots: Vec<JudgedSlot>,
+    pub seal_slots: Vec<SlotWithOutcome>,
 }
 
 /// A slot, and what became of it.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct JudgedSlot {
+pub(crate) struct SlotWithOutcome {
     #[serde(flatten)]
     pub facts: SlotDocument,
     pub outcome: Option<SlotOutcome>,
@@ -138,8 +138,8 @@ struct SlotContext<'a> {
     network: &'a Network,
     now: Timestamp,
     round: Round,
-    plan: Option<&'a Plan>,
-    is_beat: Option<bool>,
+    slot_schedule: Option<&'a Plan>,
+    is_heartbeat_round: Option<bool>,
     blocks: &'a [ChainBlock],
 }
 
@@ -151,9 +151,9 @@ impl RoundDocument {
         now: Timestamp,
         round: Round,
     ) -> RoundDocument {
-        let judged = JudgedRound::at(db, (node, network), now, round);
-        let JudgedRound { starts_at, forged_until, ends_at, drawn_from, .. } = judged;
-        let JudgedRound { sealed, blocks, missed, slots, .. } = judged;
+        let judged = RoundWithOutcomes::describe(db, (node, network), now, round);
+        let RoundWithOutcomes { starts_at, forged_until, ends_at, drawn_from, .. } = judged;
+        let RoundWithOutcomes { sealed, blocks, missed, slots, .. } = judged;
         let slots = slots.into_iter().map(|slot| slot.facts).collect();
         RoundDocument {
             round,
@@ -169,14 +169,14 @@ impl RoundDocument {
     }
 }
 
-impl JudgedRound {
+impl RoundWithOutcomes {
     /// Describes a round at the time `now`, and decides which empty slots were missed.
-    pub(crate) fn at(
+    pub(crate) fn describe(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
         now: Timestamp,
         round: Round,
-    ) -> JudgedRound {
+    ) -> RoundWithOutcomes {
         let clock = &network.clock;
         let first = first_height_in_round(db, round);
         let before = first.0.checked_sub(1).and_then(|height| chain_block(db, Height(height)));
@@ -194,26 +194,26 @@ impl JudgedRound {
             let weight = before.as_ref().map(|it| it.stored.weight);
             Some(block.stored.weight > weight.or((first == Height(1)).then_some(0))?)
         };
-        let is_beat = node.is_beat(&seal, round).or_else(by_weight);
+        let is_heartbeat_round = node.is_beat(&seal, round).or_else(by_weight);
         let context = SlotContext {
             db,
             node,
             network,
             now,
             round,
-            plan: plan.as_deref(),
-            is_beat,
+            slot_schedule: plan.as_deref(),
+            is_heartbeat_round,
             blocks: &blocks,
         };
-        let judged = |slots: Range<u32>| slots.map(|slot| context.slot(Slot(slot)));
-        let slots: Vec<JudgedSlot> = judged(0..clock.slots).collect();
+        let judged = |slots: Range<u32>| slots.map(|slot| context.describe_slot(Slot(slot)));
+        let slots: Vec<SlotWithOutcome> = judged(0..clock.slots).collect();
         let seal_slots = judged(clock.slots..clock.slots + clock.seal_slots);
-        let seal_slots: Vec<JudgedSlot> =
+        let seal_slots: Vec<SlotWithOutcome> =
             seal_slots.filter(|it| it.facts.juror.is_some()).collect();
         let missed =
             slots.iter().chain(&seal_slots).filter(|it| it.outcome() == SlotOutcome::Missed);
         let newest = tables::last_seal(db).ok().flatten();
-        JudgedRound {
+        RoundWithOutcomes {
             round,
             starts_at: clock.start_of(round, Slot(0)),
             forged_until: clock.end_of_forging(round),
@@ -222,7 +222,7 @@ impl JudgedRound {
             sealed: newest.is_some_and(|seal| seal.checkpoint().closes(round)),
             blocks: saturating_u32(blocks.len()),
             missed: saturating_u32(missed.count()),
-            beat: is_beat,
+            beat: is_heartbeat_round,
             is_final: blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
             voting_starts_at: Some(node.voting_starts_at(round)),
             slots,
@@ -236,12 +236,12 @@ impl JudgedRound {
     }
 
     /// All slots that have a juror, in their order.
-    pub(crate) fn all_slots(&self) -> impl Iterator<Item = &JudgedSlot> {
+    pub(crate) fn all_slots(&self) -> impl Iterator<Item = &SlotWithOutcome> {
         self.slots.iter().chain(&self.seal_slots)
     }
 }
 
-impl JudgedSlot {
+impl SlotWithOutcome {
     /// The slot's outcome. For the answer of a 0.2.0 node, it is derived from the slot's state.
     pub(crate) fn outcome(&self) -> SlotOutcome {
         self.outcome.unwrap_or(match self.facts.state {
@@ -254,8 +254,8 @@ impl JudgedSlot {
 }
 
 impl SlotContext<'_> {
-    fn slot(&self, slot: Slot) -> JudgedSlot {
-        let SlotContext { db, node, network, now, round, plan, .. } = *self;
+    fn describe_slot(&self, slot: Slot) -> SlotWithOutcome {
+        let SlotContext { db, node, network, now, round, slot_schedule: plan, .. } = *self;
         let clock = &network.clock;
         let mut blocks = self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
         let block = blocks.next();
@@ -301,13 +301,18 @@ impl SlotContext<'_> {
             why,
             tests: tests.collect(),
         };
-        JudgedSlot { facts, outcome: Some(outcome), further_blocks: saturating_u32(blocks.count()) }
+        SlotWithOutcome {
+            facts,
+            outcome: Some(outcome),
+            further_blocks: saturating_u32(blocks.count()),
+        }
     }
 
     /// Classifies a slot that ended without a block. `was_our_duty` means that we had to forge in
     /// it.
     fn outcome_without_block(&self, slot: Slot, was_our_duty: bool) -> SlotOutcome {
-        let is_of_beat = self.is_beat == Some(true) && self.network.clock.is_forging(slot);
+        let is_of_beat =
+            self.is_heartbeat_round == Some(true) && self.network.clock.is_forging(slot);
         match self.node.was_block_needed(self.round, slot) {
             _ if was_our_duty || is_of_beat => SlotOutcome::Missed,
             Some(true) => SlotOutcome::Missed,

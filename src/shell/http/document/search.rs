@@ -17,10 +17,10 @@ use serde::{Deserialize, Serialize};
 use super::TxDocument;
 use super::round::tip;
 
-/// How many blocks one request scans. It stops earlier after `BYTES_MAX` of messages, which can be
-/// six times as long in JSON.
-const BLOCKS_MAX: u64 = 256;
-const BYTES_MAX: usize = 256 * 1024;
+/// How many blocks one request scans. It stops earlier after `SCANNED_BYTES_MAX` of messages, which
+/// can be six times as long in JSON.
+const SCANNED_BLOCKS_MAX: u64 = 256;
+const SCANNED_BYTES_MAX: usize = 256 * 1024;
 /// How many of the newest blocks a search covers if no start height is given.
 const DEFAULT_LOOKBACK_BLOCKS: u64 = 1_000;
 
@@ -108,7 +108,7 @@ impl AccountDocument {
     ) -> AccountDocument {
         let names = Names { network, state: Some(state) };
         let (mut blocks, mut messages) = (Vec::new(), Vec::new());
-        let searched = read(db, from, |point, list| {
+        let searched = scan_chain(db, from, |point, list| {
             if let Some(stored) = tables::header(db, &point) {
                 let header = stored.header.header;
                 if network.address_of(&header.forger) == *address {
@@ -154,7 +154,7 @@ impl FoundDocument {
         from: Option<Height>,
     ) -> FoundDocument {
         let mut found = waiting.map(|tx| SentDocument::new(None, tx, db, names));
-        let searched = read(db, from, |point, list| {
+        let searched = scan_chain(db, from, |point, list| {
             if let (None, Some(tx)) = (&found, list.into_iter().find(|tx| tx.id() == id)) {
                 found = Some(SentDocument::new(Some(point), tx, db, names));
             }
@@ -177,8 +177,8 @@ impl SentDocument {
 /// Counts the blocks and bytes that one request has scanned, to bound its work.
 #[derive(Default)]
 pub(super) struct ScanBudget {
-    blocks: u64,
-    bytes: usize,
+    scanned_blocks: u64,
+    scanned_bytes: usize,
     /// Whether the request limits its number of records. It may then scan eight times as much.
     has_count_limit: bool,
 }
@@ -190,36 +190,42 @@ impl ScanBudget {
 
     pub(super) fn has_remaining(&self) -> bool {
         let times: u8 = if self.has_count_limit { 8 } else { 1 };
-        self.blocks <= BLOCKS_MAX * u64::from(times) && self.bytes < BYTES_MAX * usize::from(times)
+        self.scanned_blocks <= SCANNED_BLOCKS_MAX * u64::from(times)
+            && self.scanned_bytes < SCANNED_BYTES_MAX * usize::from(times)
     }
 
     /// Reads and counts a block of the best chain. A pruned body gives no messages.
-    pub(super) fn read(&mut self, db: &dyn Reader, height: Height) -> Option<(Point, Vec<Tx>)> {
-        self.blocks += 1;
+    pub(super) fn read_and_count_block(
+        &mut self,
+        db: &dyn Reader,
+        height: Height,
+    ) -> Option<(Point, Vec<Tx>)> {
+        self.scanned_blocks += 1;
         let point = Point { height, hash: tables::main_hash(db, height)? };
         let body = db.get(Table::Bodies, &tables::point_key(&point)).unwrap_or_default();
-        self.bytes += body.len();
+        self.scanned_bytes += body.len();
         Some((point, tables::parse(&body).unwrap_or_default()))
     }
 }
 
 /// Where a search begins if no height is given.
-pub(super) fn recent(tip: Height) -> Height {
+pub(super) fn default_start_height(tip: Height) -> Height {
     Height(tip.0.saturating_sub(DEFAULT_LOOKBACK_BLOCKS - 1))
 }
 
 /// Scans the best chain upwards, until `visit` returns false or the budget is used up.
-pub(super) fn read(
+pub(super) fn scan_chain(
     db: &dyn Reader,
     from: Option<Height>,
     mut visit: impl FnMut(Point, Vec<Tx>) -> bool,
 ) -> Searched {
-    let (tip, from) = (tip(db), from.unwrap_or_else(|| recent(tip(db))).max(Height(1)));
+    let (tip, from) =
+        (tip(db), from.unwrap_or_else(|| default_start_height(tip(db))).max(Height(1)));
     let (mut to, mut budget) = (Height(from.0 - 1), ScanBudget::default());
     let pruned_below = Some(Floor::of(db)).filter(|it| it.is_above(from)).map(|it| it.height);
     while to < tip && budget.has_remaining() {
         to = pruned::block_from(db, to.next()).map_or(tip, |block| block.height);
-        if budget.read(db, to).is_some_and(|(point, list)| !visit(point, list)) {
+        if budget.read_and_count_block(db, to).is_some_and(|(point, list)| !visit(point, list)) {
             return Searched { from, to, next: None, pruned_below };
         }
     }

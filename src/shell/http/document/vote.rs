@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub struct VoteOrder {
     pub decision: WantedDecision,
     /// True casts the vote, and false withdraws it.
-    #[serde(rename = "for", default = "yes")]
+    #[serde(rename = "for", default = "default_true")]
     pub is_for: bool,
 }
 
@@ -79,7 +79,7 @@ pub enum VoteError {
     HasRules2,
 }
 
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }
 

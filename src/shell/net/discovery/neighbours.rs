@@ -22,18 +22,19 @@ use super::route::local_ip;
 const PORT: u16 = 6969;
 /// The IPv6 multicast address of all machines on the link.
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
-const ANNOUNCE_PAUSE: Duration = Duration::from_secs(15);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(15);
 /// The pause after each datagram that we read. Of a flood, the kernel drops the rest.
 const READ_PAUSE: Duration = Duration::from_millis(50);
 
 /// Announces our port in one family, for ever.
 pub(crate) async fn announce(listen: Endpoint, family: Family, network_id: Hash) -> String {
-    let announcement = [&tag(&network_id).0[..], &listen.port.to_be_bytes()].concat();
+    let announcement =
+        [&announcement_prefix(&network_id).0[..], &listen.port.to_be_bytes()].concat();
     loop {
         if let Some(Err(error)) = local_ip(listen, family).map(|ip| broadcast(ip, &announcement)) {
             log::debug!("not announced in the local network over {family}: {error}");
         }
-        Timer::after(ANNOUNCE_PAUSE).await;
+        Timer::after(ANNOUNCE_INTERVAL).await;
     }
 }
 
@@ -53,7 +54,7 @@ pub(crate) async fn listen(
         }
         Err(error) => return format!("cannot listen on UDP port {PORT}: {error}"),
     };
-    let (tag, mut bytes) = (tag(&network_id), [0; 64]);
+    let (tag, mut bytes) = (announcement_prefix(&network_id), [0; 64]);
     loop {
         Timer::after(READ_PAUSE).await;
         let Ok((length, from)) = socket.recv_from(&mut bytes).await else { continue };
@@ -77,7 +78,7 @@ pub(crate) async fn listen(
 }
 
 /// The start of each announcement. Nodes of other networks have another one.
-fn tag(network_id: &Hash) -> Hash {
+fn announcement_prefix(network_id: &Hash) -> Hash {
     hash("neighbour", &[&network_id.0])
 }
 

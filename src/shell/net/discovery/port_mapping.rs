@@ -19,8 +19,8 @@ use smol::future::FutureExt;
 use smol::{Async, Timer};
 
 use lease::Lease;
-pub(super) use upnp::Forwarding;
 use upnp::Upnp;
+pub(super) use upnp::UpnpMapping;
 
 mod lease;
 mod upnp;
@@ -29,22 +29,22 @@ mod upnp;
 pub const ROUTER_PORT: u16 = 5351;
 /// The lifetime that we request for a mapping, in seconds: the least that RFC 6887 recommends. A
 /// router that restarts forgets its mappings, and only a renewal restores ours.
-const LIFETIME: u32 = 120;
+const REQUESTED_LIFETIME_SECONDS: u32 = 120;
 const NO_ANSWER: (Mapping, u32) = (Mapping::NoAnswer, 0);
 /// A request is sent up to three times. We wait so many milliseconds for each answer.
-const WAITS_MS: [u64; 3] = [250, 500, 1_000];
+const RETRY_TIMEOUTS_MS: [u64; 3] = [250, 500, 1_000];
 /// The first byte of a packet is its version, the second its operation. An answer has the highest
 /// bit of that set.
-const PCP: u8 = 2;
-const PCP_MAP: u8 = 1;
-const PMP: u8 = 0;
-const PMP_ADDRESS: u8 = 0;
-const PMP_MAP_TCP: u8 = 2;
-const ANSWER: u8 = 0x80;
+const PCP_VERSION: u8 = 2;
+const PCP_MAP_OPCODE: u8 = 1;
+const PMP_VERSION: u8 = 0;
+const PMP_ADDRESS_OPCODE: u8 = 0;
+const PMP_MAP_TCP_OPCODE: u8 = 2;
+const RESPONSE_BIT: u8 = 0x80;
 const SUCCESS: u8 = 0;
 const UNSUPPORTED_VERSION: u8 = 1;
 /// The number of TCP among the protocols of IP.
-const TCP: u8 = 6;
+const IP_PROTOCOL_TCP: u8 = 6;
 
 /// Requests and renews the router's mapping for one port in one address family.
 pub struct PortMapper {
@@ -73,14 +73,18 @@ impl PortMapper {
     /// ten more with UPnP.
     pub async fn request(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
         let before = self.lease_for(local, router);
-        let outer_port = before.and_then(Lease::outer).map_or(self.port, |outer| outer.port);
+        let outer_port =
+            before.and_then(Lease::external_endpoint).map_or(self.port, |outer| outer.port);
         // The protocol that has worked is asked first. The next is asked if one grants nothing.
-        let prefers_upnp = self.upnp.as_ref().is_some_and(|it| it.is_known(local, router.ip()));
+        let prefers_upnp =
+            self.upnp.as_ref().is_some_and(|it| it.has_mapping_for(local, router.ip()));
         let mut answer = NO_ANSWER;
         for is_upnp in [prefers_upnp, !prefers_upnp] {
             let next = match self.upnp.as_mut().filter(|_| local.is_ipv4()) {
-                _ if !is_upnp => self.ask(local, router, outer_port).await.unwrap_or(NO_ANSWER),
-                Some(upnp) => upnp.ask(local, router.ip()).await,
+                _ if !is_upnp => {
+                    self.request_mapping(local, router, outer_port).await.unwrap_or(NO_ANSWER)
+                }
+                Some(upnp) => upnp.request_mapping(local, router.ip()).await,
                 None => NO_ANSWER,
             };
             if next.0 != Mapping::NoAnswer {
@@ -90,7 +94,7 @@ impl PortMapper {
                 break;
             }
         }
-        let lease = Lease::after(before, answer, now(), self.nonce[0]);
+        let lease = Lease::from_answer(before, answer, now(), self.nonce[0]);
         self.lease = Some(((local, router), lease));
         lease.mapping(now())
     }
@@ -104,13 +108,13 @@ impl PortMapper {
     }
 
     /// When the router is to be asked next.
-    pub(super) fn due(&self) -> Option<Instant> {
+    pub(super) fn next_renewal(&self) -> Option<Instant> {
         self.lease.map(|(_, lease)| lease.due).filter(|due| *due > now())
     }
 
     /// The mapping that has to be released when the node stops, since it does not end by itself.
-    pub(super) fn permanent(&self) -> Option<Forwarding> {
-        self.upnp.as_ref()?.permanent()
+    pub(super) fn permanent_mapping(&self) -> Option<UpnpMapping> {
+        self.upnp.as_ref()?.permanent_mapping()
     }
 
     fn lease_for(&self, local: IpAddr, router: SocketAddr) -> Option<Lease> {
@@ -118,7 +122,7 @@ impl PortMapper {
     }
 
     /// The router's answer to PCP or NAT-PMP, and for how many seconds it holds.
-    async fn ask(
+    async fn request_mapping(
         &self,
         local: IpAddr,
         router: SocketAddr,
@@ -128,20 +132,29 @@ impl PortMapper {
         let socket = Async::<UdpSocket>::bind((local, 0))?;
         socket.get_ref().connect(router)?;
         let request = self.pcp_request(local, outer_port);
-        let by_pcp = exchange(&socket, &request, |it| {
-            Some((self.pcp_answer(it, Family::of(local))?, seconds(it, 4)))
+        let by_pcp = request_with_retries(&socket, &request, |it| {
+            Some((self.pcp_answer(it, Family::of(local))?, read_lifetime_seconds(it, 4)))
         })
         .await;
         if local.is_ipv6() || matches!(by_pcp, Ok((Mapping::Granted(_) | Mapping::Refused, _))) {
             return by_pcp;
         }
-        let Some(outer_ip) = exchange(&socket, &[PMP, PMP_ADDRESS], pmp_address).await? else {
+        let Some(outer_ip) =
+            request_with_retries(&socket, &[PMP_VERSION, PMP_ADDRESS_OPCODE], pmp_address).await?
+        else {
             return Ok((Mapping::Refused, 0));
         };
         let ports = [self.port.to_be_bytes(), outer_port.to_be_bytes()].concat();
-        let request = [&[PMP, PMP_MAP_TCP, 0, 0][..], &ports, &LIFETIME.to_be_bytes()].concat();
-        exchange(&socket, &request, |it| Some((self.pmp_answer(it, outer_ip)?, seconds(it, 12))))
-            .await
+        let request = [
+            &[PMP_VERSION, PMP_MAP_TCP_OPCODE, 0, 0][..],
+            &ports,
+            &REQUESTED_LIFETIME_SECONDS.to_be_bytes(),
+        ]
+        .concat();
+        request_with_retries(&socket, &request, |it| {
+            Some((self.pmp_answer(it, outer_ip)?, read_lifetime_seconds(it, 12)))
+        })
+        .await
     }
 
     /// Encodes a PCP MAP request (RFC 6887, sections 7.1 and 11.1).
@@ -151,11 +164,11 @@ impl PortMapper {
             IpAddr::V6(ip) => ip.octets(),
         };
         let fields: [&[u8]; 8] = [
-            &[PCP, PCP_MAP, 0, 0],
-            &LIFETIME.to_be_bytes(),
+            &[PCP_VERSION, PCP_MAP_OPCODE, 0, 0],
+            &REQUESTED_LIFETIME_SECONDS.to_be_bytes(),
             &octets(local),
             &self.nonce,
-            &[TCP, 0, 0, 0],
+            &[IP_PROTOCOL_TCP, 0, 0, 0],
             &self.port.to_be_bytes(),
             &outer_port.to_be_bytes(),
             &octets(Family::of(local).unspecified()),
@@ -166,39 +179,41 @@ impl PortMapper {
     /// Reads the answer to a PCP request (sections 7.2 and 11.1). Nothing if it is not one to ours,
     /// and `NoAnswer` if the router speaks another version.
     pub fn pcp_answer(&self, bytes: &[u8], family: Family) -> Option<Mapping> {
-        let [version, operation, _, result] = field(bytes, 0)?;
+        let [version, operation, _, result] = bytes_at(bytes, 0)?;
         if result == UNSUPPORTED_VERSION {
             return Some(Mapping::NoAnswer);
         }
-        if (version, operation) != (PCP, ANSWER | PCP_MAP) {
+        if (version, operation) != (PCP_VERSION, RESPONSE_BIT | PCP_MAP_OPCODE) {
             return None;
         }
         if result != SUCCESS {
             return Some(Mapping::Refused);
         }
         let is_ours =
-            field(bytes, 24)? == self.nonce && field(bytes, 40)? == self.port.to_be_bytes();
-        let ip = Ipv6Addr::from(field::<16>(bytes, 44)?).to_canonical();
-        let outer = Endpoint { ip, port: u16::from_be_bytes(field(bytes, 42)?) };
-        (is_ours && outer.family() == family).then_some(granted(outer, field(bytes, 4)?))
+            bytes_at(bytes, 24)? == self.nonce && bytes_at(bytes, 40)? == self.port.to_be_bytes();
+        let ip = Ipv6Addr::from(bytes_at::<16>(bytes, 44)?).to_canonical();
+        let outer = Endpoint { ip, port: u16::from_be_bytes(bytes_at(bytes, 42)?) };
+        (is_ours && outer.family() == family)
+            .then_some(mapping_from_grant(outer, bytes_at(bytes, 4)?))
     }
 
     /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is
     /// not one to ours.
     pub fn pmp_answer(&self, bytes: &[u8], outer_ip: IpAddr) -> Option<Mapping> {
-        if !pmp_has_succeeded(bytes, PMP_MAP_TCP)? {
+        if !pmp_has_succeeded(bytes, PMP_MAP_TCP_OPCODE)? {
             return Some(Mapping::Refused);
         }
-        let outer = Endpoint { ip: outer_ip, port: u16::from_be_bytes(field(bytes, 10)?) };
-        (field(bytes, 8)? == self.port.to_be_bytes()).then_some(granted(outer, field(bytes, 12)?))
+        let outer = Endpoint { ip: outer_ip, port: u16::from_be_bytes(bytes_at(bytes, 10)?) };
+        (bytes_at(bytes, 8)? == self.port.to_be_bytes())
+            .then_some(mapping_from_grant(outer, bytes_at(bytes, 12)?))
     }
 }
 
 /// Reads the answer to a NAT-PMP request for the outer address (section 3.2). The inner option is
 /// empty if the router refuses.
 pub fn pmp_address(bytes: &[u8]) -> Option<Option<IpAddr>> {
-    match pmp_has_succeeded(bytes, PMP_ADDRESS)? {
-        true => field::<4>(bytes, 8).map(|octets| Some(octets.into())),
+    match pmp_has_succeeded(bytes, PMP_ADDRESS_OPCODE)? {
+        true => bytes_at::<4>(bytes, 8).map(|octets| Some(octets.into())),
         false => Some(None),
     }
 }
@@ -206,13 +221,13 @@ pub fn pmp_address(bytes: &[u8]) -> Option<Option<IpAddr>> {
 /// Whether a NAT-PMP response reports success. `None` if `bytes` is not a response to the operation
 /// `asked`.
 fn pmp_has_succeeded(bytes: &[u8], asked: u8) -> Option<bool> {
-    let [version, operation, result @ ..] = field::<4>(bytes, 0)?;
-    ((version, operation) == (PMP, ANSWER | asked)).then_some(result == [0, SUCCESS])
+    let [version, operation, result @ ..] = bytes_at::<4>(bytes, 0)?;
+    ((version, operation) == (PMP_VERSION, RESPONSE_BIT | asked)).then_some(result == [0, SUCCESS])
 }
 
 /// Interprets a successful response. Two cases count as refusals: the address 0.0.0.0, from a
 /// router that is offline, and a lifetime of 0, which means deleted.
-fn granted(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
+fn mapping_from_grant(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
     if outer.is_dialable() && lifetime != [0; 4] {
         Mapping::Granted(outer)
     } else {
@@ -220,8 +235,8 @@ fn granted(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
     }
 }
 
-fn seconds(bytes: &[u8], at: usize) -> u32 {
-    field(bytes, at).map_or(0, u32::from_be_bytes)
+fn read_lifetime_seconds(bytes: &[u8], at: usize) -> u32 {
+    bytes_at(bytes, at).map_or(0, u32::from_be_bytes)
 }
 
 #[allow(
@@ -232,19 +247,19 @@ fn now() -> Instant {
     Instant::now()
 }
 
-fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }
 
 /// Sends a request until an answer comes that `read` takes. One datagram is read for each try, so a
 /// flood cannot keep us here.
-async fn exchange<T>(
+async fn request_with_retries<T>(
     socket: &Async<UdpSocket>,
     request: &[u8],
     read: impl Fn(&[u8]) -> Option<T>,
 ) -> io::Result<T> {
     let mut bytes = [0; 64];
-    for wait_ms in WAITS_MS {
+    for wait_ms in RETRY_TIMEOUTS_MS {
         socket.send(request).await?;
         let silence = async {
             Timer::after(Duration::from_millis(wait_ms)).await;
@@ -281,8 +296,8 @@ mod tests {
     fn pcp(flipped: usize) -> impl Fn(&[u8]) -> Vec<u8> {
         move |request| {
             let mut answer = request.to_vec();
-            if request[0] == PCP {
-                answer[1] |= ANSWER;
+            if request[0] == PCP_VERSION {
+                answer[1] |= RESPONSE_BIT;
                 answer[42..44].copy_from_slice(&7000_u16.to_be_bytes());
                 answer[56..].fill(9);
                 answer[flipped] ^= 0xff;

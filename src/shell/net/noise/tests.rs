@@ -178,7 +178,7 @@ fn two_diallers_agree_on_their_roles_only_if_their_dials_may_cross() {
     let dialler = |may_cross: bool| {
         let mut handshake = Handshake::new(Role::Dialler, preamble(), StaticKey::generate());
         if may_cross {
-            handshake.allow_crossed_dials();
+            handshake.allow_simultaneous_open();
         }
         handshake
     };

@@ -12,8 +12,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::event::step::TICKET_MS;
-use hypernode_core::types::extension::relay::{MESH_MAX, Ticket};
+use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
+use hypernode_core::types::extension::relay::{FULL_MESH_MEMBERS_MAX, Ticket};
 use hypernode_core::types::key::PublicKey;
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
@@ -25,22 +25,22 @@ use crate::shell::net::noise::PREAMBLE_BYTES;
 use crate::shell::net::token_bucket::{self, Rate, TokenBucket};
 
 /// The prefix of a relay ticket on the wire. Together they are as long as a preamble.
-const MAGIC: [u8; 8] = *b"hnrelay1";
+const TICKET_PREFIX: [u8; 8] = *b"hnrelay1";
 /// Tells a member that the other one is there.
-const PAIRED: [u8; 1] = [1];
+const PEER_ARRIVED_SIGNAL: [u8; 1] = [1];
 /// The most pairs for which we relay: all pairs of the other members of a small network.
-const PAIRS_MAX: usize = (MESH_MAX - 1) * (MESH_MAX - 2) / 2;
+const RELAYED_PAIRS_MAX: usize = (FULL_MESH_MEMBERS_MAX - 1) * (FULL_MESH_MEMBERS_MAX - 2) / 2;
 const BUFFER_BYTES: usize = 8 * 1024;
 /// The most memory that the buffers of all relayed connections use.
-pub(crate) const MEMORY_BYTES: usize = PAIRS_MAX * 2 * BUFFER_BYTES;
+pub(crate) const BUFFER_MEMORY_BYTES_MAX: usize = RELAYED_PAIRS_MAX * 2 * BUFFER_BYTES;
 /// The bytes that a pair may send through us, both directions together: about 1.3 GiB a day. Beyond
 /// that, reading waits.
-const BUDGET: Rate = Rate { units_per_second: 16 * 1024, burst: 64 * 1024 * 1024 };
+const BYTE_RATE_PER_PAIR: Rate = Rate { units_per_second: 16 * 1024, burst: 64 * 1024 * 1024 };
 /// Members ping each other much more often, so a connection that carries nothing for so long is
 /// dead.
-const IDLE_TIME: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// When one side has closed, the other has this long to read the rest and close, too.
-const CLOSE_TIME: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pairs of members for which we relay.
 #[derive(Default)]
@@ -64,17 +64,19 @@ impl Relays {
         ticket: Ticket,
     ) {
         let before = self.0.remove(&pair);
-        if self.0.len() >= PAIRS_MAX {
+        if self.0.len() >= RELAYED_PAIRS_MAX {
             // Only pairs with former members can fill the map.
             self.0.retain(|_, relay| !relay.task.is_finished());
         }
-        if self.0.len() >= PAIRS_MAX {
+        if self.0.len() >= RELAYED_PAIRS_MAX {
             return;
         }
-        let full = || Rc::new(RefCell::new(TokenBucket::new(token_bucket::now(), BUDGET.burst)));
+        let full = || {
+            Rc::new(RefCell::new(TokenBucket::new(token_bucket::now(), BYTE_RATE_PER_PAIR.burst)))
+        };
         let budget = before.map_or_else(full, |relay| relay.budget);
         let (arrivals, arrived) = smol::channel::bounded(2);
-        let task = executor.spawn(run(arrived, Rc::clone(&budget)));
+        let task = executor.spawn(relay_pair(arrived, Rc::clone(&budget)));
         self.0.insert(pair, Relay { ticket, arrivals, budget, task });
     }
 
@@ -88,21 +90,21 @@ impl Relays {
 
 /// The ticket in the first bytes of a connection, if they show one.
 pub(crate) fn parse_ticket(bytes: &[u8]) -> Option<Ticket> {
-    Some(Ticket::from_bytes(bytes.strip_prefix(&MAGIC)?.try_into().ok()?))
+    Some(Ticket::from_bytes(bytes.strip_prefix(&TICKET_PREFIX)?.try_into().ok()?))
 }
 
 /// Shows a relay our ticket, and waits until the other member is there.
 pub(crate) async fn present_ticket(stream: &mut TcpStream, ticket: Ticket) -> io::Result<()> {
-    stream.write_all(&[&MAGIC[..], &ticket.to_bytes()].concat()).await?;
+    stream.write_all(&[&TICKET_PREFIX[..], &ticket.to_bytes()].concat()).await?;
     // The relay greets everybody with its preamble, before it knows what they want.
-    let mut greeting = [0; PREAMBLE_BYTES + PAIRED.len()];
+    let mut greeting = [0; PREAMBLE_BYTES + PEER_ARRIVED_SIGNAL.len()];
     stream.read_exact(&mut greeting).await
 }
 
-async fn run(arrived: Receiver<TcpStream>, budget: Rc<RefCell<TokenBucket>>) {
+async fn relay_pair(arrived: Receiver<TcpStream>, budget: Rc<RefCell<TokenBucket>>) {
     let both = async { Some((arrived.recv().await.ok()?, arrived.recv().await.ok()?)) };
     let late = async {
-        Timer::after(Duration::from_millis(TICKET_MS)).await;
+        Timer::after(Duration::from_millis(RELAY_TICKET_LIFETIME_MS)).await;
         None
     };
     let both = both.or(late).await;
@@ -120,26 +122,26 @@ async fn forward(
     mut to: TcpStream,
     budget: &RefCell<TokenBucket>,
 ) -> io::Result<()> {
-    to.write_all(&PAIRED).await?;
+    to.write_all(&PEER_ARRIVED_SIGNAL).await?;
     let mut bytes = vec![0; BUFFER_BYTES];
     loop {
         let copied = async {
-            let count = byte_count::received(from.read(&mut bytes).await?);
+            let count = byte_count::count_received(from.read(&mut bytes).await?);
             to.write_all(&bytes[..count]).await?;
-            Ok(byte_count::sent(count))
+            Ok(byte_count::count_sent(count))
         };
         let idle = async {
-            Timer::after(IDLE_TIME).await;
+            Timer::after(IDLE_TIMEOUT).await;
             Err(io::Error::from(io::ErrorKind::TimedOut))
         };
         let count = u32::try_from(copied.or(idle).await?).expect("the buffer is small");
         if count == 0 {
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
             to.shutdown(Shutdown::Write)?;
-            Timer::after(CLOSE_TIME).await;
+            Timer::after(CLOSE_TIMEOUT).await;
             return Ok(());
         }
-        let wait = budget.borrow_mut().spend(token_bucket::now(), count, BUDGET);
+        let wait = budget.borrow_mut().spend(token_bucket::now(), count, BYTE_RATE_PER_PAIR);
         match wait.is_zero() {
             // A pair that always has more to send must not keep the node from its work.
             true => smol::future::yield_now().await,

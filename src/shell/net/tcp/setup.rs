@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_net::{TcpListener, TcpStream};
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::step::TICKET_MS;
+use hypernode_core::contract::event::step::RELAY_TICKET_LIFETIME_MS;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
 use smol::Timer;
@@ -47,12 +47,12 @@ pub(crate) enum SetupEvent {
     /// The handshake has succeeded. `slot` is set if we are the dialler.
     Connected {
         endpoint: Endpoint,
-        link: Link,
+        link: EncryptedSocket,
         slot: Option<DialSlot>,
     },
     Relayed {
         ticket: Ticket,
-        link: Link,
+        link: EncryptedSocket,
         slot: DialSlot,
     },
     Failed {
@@ -62,23 +62,23 @@ pub(crate) enum SetupEvent {
 }
 
 /// A socket whose handshake is done.
-pub(crate) struct Link {
+pub(crate) struct EncryptedSocket {
     pub stream: TcpStream,
     pub channel: Box<Channel>,
 }
 
 /// Where a dial goes out from.
 #[derive(Clone, Copy)]
-pub(crate) struct Source {
+pub(crate) struct DialSource {
     /// Our address, unless the system is to choose it.
     pub ip: Option<IpAddr>,
     /// Where we listen, if the dial may also go out from that port.
-    pub listening: Option<SocketAddr>,
+    pub listen_address: Option<SocketAddr>,
 }
 
 /// The result of a handshake that did not fail.
 enum HandshakeOutcome {
-    Link(Link, Role),
+    Link(EncryptedSocket, Role),
     /// The other side wants no handshake with us, but to be relayed.
     Ticket(Ticket),
 }
@@ -97,7 +97,7 @@ pub(crate) async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEv
 }
 
 /// Does the handshake of an accepted connection.
-pub(crate) async fn admit(
+pub(crate) async fn run_inbound_handshake(
     context: Rc<HandshakeContext>,
     stream: TcpStream,
     endpoint: Endpoint,
@@ -127,11 +127,11 @@ pub(crate) async fn admit(
 /// Dials a node, and does the handshake.
 pub(crate) async fn dial(
     context: Rc<HandshakeContext>,
-    from: Source,
+    from: DialSource,
     endpoint: Endpoint,
     slot: DialSlot,
 ) {
-    let connected = match from.listening {
+    let connected = match from.listen_address {
         Some(listening) => socket::connect_or_punch(from.ip, listening, endpoint).await,
         None => socket::connect(from.ip, endpoint).await,
     };
@@ -143,8 +143,8 @@ pub(crate) async fn dial(
         }
     };
     let mut handshake = context.handshake(Role::Dialler);
-    if from.listening.is_some() {
-        handshake.allow_crossed_dials();
+    if from.listen_address.is_some() {
+        handshake.allow_simultaneous_open();
     }
     match run_outbound_handshake(handshake, stream).await {
         Ok((link, Role::Dialler)) => {
@@ -166,7 +166,7 @@ pub(crate) async fn dial(
 /// Dials a relay, and does the handshake with the other holder of the ticket.
 pub(crate) async fn dial_relay(
     context: Rc<HandshakeContext>,
-    from: Source,
+    from: DialSource,
     relay: Endpoint,
     ticket: Ticket,
     role: Role,
@@ -180,7 +180,7 @@ pub(crate) async fn dial_relay(
         relay::present_ticket(&mut stream, ticket).await.map_err(SetupError::Io)?;
         run_outbound_handshake(context.handshake(role), stream).await
     };
-    match within(Duration::from_millis(TICKET_MS), shaken).await {
+    match with_timeout(Duration::from_millis(RELAY_TICKET_LIFETIME_MS), shaken).await {
         Ok((link, _)) => context.report(SetupEvent::Relayed { ticket, link, slot }).await,
         Err(error) => context.refused.count(error.code(), &error, relay, true),
     }
@@ -202,7 +202,7 @@ impl HandshakeContext {
 pub(crate) async fn run_outbound_handshake(
     handshake: Handshake,
     stream: TcpStream,
-) -> Result<(Link, Role), SetupError> {
+) -> Result<(EncryptedSocket, Role), SetupError> {
     match run_handshake(handshake, stream, None).await? {
         HandshakeOutcome::Link(link, role) => Ok((link, role)),
         HandshakeOutcome::Ticket(_) => {
@@ -226,7 +226,7 @@ async fn run_handshake(
             let done = handshake.input(&bytes[..length]);
             stream.write_all(&handshake.output()).await.map_err(SetupError::Io)?;
             if let Some(channel) = done.map_err(SetupError::Noise)? {
-                let link = Link { stream, channel: Box::new(channel) };
+                let link = EncryptedSocket { stream, channel: Box::new(channel) };
                 return Ok(HandshakeOutcome::Link(link, handshake.role()));
             }
             length = stream.read(&mut bytes).await.map_err(SetupError::Io)?;
@@ -242,10 +242,10 @@ async fn run_handshake(
             }
         }
     };
-    within(HANDSHAKE_TIMEOUT, exchange).await
+    with_timeout(HANDSHAKE_TIMEOUT, exchange).await
 }
 
-async fn within<T>(
+async fn with_timeout<T>(
     time: Duration,
     work: impl Future<Output = Result<T, SetupError>>,
 ) -> Result<T, SetupError> {

@@ -284,7 +284,7 @@ fn relayed_nodes_share_a_channel_that_ends_with_the_relay() {
             panic!("not relayed: {met:?}");
         };
         assert_eq!(channel, same, "the handshake is between the two ends");
-        let port = Extension::Relay(RelayMessage::Port { is_open: false });
+        let port = ExtensionMessage::Relay(RelayMessage::Port { is_open: false });
         one.tcp.send_extension(&[peer], &port);
         let input = other.tcp.next_input().await;
         assert!(

@@ -11,15 +11,15 @@ pub struct LineWriter {
     writer: NonblockingWriter,
     line: Vec<u8>,
     /// The number of dropped lines that no notice has reported yet.
-    lost: u64,
+    unreported_dropped_lines: u64,
     /// The prefix of the notice about dropped lines.
-    head: &'static str,
+    drop_notice_prefix: &'static str,
 }
 
 impl LineWriter {
-    /// Creates a line writer. `head` is the prefix of the notice about dropped lines.
-    pub fn new(writer: NonblockingWriter, head: &'static str) -> LineWriter {
-        LineWriter { writer, line: Vec::new(), lost: 0, head }
+    /// Creates a line writer. `drop_notice_prefix` is the prefix of the notice about dropped lines.
+    pub fn new(writer: NonblockingWriter, drop_notice_prefix: &'static str) -> LineWriter {
+        LineWriter { writer, line: Vec::new(), unreported_dropped_lines: 0, drop_notice_prefix }
     }
 
     /// Writes a line, with its end, if there is room. An error means that there is no reader any
@@ -29,26 +29,26 @@ impl LineWriter {
             Ok(true) => self.writer.offer(line),
             other => other,
         };
-        self.lost += u64::from(!matches!(written, Ok(true)));
+        self.unreported_dropped_lines += u64::from(!matches!(written, Ok(true)));
         written
     }
 
     /// Whether lines were dropped that no notice has reported yet.
-    pub(crate) fn has_lost(&self) -> bool {
-        self.lost > 0
+    pub(crate) fn has_unreported_drops(&self) -> bool {
+        self.unreported_dropped_lines > 0
     }
 
     /// Writes the notice about dropped lines, if there are any. Returns false if it did not fit.
     fn report_dropped(&mut self) -> io::Result<bool> {
-        if self.lost > 0 {
+        if self.unreported_dropped_lines > 0 {
             let text = format!(
                 "{}{} lines are missing here: nobody read them, or the disk was full\n",
-                self.head, self.lost
+                self.drop_notice_prefix, self.unreported_dropped_lines
             );
             if !self.writer.offer(text.as_bytes())? {
                 return Ok(false);
             }
-            self.lost = 0;
+            self.unreported_dropped_lines = 0;
         }
         Ok(true)
     }
@@ -89,7 +89,7 @@ mod tests {
         for number in 0..20_000 {
             writeln!(lines, "line {number}").expect("it never fails");
         }
-        let lost = lines.lost;
+        let lost = lines.unreported_dropped_lines;
         assert!((1..20_000).contains(&lost), "{lost}");
         let mut reader = File::from(reader);
         // Room for some, but the log is written on only when somebody looks after it.

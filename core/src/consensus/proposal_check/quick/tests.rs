@@ -33,7 +33,7 @@ impl Voter {
         let network = Network::clone(&fixture::network(4, &[("slots = 19", "slots = 4")]));
         let (builder, disk) = (ChainBuilder::new(Rc::new(network)), Disk::default());
         let mut chain = builder.chain(&disk);
-        chain.switch(PACE_MS);
+        chain.enable_quick_seals(PACE_MS);
         let wall = builder.network.clock.start_of(ROUND, Slot(3)).plus(1_000);
         let now = Now { wall, mono: Monotonic(0), synchronised: true };
         Voter { genesis: *chain.tip(), builder, chain, disk, now }
@@ -73,13 +73,13 @@ impl Voter {
 
     fn seal(&self, block: &ChainTip, has_time: bool) -> Checkpoint {
         let time = self.chain.timestamp_of(&block.point, &self.disk).filter(|_| has_time);
-        self.chain.quick_seal(&block.point, time, &self.disk).unwrap()
+        self.chain.quick_seal_checkpoint(&block.point, time, &self.disk).unwrap()
     }
 
     fn accepts(&self, seal: &Checkpoint, view: u32) -> bool {
         let (chain, ledger) = (&self.chain, &LedgerFollower::new(self.builder.network.clone()));
-        let cache_key = CacheKey::new(self.now, chain, ledger).in_view(Some(view), chain);
-        let inputs = CheckInputs { now: self.now, chain, ledger, db: &self.disk };
+        let cache_key = VerdictCacheKey::new(self.now, chain, ledger).with_view(Some(view), chain);
+        let inputs = ProposalCheckInputs { now: self.now, chain, ledger, db: &self.disk };
         ProposalCheck::default().verdict(seal, &cache_key, inputs) == Verdict::Acceptable
     }
 }
@@ -111,7 +111,7 @@ fn quick_seal_with_a_false_field_is_prepared_in_no_view() {
         Checkpoint { signers: other, ..seal },
         Checkpoint { voters: other, ..seal },
         Checkpoint { round: Round(0), ..seal },
-        voter.chain.quick_seal(&block.point, Some(voter.now.wall), &voter.disk).unwrap(),
+        voter.chain.quick_seal_checkpoint(&block.point, Some(voter.now.wall), &voter.disk).unwrap(),
     ];
     for view in [0, 3] {
         assert!(voter.accepts(&seal, view));
@@ -127,9 +127,13 @@ fn voters_vouch_only_for_a_time_within_a_slot() {
     assert!(!voter.accepts(&voter.seal(&old, true), 0));
     assert!(voter.accepts(&voter.seal(&fresh, true), 0));
     let ledger = &LedgerFollower::new(voter.builder.network.clone());
-    let cache_key = CacheKey::new(voter.now, &voter.chain, ledger);
-    let inputs = CheckInputs { now: voter.now, chain: &voter.chain, ledger, db: &voter.disk };
-    assert_eq!(candidate(&cache_key, inputs).map(|it| it.present), Some(voter.seal(&fresh, true)));
+    let cache_key = VerdictCacheKey::new(voter.now, &voter.chain, ledger);
+    let inputs =
+        ProposalCheckInputs { now: voter.now, chain: &voter.chain, ledger, db: &voter.disk };
+    assert_eq!(
+        early_view_candidate(&cache_key, inputs).map(|it| it.present),
+        Some(voter.seal(&fresh, true))
+    );
 }
 
 #[test]

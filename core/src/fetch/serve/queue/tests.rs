@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{RequestQueue, UNITS_PER_SECOND, cost};
+use super::{COST_BUDGETS_PER_SECOND, RequestQueue, answer_cost};
 use crate::contract::event::PeerId;
 use crate::contract::tables::{Overlay, Table, entries, index_key};
 use crate::fixture::{self, Disk};
@@ -48,7 +48,7 @@ fn ten_strangers_together_cost_no_more_than_one() {
         let all: u64 = costs.values().sum();
         // The first second is there from the beginning, and the last answer may cost more than is
         // left.
-        let most = UNITS_PER_SECOND[1].unsigned_abs() * 61 + 150;
+        let most = COST_BUDGETS_PER_SECOND[1].unsigned_abs() * 61 + 150;
         assert!((most * 9 / 10..=most).contains(&all), "{all} of {most}");
     }
 }
@@ -61,11 +61,11 @@ fn answer_costs_what_was_read_for_it() {
     let db = Overlay::new(&disk);
     let cost_of = |count: usize| {
         assert_eq!(entries(&db, Table::Seals, Vec::new()).take(count).count(), count);
-        cost(db.take_reads(), 0)
+        answer_cost(db.take_reads(), 0)
     };
     let (few, many) = (cost_of(10), cost_of(2_000));
     assert!(many >= 20 * few, "{few} {many}");
-    assert_eq!(cost(db.take_reads(), 0), 1, "each answer pays for its own reads");
+    assert_eq!(answer_cost(db.take_reads(), 0), 1, "each answer pays for its own reads");
 }
 
 #[test]

@@ -116,8 +116,8 @@ fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() 
         test.sync.wake();
     });
     test.join(2, 2, tip_at(tip_of(&slow).point, 0), Behaviour::Drips(slow.clone()));
-    // This member has left the fork. If it still showed it, `ask_for_other_chain` would fetch the
-    // fork whatever the target is.
+    // This member has left the fork. If it still showed it, `ask_bodies_of_other_chain` would fetch
+    // the fork whatever the target is.
     test.join(3, 3, tip_at(tip_of(&slow).point, 0), Behaviour::Honest(fork.clone()));
     for _ in 0..12 {
         // A peer that gives too few bodies is asked again only after it has shown its tip anew.

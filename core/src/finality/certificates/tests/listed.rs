@@ -39,10 +39,10 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     let AddSealResult::Conflict(conflict) = test.add(&old.seals[0]) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
     // It has no certificate, so it is not served. And peers are asked only for the seals after it.
-    let (_, sent) = test.event(|_, ctx| serve::seals(ctx, PeerId(9), 1, 0));
+    let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, 0));
     assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.len() == 2), "{sent:?}");
     for after in [2, u64::MAX - 1, u64::MAX] {
-        let (_, sent) = test.event(|_, ctx| serve::seals(ctx, PeerId(9), 1, after));
+        let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, after));
         assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.is_empty()));
     }
     let (peer, number, after) = test.join(2, 4).expect("it has newer ones");
@@ -74,7 +74,7 @@ fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcom
         assert_eq!((peer, after), (PeerId(member.into()), 0));
         test.answer(peer, number, answer);
         assert_eq!(test.later(60_000), None, "but only once");
-        let (_, sent) = test.event(|_, ctx| serve::seals(ctx, PeerId(9), 1, 0));
+        let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, 0));
         assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.len() == served));
     }
     assert_eq!(test.join_with(5, line.last.seal()), None);

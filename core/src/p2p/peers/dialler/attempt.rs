@@ -7,27 +7,27 @@ use crate::types::message::ByeReason;
 use crate::types::rng::Rng;
 
 /// After a failure we wait. The wait doubles within these bounds, with jitter.
-const WAIT_MIN_MS: u64 = 500;
-pub(crate) const WAIT_MAX_MS: u64 = 30_000;
+const BACKOFF_MIN_MS: u64 = 500;
+pub(crate) const BACKOFF_MAX_MS: u64 = 30_000;
 /// The longest wait between dials while no member is connected. It also limits how precisely we
 /// know when our internet connection came back.
-const EAGER_WAIT_MAX_MS: u64 = 10_000;
+const ISOLATED_BACKOFF_MAX_MS: u64 = 10_000;
 /// A connection that lasted this long resets the backoff. One that ends sooner, as with a peer that
 /// has banned us, counts as a failure.
-const STABLE_MS: u64 = 60_000;
+const STABLE_CONNECTION_MS: u64 = 60_000;
 /// A dial counts as over if the driver has reported no result within this time.
 const DIAL_TIMEOUT_MS: u64 = 60_000;
 /// How long we wait before we dial an endpoint again if the wrong node has answered there: our own,
 /// a banned one, or one with which we are connected already.
-const WRONG_NODE_MS: u64 = 6 * 3_600_000;
+const WRONG_NODE_BACKOFF_MS: u64 = 6 * 3_600_000;
 /// The first wait after the wrong node has answered at a member's endpoint. A router may have
 /// misdirected a single dial, and that must not keep us from the member for hours. The wait doubles
-/// each time that the same node answers, up to `WRONG_NODE_MS`.
-const WRONG_NODE_FIRST_MS: u64 = 60_000;
+/// each time that the same node answers, up to `WRONG_NODE_BACKOFF_MS`.
+const WRONG_NODE_FIRST_BACKOFF_MS: u64 = 60_000;
 
 /// How often an endpoint is dialled. The table in `dialler.rs` says when each pace applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pace {
+pub(crate) enum DialPace {
     /// The endpoint is dialled about every 10 s.
     Eager,
     /// The endpoint is dialled about every 30 s.
@@ -54,28 +54,28 @@ pub(crate) struct DialHistory {
     /// The key of the node that last answered at this endpoint.
     pub answered_by: Option<PublicKey>,
     /// How many more times in a row the key in `answered_by` has answered.
-    repeats: u32,
+    same_key_streak: u32,
     /// How often we have dialled since the endpoint was last announced to us.
-    pub dials: u32,
+    pub dial_count: u32,
     /// Whether the next dial comes at once, since the member dials us at the same time (`mesh.rs`).
-    pub is_punch_due: bool,
+    pub is_hole_punch_due: bool,
     pub outcome: Option<DialOutcome>,
     pub failing_since: Option<Monotonic>,
     ended_at: Monotonic,
-    /// The backoff before jitter, at most [`WAIT_MAX_MS`]. The next failure doubles it.
-    pub wait_ms: u64,
-    jittered_ms: u64,
+    /// The backoff before jitter, at most [`BACKOFF_MAX_MS`]. The next failure doubles it.
+    pub backoff_ms: u64,
+    jittered_backoff_ms: u64,
 }
 
 impl DialHistory {
     /// The state of a new endpoint that inherits a backoff. Its first dial is not delayed.
-    pub(crate) fn with_wait(wait_ms: u64) -> DialHistory {
-        DialHistory { wait_ms, ..DialHistory::default() }
+    pub(crate) fn with_backoff(backoff_ms: u64) -> DialHistory {
+        DialHistory { backoff_ms, ..DialHistory::default() }
     }
 
     pub(crate) fn begin(&mut self, now: Monotonic) {
-        (self.dialled_at, self.dials) = (Some(now), self.dials.saturating_add(1));
-        self.is_punch_due = false;
+        (self.dialled_at, self.dial_count) = (Some(now), self.dial_count.saturating_add(1));
+        self.is_hole_punch_due = false;
     }
 
     /// Whether a dial is under way, or its connection waits for the hello.
@@ -92,19 +92,19 @@ impl DialHistory {
         ready: Option<Monotonic>,
         rng: &mut Rng,
     ) {
-        if ready.is_some_and(|since| now.since(since) >= STABLE_MS) {
-            self.wait_ms = 0;
+        if ready.is_some_and(|since| now.since(since) >= STABLE_CONNECTION_MS) {
+            self.backoff_ms = 0;
         }
         self.dialled_at = None;
         self.failing_since.get_or_insert(now);
         (self.outcome, self.ended_at) = (Some(outcome), now);
-        self.wait_ms = (self.wait_ms * 2).clamp(WAIT_MIN_MS, WAIT_MAX_MS);
-        self.jittered_ms = self.wait_ms * 3 / 4 + rng.below(self.wait_ms / 2);
+        self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
+        self.jittered_backoff_ms = self.backoff_ms * 3 / 4 + rng.below(self.backoff_ms / 2);
     }
 
     /// Lets the next dial come at once.
     pub(crate) fn reset_backoff(&mut self) {
-        (self.ended_at, self.wait_ms, self.jittered_ms) = (Monotonic(0), 0, 0);
+        (self.ended_at, self.backoff_ms, self.jittered_backoff_ms) = (Monotonic(0), 0, 0);
         // Forget who answered: it may have been this node itself, at its old address.
         self.answered_by = None;
     }
@@ -124,8 +124,8 @@ impl DialHistory {
 
     /// Records that the node at this endpoint has proven `key`.
     pub(crate) fn record_answer(&mut self, key: PublicKey) {
-        self.repeats =
-            if self.answered_by == Some(key) { self.repeats.saturating_add(1) } else { 0 };
+        self.same_key_streak =
+            if self.answered_by == Some(key) { self.same_key_streak.saturating_add(1) } else { 0 };
         (self.dialled_at, self.answered_by, self.outcome) = (None, Some(key), None);
     }
 
@@ -133,7 +133,7 @@ impl DialHistory {
     /// `is_unwanted` says with whom we want no new connection.
     pub(crate) fn due(
         &self,
-        pace: Pace,
+        pace: DialPace,
         is_for_member: bool,
         is_unwanted: &dyn Fn(&PublicKey) -> bool,
     ) -> Monotonic {
@@ -144,20 +144,22 @@ impl DialHistory {
             Some(DialOutcome::Failed(_) | DialOutcome::Closed(None | Some(ByeReason::Timeout)))
         );
         if !has_failed && self.answered_by.as_ref().is_some_and(is_unwanted) {
-            let first_ms = if is_for_member { WRONG_NODE_FIRST_MS } else { WRONG_NODE_MS };
-            let doubled_ms = first_ms.saturating_mul(2_u64.saturating_pow(self.repeats));
-            return self.ended_at.plus(doubled_ms.min(WRONG_NODE_MS));
+            let first_ms =
+                if is_for_member { WRONG_NODE_FIRST_BACKOFF_MS } else { WRONG_NODE_BACKOFF_MS };
+            let doubled_ms = first_ms.saturating_mul(2_u64.saturating_pow(self.same_key_streak));
+            return self.ended_at.plus(doubled_ms.min(WRONG_NODE_BACKOFF_MS));
         }
         let backoff_ms =
             self.failing_since.map_or(0, |since| long_backoff_ms(self.ended_at.since(since)));
         self.ended_at.plus(match pace {
-            Pace::Eager => {
-                self.jittered_ms * EAGER_WAIT_MAX_MS / self.wait_ms.max(EAGER_WAIT_MAX_MS)
+            DialPace::Eager => {
+                self.jittered_backoff_ms * ISOLATED_BACKOFF_MAX_MS
+                    / self.backoff_ms.max(ISOLATED_BACKOFF_MAX_MS)
             }
-            Pace::Urgent => self.jittered_ms,
-            Pace::Backoff => backoff_ms.max(self.jittered_ms),
+            DialPace::Urgent => self.jittered_backoff_ms,
+            DialPace::Backoff => backoff_ms.max(self.jittered_backoff_ms),
             // Spread the few dials of a quota, so that they are not all gone after four seconds.
-            Pace::Limited => match self.dials {
+            DialPace::Limited => match self.dial_count {
                 0 => 0,
                 1 => 10_000,
                 2 => 60_000,

@@ -7,23 +7,23 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::attempt::{WAIT_MAX_MS, long_backoff_ms};
-use super::quota::Owner;
+use super::attempt::{BACKOFF_MAX_MS, long_backoff_ms};
+use super::quota::EndpointOwner;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::host_port::{HostName, HostPort};
 
 /// The least time between two lookups of one name.
-const PAUSE_MS: u64 = 10_000;
+const LOOKUP_INTERVAL_MIN_MS: u64 = 10_000;
 /// How many addresses of each family we take from an answer.
-const IPS_MAX: usize = 2;
+const IPS_PER_FAMILY_MAX: usize = 2;
 
 /// A cache of DNS results, with the times at which we asked.
 #[derive(Debug, Default)]
-pub(crate) struct Lookups(BTreeMap<HostName, Lookup>);
+pub(crate) struct DnsCache(BTreeMap<HostName, DnsEntry>);
 
 #[derive(Debug, Default)]
-struct Lookup {
+struct DnsEntry {
     /// The addresses from the last successful lookup. Empty if all lookups have failed, and `None`
     /// before the first answer.
     ips: Option<Vec<IpAddr>>,
@@ -33,10 +33,10 @@ struct Lookup {
     /// The times of the first and the last lookup since the member was last connected. They are
     /// kept per owner because the driver may drop the lookups of a hostile member, which could
     /// otherwise delay those of another member by claiming the same name.
-    asked: BTreeMap<Owner, (Monotonic, Monotonic)>,
+    first_and_last_lookup: BTreeMap<EndpointOwner, (Monotonic, Monotonic)>,
 }
 
-impl Lookups {
+impl DnsCache {
     /// The endpoints of a host, as far as they are known.
     pub(crate) fn endpoints(&self, host: &HostPort) -> impl Iterator<Item = Endpoint> {
         let ips = host.name().and_then(|name| self.0.get(name)?.ips.as_ref());
@@ -50,15 +50,27 @@ impl Lookups {
     }
 
     /// When to look a name up next.
-    pub(crate) fn due(&self, name: &HostName, owner: &Owner, is_urgent: bool) -> Monotonic {
+    pub(crate) fn due(&self, name: &HostName, owner: &EndpointOwner, is_urgent: bool) -> Monotonic {
         let Some(lookup) = self.0.get(name) else { return Monotonic(0) };
-        let Some(&(first, last)) = lookup.asked.get(owner) else { return Monotonic(0) };
+        let Some(&(first, last)) = lookup.first_and_last_lookup.get(owner) else {
+            return Monotonic(0);
+        };
         let backoff_ms = if is_urgent { 0 } else { long_backoff_ms(last.since(first)) };
-        last.plus(backoff_ms.max(if lookup.has_changed { WAIT_MAX_MS } else { PAUSE_MS }))
+        last.plus(backoff_ms.max(if lookup.has_changed {
+            BACKOFF_MAX_MS
+        } else {
+            LOOKUP_INTERVAL_MIN_MS
+        }))
     }
 
-    pub(crate) fn record_lookup(&mut self, name: &HostName, owner: Owner, now: Monotonic) {
-        self.0.entry(name.clone()).or_default().asked.entry(owner).or_insert((now, now)).1 = now;
+    pub(crate) fn record_lookup(&mut self, name: &HostName, owner: EndpointOwner, now: Monotonic) {
+        self.0
+            .entry(name.clone())
+            .or_default()
+            .first_and_last_lookup
+            .entry(owner)
+            .or_insert((now, now))
+            .1 = now;
     }
 
     /// Stores the result of a lookup. If the lookup has failed, the old addresses stay.
@@ -68,7 +80,7 @@ impl Lookups {
             let fits = move |ip: &IpAddr| {
                 Family::of(*ip) == family && Endpoint { ip: *ip, port: 1 }.is_dialable()
             };
-            ips.iter().copied().filter(fits).take(IPS_MAX)
+            ips.iter().copied().filter(fits).take(IPS_PER_FAMILY_MAX)
         };
         let ips: Vec<IpAddr> = Family::BOTH.into_iter().flat_map(usable).collect();
         lookup.has_changed =
@@ -79,8 +91,10 @@ impl Lookups {
     }
 
     /// Resets the backoff between lookups of a name whose member was connected until now.
-    pub(crate) fn restart(&mut self, name: &HostName, now: Monotonic) {
-        for (first, _) in self.0.get_mut(name).into_iter().flat_map(|it| it.asked.values_mut()) {
+    pub(crate) fn reset_backoff(&mut self, name: &HostName, now: Monotonic) {
+        for (first, _) in
+            self.0.get_mut(name).into_iter().flat_map(|it| it.first_and_last_lookup.values_mut())
+        {
             *first = now;
         }
     }

@@ -10,49 +10,55 @@ use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;
 use crate::types::key::PublicKey;
 
-const DIALS_MAX: u64 = 8;
+const DIALS_PER_QUOTA: u64 = 8;
 /// This many dials of a quota are reserved for endpoints that we have not tried yet. Otherwise a
 /// member whose port was closed could not be found when it moves.
-const RESERVED_DIALS: u64 = 4;
+const DIALS_RESERVED_FOR_UNTRIED: u64 = 4;
 /// A quota regains one dial in this time.
-const REFILL_MS: u64 = 4 * 3_600_000;
+const QUOTA_REFILL_INTERVAL_MS: u64 = 4 * 3_600_000;
 
 /// The member that has named an endpoint. `None` stands for entry points, which share one quota.
-pub(crate) type Owner = Option<PublicKey>;
+pub(crate) type EndpointOwner = Option<PublicKey>;
 
 /// The dial quota of each member. A member without an entry has its full quota.
 #[derive(Debug, Default)]
-pub(crate) struct DialQuotas(BTreeMap<Owner, Quota>);
+pub(crate) struct DialQuotas(BTreeMap<EndpointOwner, DialQuota>);
 
 #[derive(Debug, Default)]
-struct Quota {
-    /// When the quota is full again. Each dial moves this on by [`REFILL_MS`].
+struct DialQuota {
+    /// When the quota is full again. Each dial moves this on by [`QUOTA_REFILL_INTERVAL_MS`].
     full_at: Monotonic,
     /// The endpoint of the last dial, unless that dial was refunded.
-    spent_on: Option<Endpoint>,
+    last_charged_endpoint: Option<Endpoint>,
 }
 
 impl DialQuotas {
     /// When the owner's quota next allows a dial. `is_new` means that the endpoint is untried, and
     /// may use the reserve.
-    pub(crate) fn available_at(&self, owner: &Owner, is_new: bool) -> Monotonic {
-        let usable = if is_new { DIALS_MAX } else { DIALS_MAX - RESERVED_DIALS };
+    pub(crate) fn available_at(&self, owner: &EndpointOwner, is_new: bool) -> Monotonic {
+        let usable =
+            if is_new { DIALS_PER_QUOTA } else { DIALS_PER_QUOTA - DIALS_RESERVED_FOR_UNTRIED };
         let full_at = self.0.get(owner).map_or(0, |quota| quota.full_at.0);
-        Monotonic(full_at.saturating_sub((usable - 1) * REFILL_MS))
+        Monotonic(full_at.saturating_sub((usable - 1) * QUOTA_REFILL_INTERVAL_MS))
     }
 
-    pub(crate) fn spend(&mut self, owner: Owner, endpoint: Endpoint, now: Monotonic) {
+    pub(crate) fn spend(&mut self, owner: EndpointOwner, endpoint: Endpoint, now: Monotonic) {
         self.0.retain(|_, quota| quota.full_at > now);
         let quota = self.0.entry(owner).or_default();
-        *quota =
-            Quota { full_at: quota.full_at.max(now).plus(REFILL_MS), spent_on: Some(endpoint) };
+        *quota = DialQuota {
+            full_at: quota.full_at.max(now).plus(QUOTA_REFILL_INTERVAL_MS),
+            last_charged_endpoint: Some(endpoint),
+        };
     }
 
     /// Refunds the last dial of each owner that spent it on this endpoint and passes `deserves`.
-    pub(crate) fn refund(&mut self, endpoint: Endpoint, deserves: impl Fn(&Owner) -> bool) {
+    pub(crate) fn refund(&mut self, endpoint: Endpoint, deserves: impl Fn(&EndpointOwner) -> bool) {
         for (owner, quota) in &mut self.0 {
-            if quota.spent_on == Some(endpoint) && deserves(owner) {
-                *quota = Quota { full_at: Monotonic(quota.full_at.0 - REFILL_MS), spent_on: None };
+            if quota.last_charged_endpoint == Some(endpoint) && deserves(owner) {
+                *quota = DialQuota {
+                    full_at: Monotonic(quota.full_at.0 - QUOTA_REFILL_INTERVAL_MS),
+                    last_charged_endpoint: None,
+                };
             }
         }
     }

@@ -65,7 +65,7 @@ impl Fixture {
 fn member_that_is_away_for_weeks_costs_a_few_dials_a_day() {
     let mut test = Fixture::new(&[3, 4, 5]);
     // The member has invited us, so its endpoint is in our configuration, too.
-    test.dialler.configured = vec![HostPort::Ip(endpoint(2))];
+    test.dialler.configured_entry_points = vec![HostPort::Ip(endpoint(2))];
     let days: Vec<usize> = (0..21).map(|_| test.pass(DAY).len()).collect();
     println!("dials on each day of an absence: {days:?}");
     assert_eq!(days[20], 4);
@@ -122,8 +122,9 @@ fn name_is_looked_up_again_while_nobody_answers_and_few_of_its_addresses_count()
 fn entry_points_are_dialled_while_somebody_is_missing() {
     for (connected, expected) in [(&[2, 3, 4, 5][..], &[][..]), (&[3, 4, 5], &[2, 8, 9])] {
         let mut test = Fixture::new(connected);
-        test.dialler.configured = [8, 2, 3].map(|it| HostPort::Ip(endpoint(it))).to_vec();
-        test.dialler.add_neighbour(endpoint(9), test.now);
+        test.dialler.configured_entry_points =
+            [8, 2, 3].map(|it| HostPort::Ip(endpoint(it))).to_vec();
+        test.dialler.add_lan_neighbour(endpoint(9), test.now);
         assert_eq!(test.pass(100), expected.iter().map(|it| endpoint(*it)).collect::<Vec<_>>());
     }
 }
@@ -131,7 +132,7 @@ fn entry_points_are_dialled_while_somebody_is_missing() {
 #[test]
 fn second_way_to_a_connected_member_is_not_dialled_again_and_again() {
     let mut test = Fixture::new(&[3]);
-    test.dialler.configured = vec![HostPort::Ip(endpoint(8))];
+    test.dialler.configured_entry_points = vec![HostPort::Ip(endpoint(8))];
     test.dialler.on_answer(endpoint(8), key(3).public());
     let duplicate = DialOutcome::Closed(Some(ByeReason::Duplicate));
     test.dialler.on_dial_ended(endpoint(8), duplicate, test.now, None, &mut test.rng);
@@ -162,8 +163,8 @@ fn endpoint_of_a_missing_member_is_tried_again_after_another_node_has_answered_t
 fn test_partner_cannot_have_us_connect_to_another_member() {
     let mut dialler = Dialler::default();
     dialler.set_test_partners(vec![Target::at(key(2).public(), Some(endpoint(3)))]);
-    assert!(dialler.may_answer(&endpoint(3), &key(2).public()));
-    assert!(!dialler.may_answer(&endpoint(3), &key(3).public()));
+    assert!(dialler.is_key_acceptable_at(&endpoint(3), &key(2).public()));
+    assert!(!dialler.is_key_acceptable_at(&endpoint(3), &key(3).public()));
 }
 
 #[test]
@@ -215,7 +216,7 @@ fn member_is_found_at_the_former_address_of_another() {
 fn false_announcements_do_not_keep_us_from_a_neighbour() {
     let mut test = Fixture::new(&[3, 4, 5]);
     for number in 50..80 {
-        test.dialler.add_neighbour(endpoint(number), test.now);
+        test.dialler.add_lan_neighbour(endpoint(number), test.now);
         assert!(test.pass(MINUTE).contains(&endpoint(number)));
     }
 }

@@ -1,6 +1,6 @@
 //! How often unreliable peers are drawn, and what makes them so.
 
-use super::{ClosedPeer, KEYS_MAX, SCORE_MAX};
+use super::{ClosedPeer, FAILURE_SCORE_MAX, SCORED_PEERS_MAX};
 use crate::contract::event::{Fault, PeerId};
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
@@ -46,7 +46,7 @@ impl Fixture {
 
     /// How often each of two peers is chosen in a thousand draws.
     fn draws(&mut self, one: PeerId, other: PeerId) -> usize {
-        (0..1_000).filter(|_| self.peers.draw(&[one, other]) == Some(one)).count()
+        (0..1_000).filter(|_| self.peers.draw_by_reliability(&[one, other]) == Some(one)).count()
     }
 }
 
@@ -61,11 +61,11 @@ fn masternode_that_hangs_up_with_a_question_open_is_as_unreliable_when_it_comes_
         peer = test.connect(2);
         scores.push(test.failure_score(peer));
     }
-    assert_eq!(scores, [15, 45, 105, 225, SCORE_MAX]);
+    assert_eq!(scores, [15, 45, 105, 225, FAILURE_SCORE_MAX]);
     assert!(test.draws(peer, other) < 20);
     test.hang_up(peer, false);
     peer = test.connect(2);
-    assert_eq!(test.failure_score(peer), SCORE_MAX, "time away changes nothing");
+    assert_eq!(test.failure_score(peer), FAILURE_SCORE_MAX, "time away changes nothing");
     let answers = (0..).take_while(|_| {
         test.peers.rate(peer, true, 1_000, 4_000);
         test.failure_score(peer) > 0
@@ -91,28 +91,32 @@ fn stranger_is_never_drawn_more_often_than_a_masternode_and_wins_nothing_with_a_
     let mut test = Fixture::new();
     let (member, stranger) = (test.connect(2), test.connect(20));
     assert!(test.draws(stranger, member) < 20);
-    assert_eq!(test.peers.draw(&[stranger]), Some(stranger), "where nobody else has the answer");
+    assert_eq!(
+        test.peers.draw_by_reliability(&[stranger]),
+        Some(stranger),
+        "where nobody else has the answer"
+    );
     (0..100).for_each(|_| test.peers.rate(stranger, true, 1_000, 4_000));
     assert_eq!(test.failure_score(stranger), 0, "it can earn trust");
     test.hang_up(stranger, true);
     let stranger = test.connect(20);
-    assert_eq!(test.failure_score(stranger), SCORE_MAX, "which ends with the connection");
+    assert_eq!(test.failure_score(stranger), FAILURE_SCORE_MAX, "which ends with the connection");
     (0..100).for_each(|_| test.peers.failed(member));
-    assert_eq!(test.failure_score(member), SCORE_MAX);
-    assert_eq!(test.peers.reliability.scores.len(), 1, "nothing is kept of strangers");
+    assert_eq!(test.failure_score(member), FAILURE_SCORE_MAX);
+    assert_eq!(test.peers.reliability.failure_scores.len(), 1, "nothing is kept of strangers");
 }
 
 #[test]
 fn full_score_table_evicts_the_most_reliable_peer() {
     let mut test = Fixture::new();
     let reliability = &mut test.peers.reliability;
-    for number in 0..=KEYS_MAX {
+    for number in 0..=SCORED_PEERS_MAX {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&(number as u64).to_be_bytes());
         reliability.set(PublicKey(bytes), if number == 7 { 1 } else { 15 });
     }
-    assert_eq!(reliability.scores.len(), KEYS_MAX);
-    assert!(reliability.scores.values().all(|failure_score| *failure_score == 15));
+    assert_eq!(reliability.failure_scores.len(), SCORED_PEERS_MAX);
+    assert!(reliability.failure_scores.values().all(|failure_score| *failure_score == 15));
 }
 
 #[test]

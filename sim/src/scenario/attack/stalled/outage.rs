@@ -10,16 +10,16 @@ use crate::honest_network::{all_sealed_round, honest_network};
 use crate::participants::NetworkSpec;
 
 const NODES: usize = 7;
-const HOSTILE: usize = 2;
+const HOSTILE_NODES: usize = 2;
 /// The round in which the outage begins.
-const FROM: u64 = 6;
-const UNTIL: u64 = 46;
-const ROUNDS_MAX: u64 = 12;
+const OUTAGE_START_ROUND: u64 = 6;
+const OUTAGE_END_ROUND: u64 = 46;
+const RESUME_ROUNDS_MAX: u64 = 12;
 
 /// Announces each new private chain, and withholds its bodies.
 struct Flooder {
     server: ChainServer,
-    shown: Option<BlockHash>,
+    announced_tip: Option<BlockHash>,
 }
 
 impl Script for Flooder {
@@ -34,8 +34,8 @@ impl Script for Flooder {
         context: &ScriptContext,
     ) -> Vec<Effect> {
         let newest = self.server.chain.borrow().last().map(SignedHeader::hash);
-        if std::mem::replace(&mut self.shown, newest) != newest {
-            self.server.claimed.clear();
+        if std::mem::replace(&mut self.announced_tip, newest) != newest {
+            self.server.tip_announced_to.clear();
         }
         let mut tampered = self.server.tamper(event, effects, context);
         tampered.retain(|it| !matches!(it, Effect::Send { message, .. } if matches!(**message, Message::Bodies { .. })));
@@ -44,7 +44,11 @@ impl Script for Flooder {
 }
 
 /// Returns `below`, followed by the headers of `forged` signed again with other message roots.
-fn variant(world: &World, below: &[SignedHeader], forged: &[SignedHeader]) -> Vec<SignedHeader> {
+fn chain_with_other_roots(
+    world: &World,
+    below: &[SignedHeader],
+    forged: &[SignedHeader],
+) -> Vec<SignedHeader> {
     let Participants { network, verifier, keys, .. } = &*world.participants;
     let mut chain = below.to_vec();
     for header in forged.iter().map(|signed| signed.header.clone()) {
@@ -61,32 +65,37 @@ fn rounds_to_resume(seed: &str, settings: &[Setting]) -> Option<u64> {
     let spec =
         NetworkSpec { slots: 5, slot_seconds: 10, forge_peers_min: 0, ..NetworkSpec::new(NODES) };
     let mut world = honest_network(seed, &spec);
-    world.run_until(world.start_of(1));
+    world.run_until(world.round_start_time(1));
     for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
         world.vote_on_setting(host, Round(1), setting);
     }
-    world.run_until(world.start_of(FROM));
-    let (root, shown) = (world.checks.tips[0], Published::default());
+    world.run_until(world.round_start_time(OUTAGE_START_ROUND));
+    let (root, shown) = (world.checks.tips[0], PublishedChain::default());
     let header = |block: &_| tables::header(&world.hosts[0].disk, block).unwrap().header;
     let below: Vec<_> =
         world.checks.oracle.chain(&root.hash).iter().map(|it| header(&it.point)).collect();
-    for host in 0..HOSTILE {
-        let mute = VoteWithholder { from: world.now, until: u64::MAX };
-        let server = ChainServer { mute, chain: shown.clone(), claimed: BTreeSet::new() };
-        world.corrupt(host, Box::new(Flooder { server, shown: None }));
+    for host in 0..HOSTILE_NODES {
+        let vote_withholder = VoteWithholder { from: world.now, until: u64::MAX };
+        let server = ChainServer {
+            vote_withholder,
+            chain: shown.clone(),
+            tip_announced_to: BTreeSet::new(),
+        };
+        world.make_attacker(host, Box::new(Flooder { server, announced_tip: None }));
     }
     let alone: Vec<usize> = (0..NODES).collect();
-    world.split(&alone, true);
-    world.run_until(world.start_of(UNTIL));
-    let tips: BTreeSet<_> = (HOSTILE..NODES).map(|host| world.checks.tips[host].hash).collect();
-    assert_eq!(tips.len(), NODES - HOSTILE, "each has a fork of its own");
-    world.rejoin(&alone);
-    let keys = world.participants.keys[..HOSTILE].to_vec();
-    let forged = forge(&mut world, &keys, root, FROM..UNTIL);
-    let resumed = (0..6 * ROUNDS_MAX).find(|_| {
-        *shown.borrow_mut() = variant(&world, &below, &forged);
+    world.partition(&alone, true);
+    world.run_until(world.round_start_time(OUTAGE_END_ROUND));
+    let tips: BTreeSet<_> =
+        (HOSTILE_NODES..NODES).map(|host| world.checks.tips[host].hash).collect();
+    assert_eq!(tips.len(), NODES - HOSTILE_NODES, "each has a fork of its own");
+    world.heal_partition(&alone);
+    let keys = world.participants.keys[..HOSTILE_NODES].to_vec();
+    let forged = forge_private_chain(&mut world, &keys, root, OUTAGE_START_ROUND..OUTAGE_END_ROUND);
+    let resumed = (0..6 * RESUME_ROUNDS_MAX).find(|_| {
+        *shown.borrow_mut() = chain_with_other_roots(&world, &below, &forged);
         world.run_until(world.now + 10_000);
-        all_sealed_round(&world, HOSTILE..NODES, UNTIL)
+        all_sealed_round(&world, HOSTILE_NODES..NODES, OUTAGE_END_ROUND)
     });
     assert_eq!(world.checks.violations, []);
     resumed.map(|slots| slots / 6 + 1)

@@ -23,7 +23,7 @@ fn operation(route: &Route, method: &str, file: &Value) -> Value {
     let mut new = if old.is_null() { blank } else { old.clone() };
     let optional_token = json!([{}, {"token": ["read"]}]);
     new["summary"] = route.summary.into();
-    new["security"] = match route.access {
+    new["security"] = match route.required_access {
         Access::None if old["security"] == optional_token => optional_token,
         Access::None | Owner => json!([]),
         // The file's default applies.
@@ -32,7 +32,7 @@ fn operation(route: &Route, method: &str, file: &Value) -> Value {
         Write => json!([{"token": ["write"]}]),
     };
     let socket = old.get("servers").cloned().unwrap_or(json!([file["servers"][1]]));
-    new["servers"] = (route.access == Owner).then_some(socket).into();
+    new["servers"] = (route.required_access == Owner).then_some(socket).into();
     new["parameters"] = Some(parameters(route, old, file)).filter(|it| !it.is_empty()).into();
     new.as_object_mut().unwrap().retain(|_, value| !value.is_null());
     new
@@ -43,8 +43,8 @@ fn parameters(route: &Route, old: &Value, file: &Value) -> Vec<Value> {
     let in_path = route.path.split(['{', '}']).nth(1);
     let mut missing = Vec::from_iter(in_path.map(|name| (name, "path", "string")));
     missing.extend(matches!(route.handler, Store).then_some(("space", "query", "string")));
-    missing.extend(route.numbers.iter().map(|name| (*name, "query", "integer")));
-    missing.extend(route.texts.iter().map(|name| (*name, "query", "string")));
+    missing.extend(route.numeric_query_options.iter().map(|name| (*name, "query", "integer")));
+    missing.extend(route.text_query_options.iter().map(|name| (*name, "query", "string")));
     let mut all = old["parameters"].as_array().cloned().unwrap_or_default();
     all.retain(|it| {
         let it = it["$ref"].as_str().map_or(it, |target| file.pointer(&target[1..]).unwrap());

@@ -8,8 +8,8 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::Point;
 
 /// The most bytes in the cache, not counting the block that was read last.
-pub(crate) const BYTES_MAX: usize = 512 * 1024;
-const BLOCKS_MAX: usize = 32;
+pub(crate) const CACHED_BYTES_MAX: usize = 512 * 1024;
+const CACHED_BLOCKS_MAX: usize = 32;
 
 /// A record as an event of a stream.
 pub(crate) struct RecordEvent {
@@ -33,7 +33,8 @@ impl BlockCache {
         if let Some((_, _, events)) = self.0.iter().find(|(held, ..)| *held == point) {
             return Rc::clone(events);
         }
-        while self.0.len() >= BLOCKS_MAX || self.0.iter().map(|it| it.1).sum::<usize>() > BYTES_MAX
+        while self.0.len() >= CACHED_BLOCKS_MAX
+            || self.0.iter().map(|it| it.1).sum::<usize>() > CACHED_BYTES_MAX
         {
             self.0.pop_front();
         }

@@ -15,33 +15,33 @@ use hypernode_runner::{Phase, Report};
 use crate::shell::host::tasks::TaskReport;
 
 /// The topic of the key space that the node runs itself.
-pub(crate) const OWN_TOPIC: &str = "kv1:default";
+pub(crate) const BUILT_IN_STORE_TOPIC: &str = "kv1:default";
 /// The reason that a key space reports when its program shuts down cleanly.
-const CLOSED: &str = "it was closed";
+const CLEAN_SHUTDOWN_REASON: &str = "it was closed";
 /// A program counts as stopped after this time without a report. It normally reports every five
 /// seconds.
-pub(crate) const SILENT_MS: u64 = 15_000;
+pub(crate) const REPORT_TIMEOUT_MS: u64 = 15_000;
 /// A program that has failed gets this long to start again. The first start of the store may take
 /// longer on a slow card.
-const RESTART_MS: u64 = 10_000;
-const FIRST_START_MS: u64 = 60_000;
-/// A program counts as crash-looping after this many crashes, each within `STEADY_MS` of the one
-/// before.
-const CRASHES_MAX: usize = 3;
-const STEADY_MS: u64 = 180_000;
+const RESTART_GRACE_MS: u64 = 10_000;
+const FIRST_START_GRACE_MS: u64 = 60_000;
+/// A program counts as crash-looping after this many crashes, each within `CRASH_LOOP_GAP_MS` of
+/// the one before.
+const CRASH_LOOP_THRESHOLD: usize = 3;
+const CRASH_LOOP_GAP_MS: u64 = 180_000;
 /// A starting key space is stuck if neither its height nor its reason changes for this long.
-const STUCK_MS: u64 = 120_000;
+const NO_PROGRESS_TIMEOUT_MS: u64 = 120_000;
 /// A starting key space is stuck if its height stays the same for this long.
 const HEIGHT_STUCK_MS: u64 = 1_800_000;
 /// The store takes no more puts at this size. The EVM's state has the same limit, and its report
 /// also counts its history.
-const FULL_BYTES: u64 = 256 << 20;
+const KEY_SPACE_BYTES_MAX: u64 = 256 << 20;
 const EVM_HISTORY_BYTES: u64 = 128 << 20;
 /// The most characters of a program's reason that are shown.
 const REASON_CHARS_MAX: usize = 300;
 
 /// The last report of each key space, and when it came.
-pub(crate) type Reports = BTreeMap<String, (Report, Monotonic)>;
+pub(crate) type KeySpaceReports = BTreeMap<String, (Report, Monotonic)>;
 
 /// The state of the node that matters for judging its key spaces.
 pub(crate) struct NodeCondition {
@@ -50,44 +50,47 @@ pub(crate) struct NodeCondition {
     pub store: Option<TaskReport>,
     /// Whether key spaces can be expected to run. False before rules 2, and while the node itself
     /// is not healthy.
-    pub may_run: bool,
+    pub can_run_key_spaces: bool,
 }
 
 /// The recent past of each key space. It has no more entries than there are reports, and one for
 /// the node's own store.
 #[derive(Default)]
-pub(crate) struct SpaceWatch(BTreeMap<String, SpaceHistory>);
+pub(crate) struct KeySpaceMonitor(BTreeMap<String, KeySpaceHistory>);
 
 #[derive(Default)]
-struct SpaceHistory {
+struct KeySpaceHistory {
     last: Option<Report>,
     /// Since when the reports have had the same height and reason.
     unchanged_since: Monotonic,
     same_height_since: Monotonic,
     down_since: Option<Monotonic>,
-    /// The times of the latest crashes in a row, at most `CRASHES_MAX`.
+    /// The times of the latest crashes in a row, at most `CRASH_LOOP_THRESHOLD`.
     crashes: VecDeque<Monotonic>,
     /// How often the node had restarted its store at the last check.
     restarts: u64,
 }
 
-impl SpaceWatch {
+impl KeySpaceMonitor {
     /// Records the current reports, and returns what is wrong with the key spaces.
-    pub(crate) fn check(&mut self, reports: &Reports, at: &NodeCondition) -> Vec<Reason> {
-        let own = at.store.as_ref().map(|_| OWN_TOPIC);
+    pub(crate) fn check(&mut self, reports: &KeySpaceReports, at: &NodeCondition) -> Vec<Reason> {
+        let own = at.store.as_ref().map(|_| BUILT_IN_STORE_TOPIC);
         self.0.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
         let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
         let mut reasons = Vec::new();
         for topic in own.into_iter().chain(others) {
-            let task = at.store.as_ref().filter(|_| topic == OWN_TOPIC);
+            let task = at.store.as_ref().filter(|_| topic == BUILT_IN_STORE_TOPIC);
             let (past, heard) = (self.0.entry(topic.to_owned()).or_default(), reports.get(topic));
             past.record_report(heard.map(|it| &it.0), task, at);
-            let is_silent = heard.is_none_or(|it| at.now.since(it.1) > SILENT_MS);
-            match (past.outage(topic, is_silent, task, at.now), heard) {
+            let is_silent = heard.is_none_or(|it| at.now.since(it.1) > REPORT_TIMEOUT_MS);
+            match (past.describe_outage(topic, is_silent, task, at.now), heard) {
                 (Some(outage), _) => reasons.push(down_reason(topic, &outage, task.is_some())),
                 (None, Some((report, _))) if !is_silent && report.phase != Phase::Stopped => {
-                    let found =
-                        [past.check_stuck(report, at.now), check_roots(report), check_size(report)];
+                    let found = [
+                        past.check_stuck(report, at.now),
+                        check_state_roots(report),
+                        check_size(report),
+                    ];
                     reasons.extend(found.into_iter().flatten());
                 }
                 (None, _) => {}
@@ -97,7 +100,7 @@ impl SpaceWatch {
     }
 }
 
-impl SpaceHistory {
+impl KeySpaceHistory {
     fn record_report(
         &mut self,
         report: Option<&Report>,
@@ -111,18 +114,18 @@ impl SpaceHistory {
             // Only a new process starts without a reason.
             None => pair.is_some_and(|(last, new)| {
                 let is_new = new.phase == Phase::Starting && new.reason.is_none();
-                is_new && last.phase != Phase::Starting && !is_closed(last)
+                is_new && last.phase != Phase::Starting && !is_clean_shutdown(last)
             }),
         };
-        if self.crashes.back().is_some_and(|it| now.since(*it) > STEADY_MS) {
+        if self.crashes.back().is_some_and(|it| now.since(*it) > CRASH_LOOP_GAP_MS) {
             self.crashes.clear();
         }
         self.crashes.extend(has_crashed.then_some(now));
-        if self.crashes.len() > CRASHES_MAX {
+        if self.crashes.len() > CRASH_LOOP_THRESHOLD {
             self.crashes.pop_front();
         }
         let waits = |(last, new): &(&Report, &Report)| {
-            at.may_run && last.phase == Phase::Starting && last.height == new.height
+            at.can_run_key_spaces && last.phase == Phase::Starting && last.height == new.height
         };
         match pair.filter(waits) {
             None => (self.unchanged_since, self.same_height_since) = (now, now),
@@ -133,7 +136,7 @@ impl SpaceHistory {
 
     /// Describes the outage if the key space is down, unless it is only restarting or was stopped
     /// on purpose.
-    fn outage(
+    fn describe_outage(
         &mut self,
         topic: &str,
         is_silent: bool,
@@ -144,7 +147,7 @@ impl SpaceHistory {
         // Our own programs report that they were closed. Others may simply end when they are told
         // to.
         let is_ours = topic.starts_with("kv1:") || topic.starts_with("evm1:");
-        if task.is_none() && stopped.map_or(is_silent && !is_ours, is_closed) {
+        if task.is_none() && stopped.map_or(is_silent && !is_ours, is_clean_shutdown) {
             self.down_since = None;
             return None;
         }
@@ -152,9 +155,9 @@ impl SpaceHistory {
         self.down_since = is_down.then(|| self.down_since.unwrap_or(now));
         let has_failed = task.is_none_or(|it| it.restarts > 0 || it.down.is_some());
         let patience_ms =
-            if has_failed || self.last.is_some() { RESTART_MS } else { FIRST_START_MS };
+            if has_failed || self.last.is_some() { RESTART_GRACE_MS } else { FIRST_START_GRACE_MS };
         let has_lasted = self.down_since.is_some_and(|it| now.since(it) >= patience_ms);
-        let keeps_crashing = self.crashes.len() == CRASHES_MAX;
+        let keeps_crashing = self.crashes.len() == CRASH_LOOP_THRESHOLD;
         (has_lasted || keeps_crashing).then(|| match stopped.and_then(shown_reason) {
             Some(reason) => format!("has stopped: {reason}"),
             None if self.last.is_none() => "does not start".to_owned(),
@@ -166,7 +169,7 @@ impl SpaceHistory {
     fn check_stuck(&self, report: &Report, now: Monotonic) -> Option<Reason> {
         let same_ms = now.since(self.unchanged_since);
         let same_height_ms = now.since(self.same_height_since);
-        let is_stuck = same_ms >= STUCK_MS || same_height_ms >= HEIGHT_STUCK_MS;
+        let is_stuck = same_ms >= NO_PROGRESS_TIMEOUT_MS || same_height_ms >= HEIGHT_STUCK_MS;
         (report.phase == Phase::Starting && is_stuck).then(|| {
             let why =
                 shown_reason(report).unwrap_or_else(|| format!("it is at block {}", report.height));
@@ -193,7 +196,7 @@ fn down_reason(topic: &str, outage: &str, is_own: bool) -> Reason {
 
 /// Warns if at least half of the compared state roots differ from ours. A minority with a wrong
 /// root is warned by its own nodes, and must not be able to alarm all others.
-fn check_roots(report: &Report) -> Option<Reason> {
+fn check_state_roots(report: &Report) -> Option<Reason> {
     let roots = report.agreement.as_ref().filter(|it| it.other.len() >= it.same.len().max(1))?;
     let text = format!(
         "{} has another state at block {} than half of the members that have compared theirs, or more; `hypernode status` says who. \
@@ -206,15 +209,15 @@ fn check_roots(report: &Report) -> Option<Reason> {
 
 fn check_size(report: &Report) -> Option<Reason> {
     let (name, mib) = (display_name(&report.topic), report.bytes >> 20);
-    let (most, history) = (FULL_BYTES >> 20, EVM_HISTORY_BYTES >> 20);
-    let is_near = report.bytes >= FULL_BYTES / 10 * 9;
+    let (most, history) = (KEY_SPACE_BYTES_MAX >> 20, EVM_HISTORY_BYTES >> 20);
+    let is_near = report.bytes >= KEY_SPACE_BYTES_MAX / 10 * 9;
     let (is_full, advice) = match report.topic.split_once(':')?.0 {
         "kv1" => (
-            report.bytes >= FULL_BYTES,
+            report.bytes >= KEY_SPACE_BYTES_MAX,
             format!("it takes no puts from {most} MiB on; delete keys, and compact its history"),
         ),
         "evm1" => (
-            report.bytes >= FULL_BYTES + EVM_HISTORY_BYTES,
+            report.bytes >= KEY_SPACE_BYTES_MAX + EVM_HISTORY_BYTES,
             format!(
                 "its accounts and contracts cannot grow beyond {most} MiB, and up to {history} MiB are history; free storage, \
                  or begin another chain"
@@ -248,8 +251,8 @@ fn shown_reason(report: &Report) -> Option<String> {
     Some(plain(report.reason.as_ref()?).chars().take(REASON_CHARS_MAX).collect())
 }
 
-fn is_closed(report: &Report) -> bool {
-    report.phase == Phase::Stopped && report.reason.as_deref() == Some(CLOSED)
+fn is_clean_shutdown(report: &Report) -> bool {
+    report.phase == Phase::Stopped && report.reason.as_deref() == Some(CLEAN_SHUTDOWN_REASON)
 }
 
 #[cfg(test)]
@@ -261,8 +264,8 @@ mod tests {
     /// A node whose time passes in steps of a second.
     #[derive(Default)]
     struct Scene {
-        watch: SpaceWatch,
-        reports: Reports,
+        watch: KeySpaceMonitor,
+        reports: KeySpaceReports,
         now: Monotonic,
         store: Option<TaskReport>,
         has_rules_1: bool,
@@ -276,8 +279,11 @@ mod tests {
             for _ in 0..seconds {
                 self.now = self.now.plus(1_000);
                 self.reports.extend(report.clone().map(|it| (it.topic.clone(), (it, self.now))));
-                let (now, store, may_run) = (self.now, self.store.clone(), !self.has_rules_1);
-                found = self.watch.check(&self.reports, &NodeCondition { now, store, may_run });
+                let (now, store, can_run_key_spaces) =
+                    (self.now, self.store.clone(), !self.has_rules_1);
+                found = self
+                    .watch
+                    .check(&self.reports, &NodeCondition { now, store, can_run_key_spaces });
             }
             let mark = |it: &Reason| if it.health == Health::Degraded { "!" } else { "" };
             found.iter().map(|it| format!("{}{}", it.code, mark(it))).collect::<Vec<_>>().join(" ")
@@ -298,7 +304,7 @@ mod tests {
     fn store_that_never_reports_is_down_after_a_slow_start_or_a_failure() {
         let mut scene = Scene::with_store(0);
         assert_eq!([scene.run(59, None), scene.run(3, None)], ["", "space_down!"]);
-        assert_eq!(scene.run(1, report_with(OWN_TOPIC, Phase::Running, None)), "");
+        assert_eq!(scene.run(1, report_with(BUILT_IN_STORE_TOPIC, Phase::Running, None)), "");
         assert_eq!(Scene::with_store(1).run(11, None), "space_down!");
     }
 
@@ -313,7 +319,7 @@ mod tests {
             own.store.as_mut().unwrap().restarts = restarts;
             other.run(10, None);
             other.run(1, evm(Phase::Starting));
-            let own = own.run(20, report_with(OWN_TOPIC, Phase::Running, None));
+            let own = own.run(20, report_with(BUILT_IN_STORE_TOPIC, Phase::Running, None));
             assert_eq!([own, other.run(5, evm(Phase::Running))], expected);
         }
         assert_eq!(other.run(180, evm(Phase::Running)), "");
@@ -322,7 +328,7 @@ mod tests {
     #[test]
     fn program_that_was_stopped_on_purpose_is_no_alarm() {
         for (last, expected) in [
-            (report_with("kv1:extra", Phase::Stopped, Some(CLOSED)), ""),
+            (report_with("kv1:extra", Phase::Stopped, Some(CLEAN_SHUTDOWN_REASON)), ""),
             (report_with("bank1:default", Phase::Running, None), ""),
             (report_with("kv1:extra", Phase::Running, None), "space_down"),
             (report_with("bank1:default", Phase::Stopped, Some("its disk is full")), "space_down"),
@@ -335,7 +341,7 @@ mod tests {
 
     #[test]
     fn long_wait_is_an_alarm_unless_the_node_is_the_cause_or_calls_are_run() {
-        let waiting = report_with(OWN_TOPIC, Phase::Starting, Some("no snapshot"));
+        let waiting = report_with(BUILT_IN_STORE_TOPIC, Phase::Starting, Some("no snapshot"));
         let mut scene = Scene { has_rules_1: true, ..Scene::with_store(0) };
         assert_eq!(scene.run(300, waiting.clone()), "");
         scene.has_rules_1 = false;

@@ -8,14 +8,14 @@ use hypernode_core::types::message::Message;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{TrafficEvent, TrafficKind};
 
-const SIGHTINGS_MAX: usize = 256;
+const TRAFFIC_EVENTS_MAX: usize = 256;
 
 /// The latest blocks, votes and seals that were sent or received, the oldest first. Their ids are
 /// consecutive.
 #[derive(Default)]
-pub(crate) struct Traffic(VecDeque<TrafficEvent>);
+pub(crate) struct RecentTraffic(VecDeque<TrafficEvent>);
 
-impl Traffic {
+impl RecentTraffic {
     /// Records a message to or from a peer, if it carries a block, a vote or a seal.
     pub(crate) fn record(
         &mut self,
@@ -34,7 +34,7 @@ impl Traffic {
             return;
         };
         let id = self.last_id() + 1;
-        if self.0.len() == SIGHTINGS_MAX {
+        if self.0.len() == TRAFFIC_EVENTS_MAX {
             self.0.pop_front();
         }
         self.0.push_back(TrafficEvent { id, at: clock.now().wall, kind, peer: peer.0, is_sent });
@@ -46,7 +46,7 @@ impl Traffic {
     }
 
     /// The messages that were recorded after the one with this id. Empty if no id is given.
-    pub(crate) fn after(&self, id: Option<u64>) -> Vec<TrafficEvent> {
+    pub(crate) fn events_after(&self, id: Option<u64>) -> Vec<TrafficEvent> {
         self.0.iter().filter(|seen| id.is_some_and(|id| seen.id > id)).copied().collect()
     }
 }

@@ -20,48 +20,48 @@ use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hex;
 
-use super::LIFETIME;
-use http::within;
-use service::{Fault, Service};
+use super::REQUESTED_LIFETIME_SECONDS;
+use http::with_timeout;
+use service::{UpnpError, WanService};
 
 /// The timeout of one mapping attempt, from the search to the last action.
-const ATTEMPT_TIME: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node that stops waits so long for the router to delete a permanent mapping.
-const RELEASE_TIME: Duration = Duration::from_secs(2);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long we wait after a refusal, since UPnP gives refusals no lifetime.
-const REFUSAL_SECONDS: u32 = 300;
+const REFUSAL_RETRY_SECONDS: u32 = 300;
 /// If our own port is taken at the router, we try so many others, from this range.
-const SPARE_PORTS: usize = 3;
-const SPARE_RANGE: std::ops::Range<u16> = 20_000..30_000;
+const FALLBACK_PORT_COUNT: usize = 3;
+const FALLBACK_PORT_RANGE: std::ops::Range<u16> = 20_000..30_000;
 
 /// The errors of `AddPortMapping` that have a remedy. Some routers give the general one for a lease
 /// that they do not support.
-const INVALID_ARGUMENTS: Fault = Fault::Code(402);
-const CONFLICT: Fault = Fault::Code(718);
-const ONLY_PERMANENT_LEASES: Fault = Fault::Code(725);
-const CONFLICT_WITH_OTHER_MECHANISM: Fault = Fault::Code(729);
+const INVALID_ARGUMENTS: UpnpError = UpnpError::Code(402);
+const CONFLICT: UpnpError = UpnpError::Code(718);
+const ONLY_PERMANENT_LEASES: UpnpError = UpnpError::Code(725);
+const CONFLICT_WITH_OTHER_MECHANISM: UpnpError = UpnpError::Code(729);
 /// The lease that never ends.
-const PERMANENT: u32 = 0;
+const PERMANENT_LEASE: u32 = 0;
 
 /// A UPnP client that requests and renews the mapping of one port.
 pub(super) struct Upnp {
     port: u16,
     /// The external ports to try if ours is taken. Like the description they are the same after a
     /// restart, so that the node finds its mapping again.
-    spare_ports: [u16; SPARE_PORTS],
+    fallback_ports: [u16; FALLBACK_PORT_COUNT],
     /// What the router shows its owner beside the mapping.
     description: String,
     /// The UDP port on which routers listen for searches.
     search_port: u16,
     /// The last mapping that the router has granted.
-    held: Option<Forwarding>,
+    granted_mapping: Option<UpnpMapping>,
 }
 
 /// A mapping at a router.
 #[derive(Debug, Clone)]
-pub(crate) struct Forwarding {
-    service: Service,
-    outer: Endpoint,
+pub(crate) struct UpnpMapping {
+    service: WanService,
+    external_endpoint: Endpoint,
     /// Whether it stays until we delete it. A mapping that the owner has made is not ours to
     /// delete.
     needs_release: bool,
@@ -70,55 +70,82 @@ pub(crate) struct Forwarding {
 impl Upnp {
     /// Creates a client for `port`. The nonce distinguishes nodes behind the same router.
     pub(crate) fn new(nonce: [u8; 12], port: u16) -> Upnp {
-        let spare_ports = std::array::from_fn(|index| {
+        let fallback_ports = std::array::from_fn(|index| {
             let drawn = u16::from_be_bytes([nonce[2 * index], nonce[2 * index + 1]]);
-            SPARE_RANGE.start + drawn % (SPARE_RANGE.end - SPARE_RANGE.start)
+            FALLBACK_PORT_RANGE.start
+                + drawn % (FALLBACK_PORT_RANGE.end - FALLBACK_PORT_RANGE.start)
         });
         let description = format!("hypernode {}", hex::encode(&nonce[8..]));
-        Upnp { port, spare_ports, description, search_port: search::PORT, held: None }
+        Upnp {
+            port,
+            fallback_ports,
+            description,
+            search_port: search::SSDP_PORT,
+            granted_mapping: None,
+        }
     }
 
     /// Whether this router has granted a mapping to this address of ours.
-    pub(crate) fn is_known(&self, local: IpAddr, gateway: IpAddr) -> bool {
-        self.held.as_ref().is_some_and(|held| held.service.is_between(local, gateway))
+    pub(crate) fn has_mapping_for(&self, local: IpAddr, gateway: IpAddr) -> bool {
+        self.granted_mapping
+            .as_ref()
+            .is_some_and(|held| held.service.matches_addresses(local, gateway))
     }
 
     /// The mapping that has to be released when the node stops.
-    pub(crate) fn permanent(&self) -> Option<Forwarding> {
-        self.held.clone().filter(|held| held.needs_release)
+    pub(crate) fn permanent_mapping(&self) -> Option<UpnpMapping> {
+        self.granted_mapping.clone().filter(|held| held.needs_release)
     }
 
     /// Makes or renews the mapping for our address `local`. Returns the router's answer, and for
     /// how many seconds it holds.
-    pub(crate) async fn ask(&mut self, local: IpAddr, gateway: IpAddr) -> (Mapping, u32) {
-        let attempt = within(ATTEMPT_TIME, async { Some(self.attempt(local, gateway).await) });
-        match attempt.await.unwrap_or(Err(Fault::NoAnswer)) {
+    pub(crate) async fn request_mapping(
+        &mut self,
+        local: IpAddr,
+        gateway: IpAddr,
+    ) -> (Mapping, u32) {
+        let attempt = with_timeout(ATTEMPT_TIMEOUT, async {
+            Some(self.attempt_mapping(local, gateway).await)
+        });
+        match attempt.await.unwrap_or(Err(UpnpError::NoAnswer)) {
             // A permanent mapping is checked as often as others are renewed, since a router that
             // restarts may forget it.
-            Ok(forwarding) => (Mapping::Granted(self.held.insert(forwarding).outer), LIFETIME),
-            Err(Fault::NoAnswer) => (Mapping::NoAnswer, 0),
-            Err(Fault::Offline) => (Mapping::Refused, 0),
-            Err(Fault::Code(code)) => {
+            Ok(forwarding) => (
+                Mapping::Granted(self.granted_mapping.insert(forwarding).external_endpoint),
+                REQUESTED_LIFETIME_SECONDS,
+            ),
+            Err(UpnpError::NoAnswer) => (Mapping::NoAnswer, 0),
+            Err(UpnpError::Offline) => (Mapping::Refused, 0),
+            Err(UpnpError::Code(code)) => {
                 log::debug!("the router refuses to forward port {}: UPnP error {code}", self.port);
-                (Mapping::Refused, REFUSAL_SECONDS)
+                (Mapping::Refused, REFUSAL_RETRY_SECONDS)
             }
         }
     }
 
-    async fn attempt(&self, local: IpAddr, gateway: IpAddr) -> Result<Forwarding, Fault> {
-        if let Some(held) = self.held.as_ref().filter(|_| self.is_known(local, gateway)) {
-            match self.forward_any(&held.service).await {
+    async fn attempt_mapping(
+        &self,
+        local: IpAddr,
+        gateway: IpAddr,
+    ) -> Result<UpnpMapping, UpnpError> {
+        if let Some(held) =
+            self.granted_mapping.as_ref().filter(|_| self.has_mapping_for(local, gateway))
+        {
+            match self.map_first_free_port(&held.service).await {
                 // After a restart the router may have another URL, and after a new setting another
                 // service.
-                Err(Fault::NoAnswer | Fault::Offline) => {}
+                Err(UpnpError::NoAnswer | UpnpError::Offline) => {}
                 answer => return answer,
             }
         }
-        let location = search::find(local, SocketAddr::new(gateway, self.search_port)).await;
-        let mut fault = Fault::NoAnswer;
+        let location =
+            search::find_description_url(local, SocketAddr::new(gateway, self.search_port)).await;
+        let mut fault = UpnpError::NoAnswer;
         // Many routers list a service for each kind of WAN link that they support.
-        for service in Service::described_at(local, &location.ok_or(Fault::NoAnswer)?).await {
-            match self.forward_any(&service).await {
+        for service in
+            WanService::fetch_from_description(local, &location.ok_or(UpnpError::NoAnswer)?).await
+        {
+            match self.map_first_free_port(&service).await {
                 Ok(forwarding) => return Ok(forwarding),
                 Err(other) => fault = fault.max(other),
             }
@@ -127,15 +154,19 @@ impl Upnp {
     }
 
     /// Maps the first free external port among the previous one, our own, and the spare ones.
-    async fn forward_any(&self, service: &Service) -> Result<Forwarding, Fault> {
-        let ip = service.outer_ip().await?;
-        let before = self.held.as_ref().map(|held| held.outer.port);
-        let others = [self.port].into_iter().chain(self.spare_ports);
+    async fn map_first_free_port(&self, service: &WanService) -> Result<UpnpMapping, UpnpError> {
+        let ip = service.external_ip().await?;
+        let before = self.granted_mapping.as_ref().map(|held| held.external_endpoint.port);
+        let others = [self.port].into_iter().chain(self.fallback_ports);
         for port in before.into_iter().chain(others.filter(|port| Some(*port) != before)) {
-            match self.forward(service, port).await {
+            match self.map_port(service, port).await {
                 Ok(needs_release) => {
-                    let outer = Endpoint { ip, port };
-                    return Ok(Forwarding { service: service.clone(), outer, needs_release });
+                    let external_endpoint = Endpoint { ip, port };
+                    return Ok(UpnpMapping {
+                        service: service.clone(),
+                        external_endpoint,
+                        needs_release,
+                    });
                 }
                 Err(CONFLICT | CONFLICT_WITH_OTHER_MECHANISM) => {}
                 Err(fault) => return Err(fault),
@@ -145,50 +176,56 @@ impl Upnp {
     }
 
     /// Maps one external port. Returns whether the mapping needs to be released.
-    async fn forward(&self, service: &Service, outer_port: u16) -> Result<bool, Fault> {
+    async fn map_port(&self, service: &WanService, outer_port: u16) -> Result<bool, UpnpError> {
         // We look first, because some routers would give us a port that another machine has.
-        let Some(entry) = service.entry(outer_port).await? else {
-            return self.add(service, outer_port).await;
+        let Some(entry) = service.find_mapping(outer_port).await? else {
+            return self.add_mapping(service, outer_port).await;
         };
         let is_ours = entry.description == self.description;
         let leads_here = entry.leads_to == Some(Endpoint { ip: service.local, port: self.port });
-        let is_our_permanent = self.permanent().is_some_and(|held| held.outer.port == outer_port);
+        let is_our_permanent =
+            self.permanent_mapping().is_some_and(|held| held.external_endpoint.port == outer_port);
         match (leads_here, is_ours) {
             (false, false) => return Err(CONFLICT),
             // To add it again could make the router write its flash memory every minute.
             (true, _) if is_our_permanent => return Ok(true),
-            (true, false) if entry.lease == Some(PERMANENT) => return Ok(false),
-            (true, _) => match self.add(service, outer_port).await {
+            (true, false) if entry.lease == Some(PERMANENT_LEASE) => return Ok(false),
+            (true, _) => match self.add_mapping(service, outer_port).await {
                 Err(CONFLICT) => {}
                 added => return added,
             },
             (false, true) => {}
         }
         // The router renews no mapping, or ours leads to an address that this machine had before.
-        match service.delete(outer_port).await {
-            Ok(()) => self.add(service, outer_port).await,
-            Err(Fault::Code(_)) => Err(CONFLICT),
+        match service.delete_mapping(outer_port).await {
+            Ok(()) => self.add_mapping(service, outer_port).await,
+            Err(UpnpError::Code(_)) => Err(CONFLICT),
             Err(fault) => Err(fault),
         }
     }
 
     /// Adds a mapping, falling back to a permanent lease. Returns whether it is permanent.
-    async fn add(&self, service: &Service, outer_port: u16) -> Result<bool, Fault> {
-        let add = |lease| service.add(outer_port, self.port, &self.description, lease);
-        match add(LIFETIME).await {
-            Err(ONLY_PERMANENT_LEASES | INVALID_ARGUMENTS) => add(PERMANENT).await.map(|()| true),
+    async fn add_mapping(&self, service: &WanService, outer_port: u16) -> Result<bool, UpnpError> {
+        let add = |lease| service.add_mapping(outer_port, self.port, &self.description, lease);
+        match add(REQUESTED_LIFETIME_SECONDS).await {
+            Err(ONLY_PERMANENT_LEASES | INVALID_ARGUMENTS) => {
+                add(PERMANENT_LEASE).await.map(|()| true)
+            }
             added => added.map(|()| false),
         }
     }
 }
 
-impl Forwarding {
+impl UpnpMapping {
     /// Asks the router to delete this mapping.
     pub(crate) async fn release(self) {
-        let delete = async { self.service.delete(self.outer.port).await.ok() };
-        match within(RELEASE_TIME, delete).await {
-            Some(()) => log::info!("the router no longer forwards {}", self.outer),
-            None => log::warn!("the router may still forward {}: delete that there", self.outer),
+        let delete = async { self.service.delete_mapping(self.external_endpoint.port).await.ok() };
+        match with_timeout(RELEASE_TIMEOUT, delete).await {
+            Some(()) => log::info!("the router no longer forwards {}", self.external_endpoint),
+            None => log::warn!(
+                "the router may still forward {}: delete that there",
+                self.external_endpoint
+            ),
         }
     }
 }

@@ -100,8 +100,9 @@ impl Past {
 fn drop_discarded(new: &mut SingleNode) -> Option<Discarded> {
     let discarded = new.chain.take_discarded()?;
     let mut peers = new.builder.peers();
-    let source =
-        new.with_context(|new, ctx| new.certificates.discard(ctx, &mut peers, discarded.index));
+    let source = new.with_context(|new, ctx| {
+        new.certificates.discard_seals_from(ctx, &mut peers, discarded.index)
+    });
     assert_eq!(source, None, "no peer sent it");
     Some(discarded)
 }

@@ -19,37 +19,37 @@ const PATH_BYTES_MAX: usize = 256;
 
 /// A URL at the gateway. There is no way to make one that leads elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Url {
+pub(crate) struct GatewayUrl {
     server: SocketAddr,
     /// Begins with `/`, and has no character that could end the first line of a request.
     path: String,
 }
 
 /// The router's response to a request.
-pub(crate) struct Answer {
+pub(crate) struct GatewayResponse {
     pub status: u16,
     pub body: String,
 }
 
-impl Url {
+impl GatewayUrl {
     /// Parses an `http://` URL whose host is the gateway's IP address. Host names are refused,
     /// since they could lead anywhere.
-    pub(crate) fn parse(text: &str, gateway: IpAddr) -> Option<Url> {
+    pub(crate) fn parse(text: &str, gateway: IpAddr) -> Option<GatewayUrl> {
         let (_, rest) = text.split_once("://").filter(|it| it.0.eq_ignore_ascii_case("http"))?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         let server = host.parse().or_else(|_| host.parse().map(|ip| SocketAddr::new(ip, 80)));
-        Url::new(server.ok().filter(|server| server.ip() == gateway)?, format!("/{path}"))
+        GatewayUrl::new(server.ok().filter(|server| server.ip() == gateway)?, format!("/{path}"))
     }
 
     /// Resolves a reference that was found in the document at this URL.
-    pub(crate) fn join(&self, reference: &str) -> Option<Url> {
+    pub(crate) fn join(&self, reference: &str) -> Option<GatewayUrl> {
         if reference.contains("://") {
-            return Url::parse(reference, self.ip());
+            return GatewayUrl::parse(reference, self.ip());
         }
         let (folder, _) = self.path.rsplit_once('/')?;
         let is_relative = !reference.starts_with('/');
         let path = if is_relative { format!("{folder}/{reference}") } else { reference.to_owned() };
-        Url::new(self.server, path)
+        GatewayUrl::new(self.server, path)
     }
 
     /// The gateway's address.
@@ -58,12 +58,17 @@ impl Url {
     }
 
     /// Sends a GET for this URL from our address `local`.
-    pub(crate) async fn get(&self, local: IpAddr) -> Option<Answer> {
+    pub(crate) async fn get(&self, local: IpAddr) -> Option<GatewayResponse> {
         self.send(local, &[], None).await
     }
 
     /// Calls an action of SOAP.
-    pub(crate) async fn post(&self, local: IpAddr, action: &str, body: &str) -> Option<Answer> {
+    pub(crate) async fn post(
+        &self,
+        local: IpAddr,
+        action: &str,
+        body: &str,
+    ) -> Option<GatewayResponse> {
         let headers = [
             ("Content-Type", "text/xml; charset=\"utf-8\""),
             ("SOAPAction", &format!("\"{action}\"")),
@@ -72,9 +77,9 @@ impl Url {
         self.send(local, &headers, Some(body.as_bytes())).await
     }
 
-    fn new(server: SocketAddr, path: String) -> Option<Url> {
+    fn new(server: SocketAddr, path: String) -> Option<GatewayUrl> {
         let is_plain = path.len() <= PATH_BYTES_MAX && path.bytes().all(|it| it.is_ascii_graphic());
-        is_plain.then_some(Url { server, path })
+        is_plain.then_some(GatewayUrl { server, path })
     }
 
     async fn send(
@@ -82,7 +87,7 @@ impl Url {
         local: IpAddr,
         headers: &[(&str, &str)],
         body: Option<&[u8]>,
-    ) -> Option<Answer> {
+    ) -> Option<GatewayResponse> {
         let host = self.server.to_string();
         let headers = [&[("Host", host.as_str()), ("Connection", "close")], headers].concat();
         let exchange = async {
@@ -91,14 +96,17 @@ impl Url {
             let read = async |piece: &mut [u8]| stream.read(piece).await;
             read_response(read, Framing::Any, ANSWER_BYTES_MAX).await.ok()
         };
-        let (status, body) = within(REQUEST_TIMEOUT, exchange).await?;
+        let (status, body) = with_timeout(REQUEST_TIMEOUT, exchange).await?;
         // All that we read is ASCII, but the router's name may be in any encoding.
-        Some(Answer { status, body: String::from_utf8_lossy(&body).into_owned() })
+        Some(GatewayResponse { status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 }
 
 /// Runs `work`, and returns `None` if it takes longer than `time`.
-pub(crate) async fn within<T>(time: Duration, work: impl Future<Output = Option<T>>) -> Option<T> {
+pub(crate) async fn with_timeout<T>(
+    time: Duration,
+    work: impl Future<Output = Option<T>>,
+) -> Option<T> {
     let late = async {
         Timer::after(time).await;
         None

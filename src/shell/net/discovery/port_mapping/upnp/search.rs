@@ -7,52 +7,52 @@ use std::time::Duration;
 use hypernode_http::client::{HEADERS_MAX, header};
 use smol::Async;
 
-use super::http::{Url, within};
+use super::http::{GatewayUrl, with_timeout};
 
 /// Where devices listen for searches.
-pub(crate) const PORT: u16 = 1900;
-const GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
-const DEVICE: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:";
+pub(crate) const SSDP_PORT: u16 = 1900;
+const SSDP_MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
+const GATEWAY_DEVICE_TYPE: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:";
 /// A device may wait for a second before it answers.
-const ANSWER_TIME: Duration = Duration::from_millis(1_500);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// So many datagrams are read in one search, so that a flood cannot keep us here.
-const DATAGRAMS_MAX: usize = 64;
+const DATAGRAMS_PER_SEARCH_MAX: usize = 64;
 const DATAGRAM_BYTES_MAX: usize = 2_048;
 
 /// Searches from our address `local` for the URL of the router's description. Returns `None` unless
 /// the gateway answers with a URL at its own address.
-pub(crate) async fn find(local: IpAddr, gateway: SocketAddr) -> Option<Url> {
+pub(crate) async fn find_description_url(local: IpAddr, gateway: SocketAddr) -> Option<GatewayUrl> {
     let socket = Async::<UdpSocket>::bind((local, 0)).ok()?;
     let search = async {
         // Older routers hear only the group. Some wifi networks do not pass on what is sent to a
         // group.
-        for to in [gateway, (GROUP, gateway.port()).into()] {
+        for to in [gateway, (SSDP_MULTICAST_GROUP, gateway.port()).into()] {
             for version in [1, 2] {
                 let request = format!(
-                    "M-SEARCH * HTTP/1.1\r\nHOST: {GROUP}:{PORT}\r\nMAN: \"ssdp:discover\"\r\n\
-                     MX: 1\r\nST: {DEVICE}{version}\r\n\r\n"
+                    "M-SEARCH * HTTP/1.1\r\nHOST: {SSDP_MULTICAST_GROUP}:{SSDP_PORT}\r\nMAN: \"ssdp:discover\"\r\n\
+                     MX: 1\r\nST: {GATEWAY_DEVICE_TYPE}{version}\r\n\r\n"
                 );
                 // Ignore errors: either the unicast or the multicast is enough.
                 let _ = socket.send_to(request.as_bytes(), to).await;
             }
         }
         let mut bytes = [0; DATAGRAM_BYTES_MAX];
-        for _ in 0..DATAGRAMS_MAX {
+        for _ in 0..DATAGRAMS_PER_SEARCH_MAX {
             // The socket is not connected, since routers answer from any of their ports.
             let (length, from) = socket.recv_from(&mut bytes).await.ok()?;
             if from.ip() != gateway.ip() {
                 continue;
             }
-            if let Some(url) = location(&bytes[..length], gateway.ip()) {
+            if let Some(url) = parse_location_header(&bytes[..length], gateway.ip()) {
                 return Some(url);
             }
         }
         None
     };
-    within(ANSWER_TIME, search).await
+    with_timeout(ANSWER_TIMEOUT, search).await
 }
 
-fn location(datagram: &[u8], gateway: IpAddr) -> Option<Url> {
+fn parse_location_header(datagram: &[u8], gateway: IpAddr) -> Option<GatewayUrl> {
     // Some routers leave out the empty line at the end.
     let datagram = [datagram, b"\r\n\r\n"].concat();
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
@@ -60,6 +60,7 @@ fn location(datagram: &[u8], gateway: IpAddr) -> Option<Url> {
     answer.parse(&datagram).ok()?;
     // A router can be several devices, such as a media server, and some of these answer every
     // search.
-    let is_router = answer.code == Some(200) && header(&answer, "st")?.starts_with(DEVICE);
-    Url::parse(header(&answer, "location")?, gateway).filter(|_| is_router)
+    let is_router =
+        answer.code == Some(200) && header(&answer, "st")?.starts_with(GATEWAY_DEVICE_TYPE);
+    GatewayUrl::parse(header(&answer, "location")?, gateway).filter(|_| is_router)
 }

@@ -6,21 +6,21 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use hypernode_core::types::endpoint::Endpoint;
 
-use super::http::Url;
+use super::http::GatewayUrl;
 use super::xml;
 
 /// The services that forward ports. Their actions are the same.
-const KINDS: [&str; 3] = [
+const WAN_SERVICE_TYPES: [&str; 3] = [
     "urn:schemas-upnp-org:service:WANIPConnection:2",
     "urn:schemas-upnp-org:service:WANIPConnection:1",
     "urn:schemas-upnp-org:service:WANPPPConnection:1",
 ];
 /// So many services of one description are tried.
-const SERVICES_MAX: usize = 4;
+const SERVICES_TRIED_MAX: usize = 4;
 
 /// Why a UPnP action failed. Later variants are more informative, so the greatest is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fault {
+pub(crate) enum UpnpError {
     /// The response is missing, late, too long, or not UPnP.
     NoAnswer,
     /// The WAN link of this service has no address.
@@ -31,14 +31,14 @@ pub(crate) enum Fault {
 
 /// A port-forwarding service of the router, and the local address from which we call it.
 #[derive(Debug, Clone)]
-pub(crate) struct Service {
+pub(crate) struct WanService {
     pub local: IpAddr,
     kind: &'static str,
-    control: Url,
+    control_url: GatewayUrl,
 }
 
 /// A mapping that the router has already.
-pub(crate) struct Entry {
+pub(crate) struct PortMappingEntry {
     /// The target of the mapping. `None` if it is disabled, or its target is a host name.
     pub leads_to: Option<Endpoint>,
     pub description: String,
@@ -46,58 +46,72 @@ pub(crate) struct Entry {
     pub lease: Option<u32>,
 }
 
-impl Service {
+impl WanService {
     /// The services in the description at this URL. Those whose control URL leads away from the
     /// gateway are left out.
-    pub(crate) async fn described_at(local: IpAddr, location: &Url) -> Vec<Service> {
+    pub(crate) async fn fetch_from_description(
+        local: IpAddr,
+        location: &GatewayUrl,
+    ) -> Vec<WanService> {
         let answer = location.get(local).await.filter(|answer| answer.status == 200);
         let description = answer.map(|answer| answer.body).unwrap_or_default();
         // A router that has moved to another address may still name its first one as the base.
-        let base = xml::value(&description, "URLBase").and_then(|it| Url::parse(it, location.ip()));
+        let base = xml::element_text(&description, "URLBase")
+            .and_then(|it| GatewayUrl::parse(it, location.ip()));
         let base = base.as_ref().unwrap_or(location);
         let (mut services, mut kind, mut control) = (Vec::new(), None, None);
         for (name, text) in xml::elements(&description) {
             match name {
-                "serviceType" => kind = KINDS.into_iter().find(|kind| *kind == text),
+                "serviceType" => kind = WAN_SERVICE_TYPES.into_iter().find(|kind| *kind == text),
                 "controlURL" => control = base.join(&text.replace("&amp;", "&")),
                 "service" => {
                     let found = kind.take().zip(control.take());
-                    services.extend(found.map(|(kind, control)| Service { local, kind, control }));
+                    services.extend(found.map(|(kind, control)| WanService {
+                        local,
+                        kind,
+                        control_url: control,
+                    }));
                 }
                 _ => {}
             }
         }
-        services.truncate(SERVICES_MAX);
+        services.truncate(SERVICES_TRIED_MAX);
         services
     }
 
     /// Whether this service belongs to `gateway` and is called from `local`.
-    pub(crate) fn is_between(&self, local: IpAddr, gateway: IpAddr) -> bool {
-        (self.local, self.control.ip()) == (local, gateway)
+    pub(crate) fn matches_addresses(&self, local: IpAddr, gateway: IpAddr) -> bool {
+        (self.local, self.control_url.ip()) == (local, gateway)
     }
 
     /// Asks the router for its external address.
-    pub(crate) async fn outer_ip(&self) -> Result<IpAddr, Fault> {
+    pub(crate) async fn external_ip(&self) -> Result<IpAddr, UpnpError> {
         let answer = match self.call("GetExternalIPAddress", &[]).await {
             // Some routers answer with an error when they are offline.
-            Err(Fault::Code(_)) => return Err(Fault::Offline),
+            Err(UpnpError::Code(_)) => return Err(UpnpError::Offline),
             answer => answer?,
         };
-        let text = xml::value(&answer, "NewExternalIPAddress").ok_or(Fault::NoAnswer)?;
+        let text = xml::element_text(&answer, "NewExternalIPAddress").ok_or(UpnpError::NoAnswer)?;
         let ip = text.parse::<Ipv4Addr>().ok().filter(|ip| !ip.is_loopback()).map(IpAddr::from);
-        ip.filter(|ip| Endpoint { ip: *ip, port: 1 }.is_dialable()).ok_or(Fault::Offline)
+        ip.filter(|ip| Endpoint { ip: *ip, port: 1 }.is_dialable()).ok_or(UpnpError::Offline)
     }
 
     /// The mapping of an outer port. Nothing if there is none, or if the router does not say.
-    pub(crate) async fn entry(&self, outer_port: u16) -> Result<Option<Entry>, Fault> {
-        let answer = match self.call("GetSpecificPortMappingEntry", &key(outer_port)).await {
-            Err(Fault::Code(_)) => return Ok(None),
+    pub(crate) async fn find_mapping(
+        &self,
+        outer_port: u16,
+    ) -> Result<Option<PortMappingEntry>, UpnpError> {
+        let answer = match self
+            .call("GetSpecificPortMappingEntry", &mapping_key_arguments(outer_port))
+            .await
+        {
+            Err(UpnpError::Code(_)) => return Ok(None),
             answer => answer?,
         };
-        let value = |name| xml::value(&answer, name).unwrap_or_default();
+        let value = |name| xml::element_text(&answer, name).unwrap_or_default();
         let (client, port) = (value("NewInternalClient"), value("NewInternalPort"));
         let is_off = matches!(value("NewEnabled"), "0" | "false" | "no");
-        Ok((!client.is_empty()).then(|| Entry {
+        Ok((!client.is_empty()).then(|| PortMappingEntry {
             leads_to: format!("{client}:{port}").parse().ok().filter(|_| !is_off),
             description: value("NewPortMappingDescription").to_owned(),
             lease: value("NewLeaseDuration").parse().ok(),
@@ -105,13 +119,13 @@ impl Service {
     }
 
     /// Has an outer port forwarded to a port of ours, for `lease` seconds.
-    pub(crate) async fn add(
+    pub(crate) async fn add_mapping(
         &self,
         outer_port: u16,
         port: u16,
         description: &str,
         lease: u32,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), UpnpError> {
         let rest = [
             ("NewInternalPort", port.to_string()),
             ("NewInternalClient", self.local.to_string()),
@@ -119,17 +133,19 @@ impl Service {
             ("NewPortMappingDescription", description.to_owned()),
             ("NewLeaseDuration", lease.to_string()),
         ];
-        self.call("AddPortMapping", &[&key(outer_port)[..], &rest].concat()).await.map(drop)
+        self.call("AddPortMapping", &[&mapping_key_arguments(outer_port)[..], &rest].concat())
+            .await
+            .map(drop)
     }
 
     /// Ends the mapping of an outer port.
-    pub(crate) async fn delete(&self, outer_port: u16) -> Result<(), Fault> {
-        self.call("DeletePortMapping", &key(outer_port)).await.map(drop)
+    pub(crate) async fn delete_mapping(&self, outer_port: u16) -> Result<(), UpnpError> {
+        self.call("DeletePortMapping", &mapping_key_arguments(outer_port)).await.map(drop)
     }
 
     /// Calls a SOAP action and returns the response's XML. The values must need no escaping, and
     /// routers expect them in the order of the standard.
-    async fn call(&self, action: &str, arguments: &[(&str, String)]) -> Result<String, Fault> {
+    async fn call(&self, action: &str, arguments: &[(&str, String)]) -> Result<String, UpnpError> {
         let (kind, mut values) = (self.kind, String::new());
         for (name, value) in arguments {
             write!(values, "<{name}>{value}</{name}>").expect("a string takes all text");
@@ -140,18 +156,18 @@ impl Service {
              s:encodingStyle=\"http://schemas.xmlsoap.org/soap/encoding/\">\
              <s:Body><u:{action} xmlns:u=\"{kind}\">{values}</u:{action}></s:Body></s:Envelope>\r\n"
         );
-        let answer = self.control.post(self.local, &format!("{kind}#{action}"), &body).await;
-        let answer = answer.ok_or(Fault::NoAnswer)?;
-        match xml::value(&answer.body, "errorCode").map(str::parse) {
-            Some(Ok(code)) => Err(Fault::Code(code)),
+        let answer = self.control_url.post(self.local, &format!("{kind}#{action}"), &body).await;
+        let answer = answer.ok_or(UpnpError::NoAnswer)?;
+        match xml::element_text(&answer.body, "errorCode").map(str::parse) {
+            Some(Ok(code)) => Err(UpnpError::Code(code)),
             None if answer.status == 200 => Ok(answer.body),
-            Some(Err(_)) | None => Err(Fault::NoAnswer),
+            Some(Err(_)) | None => Err(UpnpError::NoAnswer),
         }
     }
 }
 
 /// The arguments that name a mapping: for connections from anywhere to this TCP port.
-fn key(outer_port: u16) -> [(&'static str, String); 3] {
+fn mapping_key_arguments(outer_port: u16) -> [(&'static str, String); 3] {
     [
         ("NewRemoteHost", String::new()),
         ("NewExternalPort", outer_port.to_string()),

@@ -9,7 +9,7 @@ use smol::Async;
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::http::{ANSWER_BYTES_MAX, Url};
+use super::http::{ANSWER_BYTES_MAX, GatewayUrl};
 use super::*;
 
 const GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 1));
@@ -72,7 +72,7 @@ fn with_length(status: u16, body: &str) -> String {
 }
 
 fn granted(port: u16) -> (Mapping, u32) {
-    (Mapping::Granted(Endpoint { ip: [9, 9, 9, 9].into(), port }), LIFETIME)
+    (Mapping::Granted(Endpoint { ip: [9, 9, 9, 9].into(), port }), REQUESTED_LIFETIME_SECONDS)
 }
 
 fn row(ip: IpAddr, description: &str, lease: u32) -> Row {
@@ -110,7 +110,7 @@ impl Router {
     }
 
     fn ask(&self, client: &mut Upnp) -> (Mapping, u32) {
-        self.run(client.ask(LOCAL, GATEWAY))
+        self.run(client.request_mapping(LOCAL, GATEWAY))
     }
 
     fn first_answer(&self) -> (Mapping, u32) {
@@ -181,7 +181,7 @@ impl Router {
 
     fn act(&self, action: &str, body: &str) -> Result<String, u16> {
         let (habits, mut table) = (self.habits.borrow(), self.table.borrow_mut());
-        let value = |name| xml::value(body, name).unwrap();
+        let value = |name| xml::element_text(body, name).unwrap();
         if action == "GetExternalIPAddress" {
             return Ok(format!("<NewExternalIPAddress>{}</NewExternalIPAddress>", habits.outer_ip));
         }
@@ -226,9 +226,9 @@ fn port_is_leased_and_renewed_without_another_search() {
         router.table.borrow_mut().get_mut(&PORT).unwrap().2 = 60;
         router.asked.take();
         assert_eq!(router.ask(&mut client), granted(PORT));
-        assert_eq!(router.rows(), [(PORT, row(LOCAL, OURS, LIFETIME))]);
+        assert_eq!(router.rows(), [(PORT, row(LOCAL, OURS, REQUESTED_LIFETIME_SECONDS))]);
         assert!(!router.asked.take().contains(&"GET".to_owned()));
-        assert!(client.permanent().is_none());
+        assert!(client.permanent_mapping().is_none());
     }
 }
 
@@ -282,11 +282,11 @@ fn permanent_mapping_is_written_once_restored_when_lost_and_released() {
         assert_eq!(router.asked.take(), ["GetExternalIPAddress", "GetSpecificPortMappingEntry"]);
         router.table.take();
         assert_eq!(router.ask(&mut client), granted(PORT));
-        assert_eq!(router.rows(), [(PORT, row(LOCAL, OURS, PERMANENT))]);
+        assert_eq!(router.rows(), [(PORT, row(LOCAL, OURS, PERMANENT_LEASE))]);
 
         let mut after_power_cut = router.client();
         assert_eq!(router.ask(&mut after_power_cut), granted(PORT));
-        router.run(after_power_cut.permanent().unwrap().release());
+        router.run(after_power_cut.permanent_mapping().unwrap().release());
         assert_eq!(router.rows(), []);
     }
 }
@@ -308,11 +308,11 @@ fn port_of_another_machine_is_left_alone_and_the_spare_one_is_kept() {
 #[test]
 fn mapping_that_the_owner_has_made_is_used_and_never_changed() {
     let router = Router::with(|_| ());
-    router.table.borrow_mut().insert(PORT, row(LOCAL, "my board", PERMANENT));
+    router.table.borrow_mut().insert(PORT, row(LOCAL, "my board", PERMANENT_LEASE));
     let mut client = router.client();
     assert_eq!(router.ask(&mut client), granted(PORT));
-    assert_eq!(router.rows(), [(PORT, row(LOCAL, "my board", PERMANENT))]);
-    assert!(client.permanent().is_none());
+    assert_eq!(router.rows(), [(PORT, row(LOCAL, "my board", PERMANENT_LEASE))]);
+    assert!(client.permanent_mapping().is_none());
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn own_mapping_is_replaced_if_it_cannot_be_renewed_or_leads_to_an_old_address() 
         let router = Router::with(|it| it.renews = false);
         router.table.borrow_mut().insert(PORT, row(ip, OURS, 60));
         assert_eq!(router.first_answer(), granted(PORT));
-        assert_eq!(router.rows(), [(PORT, row(LOCAL, OURS, LIFETIME))]);
+        assert_eq!(router.rows(), [(PORT, row(LOCAL, OURS, REQUESTED_LIFETIME_SECONDS))]);
     }
     let router = Router::with(|it| it.deletes = false);
     router.table.borrow_mut().insert(PORT, row(STRANGER, OURS, 60));
@@ -332,7 +332,7 @@ fn own_mapping_is_replaced_if_it_cannot_be_renewed_or_leads_to_an_old_address() 
 fn refusal_holds_for_minutes_and_a_dead_line_does_not() {
     for code in [606, 718, 725] {
         let router = Router::with(|it| it.refuses = Some(code));
-        assert_eq!(router.first_answer(), (Mapping::Refused, REFUSAL_SECONDS), "{code}");
+        assert_eq!(router.first_answer(), (Mapping::Refused, REFUSAL_RETRY_SECONDS), "{code}");
     }
     for ip in ["", "0.0.0.0", "127.0.0.1", "224.0.0.1", "2001:db8::1", "example.org"] {
         let router = Router::with(|it| it.outer_ip = ip);
@@ -358,8 +358,8 @@ fn only_the_gateway_is_heard_and_asked() {
 
 #[test]
 fn url_must_have_the_address_of_the_gateway_and_a_plain_path() {
-    let base = Url::parse("HTTP://127.0.0.1", GATEWAY).unwrap();
-    assert_eq!(base.join("a?b"), Url::parse("http://127.0.0.1:80/a?b", GATEWAY));
+    let base = GatewayUrl::parse("HTTP://127.0.0.1", GATEWAY).unwrap();
+    assert_eq!(base.join("a?b"), GatewayUrl::parse("http://127.0.0.1:80/a?b", GATEWAY));
     for text in [
         "https://127.0.0.1/",
         "http://localhost/",
@@ -403,7 +403,8 @@ fn router_that_never_finishes_its_answers_is_given_up() {
         it.wrap = |status, body| with_length(status, body).replace("</s:Envelope>", "");
     });
     let mut client = router.client();
-    let limit = ATTEMPT_TIME + Duration::from_millis(1_500);
-    let answer = router.run(within(limit, async { Some(client.ask(LOCAL, GATEWAY).await) }));
+    let limit = ATTEMPT_TIMEOUT + Duration::from_millis(1_500);
+    let answer = router
+        .run(with_timeout(limit, async { Some(client.request_mapping(LOCAL, GATEWAY).await) }));
     assert_eq!(answer, Some(NO_ANSWER));
 }

@@ -26,6 +26,6 @@ pub(crate) fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// The text of the first element with this name.
-pub(crate) fn value<'a>(document: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn element_text<'a>(document: &'a str, name: &str) -> Option<&'a str> {
     elements(document).find_map(|(found, text)| (found == name).then_some(text))
 }
