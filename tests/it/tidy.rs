@@ -82,8 +82,8 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
         (
             "closed_matches",
             "core/src/node/x.rs",
-            "match m {\n Extension::Join(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
-            "match k { 1 => Extension::Join(r), _ => h() }",
+            "match m {\n ExtensionMessage::Join(r) if r.x() => { f(|_| 1) }\n other => g(other),\n}",
+            "match k { 1 => ExtensionMessage::Join(r), _ => h() }",
         ),
         (
             "closed_matches",
