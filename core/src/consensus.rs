@@ -19,9 +19,9 @@
 //! 5. One of them is signed in each event. It is written to disk first and then sent
 //!    (`open_instance/broadcast.rs`).
 //!
-//! When more than two thirds have committed to the same value, the node gets [`Outcome::Decided`]
-//! and makes the certificate (`node/blocks/seals.rs`). Finished certificates are not kept here, but
-//! in `finality/certificates.rs`.
+//! When more than two thirds have committed to the same value, the node gets
+//! [`ConsensusOutcome::Decided`] and makes the certificate (`node/blocks/seals.rs`). Finished
+//! certificates are not kept here, but in `finality/certificates.rs`.
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
 //!

@@ -45,7 +45,7 @@ pub struct Mail {
     pub at: u64,
     /// The host that sent the message.
     pub by: usize,
-    /// The host whose owner received the message. It equals `about` or `by`.
+    /// The host whose owner received the message. It equals `subject_host` or `by`.
     pub to: usize,
     pub subject_host: usize,
     pub occasion: Occasion,

@@ -131,7 +131,7 @@ pub(crate) struct Net {
     cuts_per_path: Vec<u16>,
     pub impairments: Vec<Impairment>,
     links: Vec<Link>,
-    /// For each host, exactly those of its ends whose `End::open` is set.
+    /// For each host, exactly those of its ends whose `LinkEnd::open` is set.
     open_ends_by_host: Vec<BTreeSet<PeerId>>,
     /// The open ends of relayed connections.
     relayed_ends: BTreeSet<PeerId>,

@@ -88,7 +88,7 @@ impl Trace {
         self.flush();
     }
 
-    /// Adds an effect that is about to be carried out. Sent messages are added by `frame` instead.
+    /// Adds an effect that is about to be carried out. Sent messages go to `record_frame` instead.
     pub(crate) fn record_effect(&mut self, host: usize, effect: &Effect) {
         match effect {
             Effect::Guard(record) => {

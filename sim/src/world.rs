@@ -109,7 +109,7 @@ pub(crate) struct World {
     nat_holes: NatHoles,
     relay_tickets: BTreeMap<Ticket, IssuedRelayTicket>,
     pub checks: InvariantChecker,
-    /// Tracks no member until `watch_members` is called.
+    /// Tracks no member until `start_watch_clients` is called.
     pub alarms: AlertChecker,
     clients: Vec<WatchClient>,
     pub traffic: Vec<Traffic>,
@@ -121,7 +121,7 @@ pub(crate) struct World {
     rng: Rng,
     frame_count: u64,
     request_rounds: Vec<Round>,
-    /// The answer to the request of `ask`.
+    /// The answer to the request of `request_blocking`.
     blocking_answer: Option<Answer>,
     /// The text of each write request.
     write_request_texts: BTreeMap<RequestId, String>,

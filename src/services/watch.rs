@@ -59,7 +59,7 @@ pub(crate) struct WatchService {
 }
 
 impl WatchService {
-    /// Loads the saved state, if there is a `state_file`. Without a `program` nothing is sent.
+    /// Loads the saved state, if there is a `state_file`. Without a `notifier` nothing is sent.
     pub(crate) fn new(
         api: ApiClient,
         config: Option<PathBuf>,

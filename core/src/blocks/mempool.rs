@@ -70,9 +70,9 @@ fn priority_of(tx: &Tx) -> Priority {
 pub struct Mempool {
     limits: Limits,
     txs: BTreeMap<TxId, PooledTx>,
-    /// Has exactly one entry for each message in `held`.
+    /// Has exactly one entry for each message in `txs`.
     keys: BTreeMap<TxKey, TxId>,
-    /// The encoded size of all messages in `held`. At most `limits.message_bytes` between calls.
+    /// The encoded size of all messages in `txs`. At most `limits.message_bytes` between calls.
     bytes: usize,
     /// Messages that a block of the best chain holds, by their round.
     in_chain: BTreeSet<(Round, TxId)>,

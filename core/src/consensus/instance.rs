@@ -27,8 +27,8 @@
 //!   its votes: after a restart it sends only the last one. If it has committed, and its prepare
 //!   got lost, the others would wait for that prepare for ever. So a voter that has committed
 //!   counts as having prepared, too, and a voter in a later view as having done both.
-//! - The prepares of more than two thirds make a value `valid` in whatever view they were cast, and
-//!   not only in the present one, even if we lack the proposal. This is harmless: `valid` says what
+//! - The prepares of more than two thirds make a value valid in whatever view they were cast, and
+//!   not only the present one, even if we lack the proposal. This is safe: `valid_value` says what
 //!   we propose when it is our turn. To prepare a value or to lock it, we still need a proposal of
 //!   it in the present view.
 //!
@@ -110,8 +110,8 @@ pub fn timeout_ms(slot_ms: u64, view: u32) -> u64 {
 }
 
 impl Instance {
-    /// An instance before its start, in which we have signed nothing; `own` is our position, or
-    /// `None` for observers.
+    /// An instance before its start, in which we have signed nothing; `own_voter_index` is our
+    /// position, or `None` for observers.
     pub fn new(index: u64, electorate: Rc<Electorate>, own_voter_index: Option<u16>) -> Instance {
         Instance {
             index,

@@ -11,8 +11,8 @@
 //!    (`open_instance/broadcast.rs`);
 //! 4. `decided` and `resend_if_stalled`.
 //!
-//! All of them tell the algorithm through `input` what has happened, and `perform_outputs` does
-//! what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`.
+//! All of them tell the algorithm through `feed_input` what has happened, and `perform_outputs`
+//! does what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`.
 
 mod admission;
 mod broadcast;

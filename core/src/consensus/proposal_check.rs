@@ -155,7 +155,7 @@ impl ProposalCheck {
     /// What we would propose: to seal the last block that our best chain has in the finished rounds
     /// after the newest seal. `None` when there is no such block, or while its state is still being
     /// computed (`is_computing_state`). Our chain goes through the newest seal here: as long as it
-    /// does not, `Consensus::reopen` keeps the instance closed, and nobody asks.
+    /// does not, `Consensus::open_or_close_instance` keeps the instance closed, and nobody asks.
     pub(crate) fn candidate(
         &mut self,
         cache_key: &VerdictCacheKey,

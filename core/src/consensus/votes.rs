@@ -63,7 +63,7 @@ pub struct Votes {
     prepare_weights: BTreeMap<Option<Hash>, u64>,
     commit_weights: BTreeMap<Option<Hash>, u64>,
     /// The weight of the voters that have prepared in the current view. A voter that has committed
-    /// or is in a later view counts too. Invariant: `past_commit <= past_prepare <= total weight`.
+    /// or is in a later view counts too. At least `weight_past_commit`, at most the total weight.
     weight_past_prepare: u64,
     weight_past_commit: u64,
     /// Weight behind each block in each view. Two commits of a voter count here: that of the
@@ -365,8 +365,8 @@ impl Votes {
     }
 }
 
-/// What a vote adds to `past_prepare` and `past_commit`, given what its voter had done before it
-/// and has done now.
+/// What a vote adds to `weight_past_prepare` and `weight_past_commit`, given what its voter had
+/// done before it and has done now.
 fn added_step_weights(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
     let gain = |at: usize| if after[at] && !before[at] { weight } else { 0 };
     (gain(0), gain(1))

@@ -56,14 +56,14 @@ use headers::HeaderRequest;
 /// Headers may be this far ahead of our chain. Then no more are asked for until their bodies have
 /// come.
 pub const WINDOW_MAX: usize = INCOMPLETE_MAX / 2;
-/// How long a header request waits for bodies, in multiples of `answer_ms`. Nobody else is asked
-/// for headers meanwhile, so it ends even while a peer still sends bodies one by one.
+/// How long a header request waits for bodies, in multiples of `answer_timeout_ms`. Nobody else is
+/// asked for headers meanwhile, so it ends even while a peer still sends bodies one by one.
 const BODY_WAIT_TIMEOUT_FACTOR: u64 = 4;
 /// A single new block usually comes by itself, with header and messages. Sync waits this long
 /// before it fetches one.
 const RELAY_GRACE_MS: u64 = 1_000;
-/// After this many times `answer_ms`, a peer is asked again about an unchanged tip. Its headers may
-/// have been trimmed from our tree, and a stalled network shows no new tip.
+/// After this many times `answer_timeout_ms`, a peer is asked again about an unchanged tip. Its
+/// headers may have been trimmed from our tree, and a stalled network shows no new tip.
 const ASK_AGAIN_TIMEOUT_FACTOR: u64 = 4;
 /// While bodies are fetched, each look at the chain walks through a whole window of headers. A peer
 /// may send a thousand tips a second, so new tips then cause a look only this often.

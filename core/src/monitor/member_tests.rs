@@ -9,7 +9,7 @@
 //!    spoil the test.
 //! 2. When the block of the slot has had time to spread, the tester sends a question. The tested
 //!    member answers it from its own data, and the tester compares that with the answer from its
-//!    data ([`MemberTestInputs::solve`]).
+//!    data ([`MemberTestInputs::compute_answer`]).
 //! 3. The slot ends. Each side notes how the test went.
 //! 4. In the next round each side sends all its notes in one message, beside its heartbeat.
 //!

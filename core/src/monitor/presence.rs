@@ -142,7 +142,7 @@ struct Absence {
     /// the time of our start.
     last_online_at: Timestamp,
     /// When we began to miss the member. Only a life sign from then on ends the absence. Never
-    /// before `since`.
+    /// before `last_online_at`.
     noticed_at: Timestamp,
     has_said_goodbye: bool,
     /// When we next search for the member.

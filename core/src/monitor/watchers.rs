@@ -154,7 +154,7 @@ impl Watched {
 }
 
 impl Watchers {
-    /// Reads the database. `contact` is that of our own owner.
+    /// Reads the database. `owner_contact` is that of our own owner.
     pub fn open(
         own_key: PublicKey,
         owner_contact: Option<Contact>,

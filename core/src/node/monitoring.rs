@@ -43,7 +43,7 @@ pub(super) struct Monitoring {
 pub(super) struct ChainProgress {
     /// Our tip, the index of our newest certificate, and whether we lack blocks.
     chain_position: (Point, u64, bool),
-    /// When `position` has last changed.
+    /// When `chain_position` has last changed.
     pub(super) last_progress_at: Monotonic,
     /// Since when at most half of the connected masternodes on our dial list share our tip.
     pub(super) tip_diverged_since: Option<Monotonic>,

@@ -53,7 +53,7 @@ pub struct AddressBook {
     record_accepted_at: BTreeMap<PublicKey, Monotonic>,
     /// Members whose new record we have not passed on yet, each with the peer that sent it to us.
     records_to_forward: BTreeMap<PublicKey, Option<PeerId>>,
-    /// A digest of the records in each bucket. It lags behind only while `unsent` has entries.
+    /// A digest of the records in each bucket. It lags only while `records_to_forward` has entries.
     bucket_digests: [u32; BUCKETS],
 }
 

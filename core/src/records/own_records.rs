@@ -76,7 +76,7 @@ pub struct OwnRecords {
     recovered_from_chain: BTreeMap<u64, (Hash, Timestamp)>,
     /// The round, and our last record number in the chain, at which we last sent all that we could.
     last_fully_sent_at: Option<(Round, u64)>,
-    /// The sum of [`OrderedRecord::waiting_bytes`] over `records`.
+    /// The sum of [`OrderedRecord::unsealed_bytes`] over `records`.
     unsealed_bytes: u64,
     /// No record below this number waits for a seal.
     first_unsealed_number: u64,

@@ -30,7 +30,7 @@ use crate::types::message::{ByeReason, Message};
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 
-/// A peer's turn lasts this many times `answer_ms`. It is blamed only for omissions within a turn.
+/// A peer's turn, in multiples of `answer_timeout_ms`. It is blamed only for omissions in a turn.
 const TIMEOUTS_PER_PEER_TURN: u64 = 4;
 /// The pause between two pages, and between two steps of an audit.
 const PAUSE_BETWEEN_PAGES_MS: u64 = 20;
@@ -64,7 +64,7 @@ struct PeerTurn {
     first_requested_height: Height,
 }
 
-/// The heights `from..=until`: `all` their blocks, or only those with records.
+/// The heights `from..=until`: all their blocks, or only those with records.
 #[derive(Clone, Copy)]
 struct BlockRange {
     from: Height,

@@ -38,7 +38,7 @@ use trigger::{JumpCause, JumpTrigger};
 
 /// Peers asked in one attempt: first those that we have dialled, then members.
 const PEERS_PER_ATTEMPT_MAX: usize = 8;
-/// Once one peer has proven a seal, the others get this many times `answer_ms` to finish.
+/// Once one peer has proven a seal, the others get this many times `answer_timeout_ms` to finish.
 const SLOW_PEER_GRACE_TIMEOUTS: u64 = 2;
 /// Only a seal of this many last rounds can dispute the newest. Anybody can replay an older one.
 const DISPUTE_WINDOW_ROUNDS: u64 = 16;

@@ -95,8 +95,8 @@ pub fn cast(ballots: &mut Ballots, member: PublicKey, round: Round, decisions: &
 
 /// All decisions that some voter is for, the one that has been open for the longest time first.
 ///
-/// Not all voters on seals can decide (`Decided::may_decide`). The weight of the others is not in
-/// the total either: otherwise a few like them would make every decision impossible.
+/// Not all voters on seals can decide (`Decided::may_vote_on_decisions`). The weight of the others
+/// is not in the total either: otherwise a few like them would make every decision impossible.
 pub fn tally(
     ballots: &Ballots,
     voters: &[Voter],

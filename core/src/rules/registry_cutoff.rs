@@ -24,7 +24,7 @@ pub struct RegistryCutoff {
     /// The start of the round before: blocks mined later do not count. None for round 0, for which
     /// no block counts, and which never settles: its registry are the founders.
     cutoff_time: Option<Timestamp>,
-    /// The height of the last ledger block that was mined no later than `start`.
+    /// The height of the last ledger block that was mined no later than `cutoff_time`.
     last_height_before_cutoff: u64,
     is_settled: bool,
 }

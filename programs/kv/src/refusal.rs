@@ -70,7 +70,7 @@ impl Refusal {
         i32::from(self.code).try_into().unwrap_or(Code::Unknown)
     }
 
-    /// Like [`Refusal::etcd`], with the code as a number.
+    /// Like [`Refusal::with_etcd_prefix`], with the code as a number.
     pub fn of_etcd((code, message): (u8, &'static str)) -> Refusal {
         Refusal { code, message: format!("etcdserver: {message}") }
     }

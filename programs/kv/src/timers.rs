@@ -77,7 +77,7 @@ enum ExpiryPhase {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LeaseAction {
-    /// Write a barrier, and then call [`Timers::on_barrier_done`] with this number.
+    /// Write a barrier, and then call [`LeaseTimers::on_barrier_done`] with this number.
     Barrier(u64),
     /// Write these encoded calls, each of which expires one lease.
     Expire(Vec<Vec<u8>>),
@@ -90,7 +90,7 @@ impl LeaseTimers {
     }
 
     /// Updates the timers from the next page of leases. Call it a few times a second, each time
-    /// followed by [`Timers::next_action`].
+    /// followed by [`LeaseTimers::next_action`].
     pub fn scan(&mut self, state: &State<'_>, now: u64) -> Result<(), Fault> {
         let pause_ms = self.scanned_at.replace(now).map_or(0, |at| now - at);
         if pause_ms > STALL_THRESHOLD_MS {

@@ -34,7 +34,7 @@ pub struct State<'a> {
     /// `undo_log_in_memory`.
     spilled_undo_entries: u64,
     undo_log_in_memory: Vec<UndoEntry>,
-    /// The length of the undo log at the last savepoint. Invariant: `<= spilled + changes.len()`.
+    /// The length of the undo log at the last savepoint. At most its length on disk plus in memory.
     savepoint: u64,
     /// The size of the open LMDB transaction, in changes.
     changes_in_txn: usize,
@@ -65,7 +65,7 @@ struct UndoEntry {
 }
 
 impl<'a> State<'a> {
-    /// Begins a transaction. `bytes` is the current size of the program's rows.
+    /// Begins a transaction. `total_row_bytes` is the current size of the program's rows.
     pub(crate) fn new(database: &'a Database, total_row_bytes: u64) -> Result<State<'a>, Fault> {
         let txn = database.env.write_txn()?;
         let spilled_undo_entries = database.undo.len(&txn)?;

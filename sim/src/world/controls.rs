@@ -121,14 +121,14 @@ impl World {
         self.excuse_all_lateness();
     }
 
-    /// Heals a partition that `split` has made.
+    /// Heals a partition that `partition` has made.
     pub(crate) fn heal_partition(&mut self, sides: &[usize]) {
         self.trace.record_world_action(self.now, 0, "rejoin");
         self.heal_paths(&paths_across(sides));
         self.excuse_all_lateness();
     }
 
-    /// Excuses late answers of all hosts for the next `GRACE_MS`.
+    /// Excuses late answers of all hosts for the next `FAULT_GRACE_MS`.
     fn excuse_all_lateness(&mut self) {
         let until = self.now + FAULT_GRACE_MS;
         for host in &mut self.hosts {

@@ -95,8 +95,8 @@ impl ApiClient {
         self.post_idempotent(path, None, body)
     }
 
-    /// Like [`Api::post`], with an idempotency key: the node carries out requests with the same key
-    /// only once.
+    /// Like [`ApiClient::post`], with an idempotency key: the node carries out requests with the
+    /// same key only once.
     pub(crate) fn post_idempotent<T: Serialize>(
         &self,
         path: &str,

@@ -61,7 +61,7 @@ pub struct LedgerFile {
 enum ReadOrder {
     /// By row id. This needs each block's rows to follow those of all earlier blocks.
     File,
-    /// By height, with `width` heights in each query. Invariant: `1 <= width <= QUERY_HEIGHTS_MAX`.
+    /// By height, with `width` heights per query. Invariant: `1 <= width <= HEIGHTS_PER_QUERY_MAX`.
     Height { width: u64 },
 }
 

@@ -38,10 +38,10 @@ struct OwedAnswers {
 pub struct FrameDecoder {
     expected_responses: Owed,
     buffer: Vec<u8>,
-    /// The length of the consumed prefix of `buffer`. Invariant: `used <= buffer.len()`.
+    /// The length of the consumed prefix of `buffer`. Invariant: `consumed_bytes <= buffer.len()`.
     consumed_bytes: usize,
     current_kind_and_length: Option<(u8, usize)>,
-    /// Bytes still to come of a frame that is skipped. Invariant: 0 while `head` is set.
+    /// Bytes still to come of a skipped frame. Invariant: 0 while `current_kind_and_length` is set.
     bytes_to_skip: usize,
 }
 

@@ -4,7 +4,7 @@
 use super::source::{Source, has_word};
 
 /// The enums whose matches may have no wildcard arm. `Message` is not among them, since new frames
-/// go into `Extension`.
+/// go into `ExtensionMessage`.
 const CLOSED: [&str; 5] = ["Event::", "Effect::", "ExtensionMessage::", "Note::", "Body::"];
 
 /// An open block of a match: whether an arm names a closed enum, and the line of an arm that takes

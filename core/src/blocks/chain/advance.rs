@@ -109,8 +109,8 @@ impl Chain {
         Some(reorg)
     }
 
-    /// One step of a rollback (`Finality::rollback`): undoes the last block. False when the event
-    /// must end, because the block cannot be read or is sealed.
+    /// One step of a rollback (`Finality::pending_rollback_to`): undoes the last block. False when
+    /// the event must end, because the block cannot be read or is sealed.
     fn roll_back(&mut self, to: &Point, db: &mut Overlay, change: &mut Change) -> bool {
         if self.tip.point == *to {
             self.finality.pending_rollback_to = None;

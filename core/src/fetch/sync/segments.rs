@@ -11,7 +11,7 @@
 //! all, a peer could fill our memory. So a long segment is fetched twice:
 //!
 //! 1. The first time one peer shows all of it, and we keep only the last point of each batch
-//!    (`HeaderRequest::batch_ends`).
+//!    (`HeaderRequest::unproven_batch_ends`).
 //! 2. When a batch reaches the sealed block, these points are proven, too. They become the
 //!    `skeleton`.
 //! 3. The second time each batch is proven by its point in the skeleton, and is taken at once. Now

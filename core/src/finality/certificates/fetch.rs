@@ -73,7 +73,7 @@ struct SealPage {
     from: PeerId,
     /// The seals not checked yet.
     unverified: VecDeque<Seal>,
-    /// How many signatures of the first seal in `left` are verified.
+    /// How many signatures of the first seal in `unverified` are verified.
     verified_signatures: usize,
     /// Whether the peer and we have had a seal in common before these: from there on a wrong one is
     /// the peer's fault.

@@ -11,7 +11,7 @@
 //!    member.
 //!
 //! A member that reached nobody is not always to blame: the only member that it was connected with
-//! may have failed. See [`OutageLogReview::blame`].
+//! may have failed. See [`OutageLogReview::attribute_isolation`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -26,7 +26,7 @@ pub(in crate::node) struct OwnMembership {
     /// Whether our key was registered at any seal up to the adopted one. It never goes back to
     /// false.
     was_member: bool,
-    /// The digest of the registry from which `certified` was read.
+    /// The digest of the registry from which `certified_members` was read.
     registry_digest: Option<Hash>,
     /// The members at the newest certificate, with their names. Empty if its registry could not be
     /// read.

@@ -35,7 +35,7 @@ pub(super) struct ColdKeyReader {
     unverified_orders: VecDeque<(ColdOrder, PublicKey, Round)>,
     /// The index of the last seal up to which all records have been read.
     scanned_seal_index: Option<u64>,
-    /// The cold key of each member at `seal`.
+    /// The cold key of each member at `scanned_seal_index`.
     keys_by_member: BTreeMap<Address, ColdKey>,
     /// The last order that we have written for each seat, so that a repeated request writes
     /// nothing.

@@ -151,7 +151,7 @@ impl Dialler {
     }
 
     /// Sets the dial list and the extra targets of a round. Those of the round before stay
-    /// connected until `rotate_at`.
+    /// connected until `close_old_targets_at`.
     pub(crate) fn set_targets(
         &mut self,
         list: Vec<Target>,

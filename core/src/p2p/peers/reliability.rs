@@ -181,7 +181,7 @@ pub struct Lottery {
 }
 
 impl Lottery {
-    /// `answer_ms` is how long a peer may take to answer.
+    /// `answer_timeout_ms` is how long a peer may take to answer.
     pub fn new(answer_timeout_ms: u64) -> Lottery {
         Lottery { answer_timeout_ms, next_uniform_draw_at: Monotonic(0) }
     }

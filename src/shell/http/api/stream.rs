@@ -64,7 +64,7 @@ struct SentHeights {
     block: Option<Height>,
 }
 
-/// A position in the chain: after the first `passed` records, of any topic, of the block at
+/// A position in the chain: after the first `records_passed` records, of any topic, of the block at
 /// `height`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct StreamPosition {
