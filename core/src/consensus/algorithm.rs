@@ -178,6 +178,7 @@ impl Default for TendermintState {
 impl TendermintState {
     /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present
     /// step.
+    #[allow(clippy::too_many_lines, reason = "one table with a row for each rule of the paper")]
     pub(crate) fn match_rule(&self, condition: &RuleCondition) -> Option<(Line, RuleAction)> {
         let now = |view: &u32| self.view == Some(*view);
         let locked = self.lock.map(|lock| lock.value);

@@ -210,7 +210,7 @@ impl<'a> Export<'a> {
         )
     }
 
-    /// Sends the head to `sink`: the base and states of the last seal, and all that is above it.
+    /// Sends what a node needs to start at the last seal, then the later certificates and blocks.
     pub fn head(&self, sink: &mut Sink<'_>) -> Result<(), ExportError> {
         let (db, sealed) = (self.db, &self.sealed);
         let mut send = |piece: ExportPiece| {

@@ -9,7 +9,7 @@ use crate::types::clock::Round;
 use crate::types::network::{BEAT_ROUNDS, Network};
 
 /// The longest time from one beat to the next.
-const BEAT_INTERVAL_MS_MAX: u64 = 6 * 3_600_000;
+const IDLE_FORGING_PAUSE_MS_MAX: u64 = 6 * 3_600_000;
 
 /// The schedule of beats: the rounds in which a network forges even when it is idle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Beats {
 
     /// The schedule with the longest interval between beats that this network allows.
     pub fn rarest(network: &Network) -> Beats {
-        Beats::every(BEAT_INTERVAL_MS_MAX / network.clock.round_ms())
+        Beats::every(IDLE_FORGING_PAUSE_MS_MAX / network.clock.round_ms())
     }
 
     /// The number of rounds from one beat to the next, at least 1.

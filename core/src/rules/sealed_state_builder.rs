@@ -265,6 +265,7 @@ impl SealedStateBuilder {
             self.included_message_keys.iter().filter(|it| it.round >= self.last_block_round);
         let provable =
             |it: &&Offence| is_within_evidence_age(&it.kind, next, &self.last_referenced_seal);
+        let ballots = ballots.into_iter().map(|(member, choices)| Ballot { member, choices });
         let mut state = SealedState {
             round: self.last_block_round,
             history: self.block_hash_tree.clone(),
@@ -287,10 +288,7 @@ impl SealedStateBuilder {
             offences: self.offences.iter().filter(provable).copied().collect(),
             penalties: self.penalties(network),
             voters,
-            ballots: ballots
-                .into_iter()
-                .map(|(member, choices)| Ballot { member, choices })
-                .collect(),
+            ballots: ballots.collect(),
             writers: Vec::new(),
             figures: Figures::default(),
         };

@@ -16,7 +16,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hypernode_http::server::{accept_without_eviction, serve_http1};
-use hypernode_http::{Source, timeout};
+use hypernode_http::{RequestSender, timeout};
 use hypernode_kv::{Code, Refusal};
 use hypernode_runner::Error;
 use smol::LocalExecutor;
@@ -140,7 +140,7 @@ async fn respond(
     let admitted = match permit {
         None => Err(Refusal::with_etcd_prefix(Code::ResourceExhausted, "too many requests")),
         // Loopback needs no token, and any web site could have a browser ask there.
-        Some(_) if Source::new(&head).is_foreign_site(&[]) => Err(Refusal {
+        Some(_) if RequestSender::new(&head).is_foreign_site(&[]) => Err(Refusal {
             code: if is_plain { plain::FOREIGN_ORIGIN_CODE } else { Code::PermissionDenied as u8 },
             message: "web sites may not use this port".to_owned(),
         }),
@@ -190,7 +190,7 @@ fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
         text("token").or_else(|| text("authorization")).map(|it| it.trim_start_matches("Bearer "));
     // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an
     // address.
-    let is_proxied = |ip: IpAddr| ip.is_loopback() && !Source::new(head).is_local(ip);
+    let is_proxied = |ip: IpAddr| ip.is_loopback() && !RequestSender::new(head).is_local(ip);
     let ends =
         ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
     Client { remote_and_local_address: ends, token, idempotency_key: text("idempotency-key") }

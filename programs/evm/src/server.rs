@@ -8,7 +8,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hypernode_http::server::{FullResponse, accept_without_eviction, response, serve_http1};
-use hypernode_http::{Source, read_body, timeout};
+use hypernode_http::{RequestSender, read_body, timeout};
 use hypernode_runner::Error;
 use smol::LocalExecutor;
 use smol::net::{TcpListener, TcpStream};
@@ -52,7 +52,7 @@ async fn respond(
     loopback: Option<IpAddr>,
 ) -> FullResponse {
     let (head, body) = request.into_parts();
-    let (source, origin) = (Source::new(&head), head.headers.get(header::ORIGIN).cloned());
+    let (source, origin) = (RequestSender::new(&head), head.headers.get(header::ORIGIN).cloned());
     // A browser names the site in each POST, also where that site's name points at us.
     if let Some(origin) = origin.as_ref().filter(|_| source.is_foreign_site(sites)) {
         return text_response(

@@ -1,7 +1,7 @@
 //! Internal to hypernode: this package promises nothing, and may change with any version.
 //!
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
-//! own limits, and check with [`Source`] where a request comes from. Commands and UPnP ask through
+//! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
 //! [`client`].
 
 #![warn(unreachable_pub)]
@@ -16,7 +16,7 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use smol::future::FutureExt;
 use smol::{Timer, io};
-pub use source::Source;
+pub use source::RequestSender;
 
 /// Reads a whole body. One of more than `bytes_max` fails with [`io::ErrorKind::FileTooLarge`].
 pub async fn read_body(body: Incoming, bytes_max: usize) -> io::Result<Bytes> {

@@ -20,12 +20,12 @@ const PROXY_HEADERS: [&str; 5] =
 
 /// What the headers of a request say about its sender.
 #[derive(Debug, Clone, Copy)]
-pub struct Source<'a>(&'a Parts);
+pub struct RequestSender<'a>(&'a Parts);
 
-impl<'a> Source<'a> {
+impl<'a> RequestSender<'a> {
     /// Wraps the head of a request.
-    pub fn new(head: &'a Parts) -> Source<'a> {
-        Source(head)
+    pub fn new(head: &'a Parts) -> RequestSender<'a> {
+        RequestSender(head)
     }
 
     /// Whether the request comes from a program on this machine, and not through a proxy. `peer` is
@@ -161,7 +161,7 @@ mod tests {
     }
 
     fn is_local(uri: &str, headers: &[(&str, &str)]) -> bool {
-        Source::new(&head(uri, headers)).is_local(Ipv4Addr::LOCALHOST.into())
+        RequestSender::new(&head(uri, headers)).is_local(Ipv4Addr::LOCALHOST.into())
     }
 
     #[test]
@@ -179,7 +179,7 @@ mod tests {
             assert!(is_local("/", &[("host", host)]), "{host}");
         }
         assert!(is_local("http://localhost:2379/", &[]) && is_local("/", &[]));
-        assert!(!Source::new(&head("/", &[])).is_local("192.168.1.2".parse().unwrap()));
+        assert!(!RequestSender::new(&head("/", &[])).is_local("192.168.1.2".parse().unwrap()));
     }
 
     #[test]
@@ -203,7 +203,7 @@ mod tests {
             ),
             (("via", "1.1 proxy"), None),
         ] {
-            let found = Source::new(&head("/", &[header])).forwarded_for();
+            let found = RequestSender::new(&head("/", &[header])).forwarded_for();
             assert_eq!(found, client.map(|it| it.parse().unwrap()));
         }
     }
@@ -211,7 +211,8 @@ mod tests {
     #[test]
     fn host_is_ours_unless_a_stranger_could_own_its_name() {
         let names = ["node.example.org".to_owned()];
-        let is_own = |host| Source::new(&head("/", &[("host", host)])).has_trusted_host(&names);
+        let is_own =
+            |host| RequestSender::new(&head("/", &[("host", host)])).has_trusted_host(&names);
         for host in ["Anna.Local.:80", "anna", "10.0.0.2:80", "[::1]:80", "[::1]", &names[0]] {
             assert!(is_own(host), "{host}");
         }

@@ -124,10 +124,8 @@ pub(super) fn format_status(answer: &StatusDocument, style: Style) -> String {
         (Some(round), Some(slot)) => format!("round {round} slot {slot}, weight {}", tip.weight),
         _ => "genesis".to_owned(),
     };
-    put(
-        "tip",
-        format!("{} {hash}  {place}", style.bold(format_args!("height {}", tip.point.height))),
-    );
+    let height = style.bold(format_args!("height {}", tip.point.height));
+    put("tip", format!("{height} {hash}  {place}"));
     put("seal", describe_seal(&report.seal, seal_age(report) >= Some(2)));
     if let Some(quick) = report.seal.quick {
         put("", format!("quick seal {}, height {}", quick.index, quick.height));

@@ -254,9 +254,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::Equivocation(offence) => equivocation_line(offence),
         Note::MessageAccepted { id } => (Level::Debug, format!("accepted message {id}")),
-        Note::MemberAway { member, is_leaving, .. } => {
-            member_offline_line(names, member, *is_leaving)
-        }
+        Note::MemberAway { member, is_leaving, .. } => offline_line(names, member, *is_leaving),
         Note::MemberBack { member, .. } => member_back_online_line(names, member),
         Note::PeerReady { peer, key, endpoint } => {
             (Level::Debug, format!("connection {} with {endpoint} is {key:?}", peer.0))
@@ -401,7 +399,7 @@ fn equivocation_line(Offence { kind, offender }: &Offence) -> (Level, String) {
     (Level::Warn, format!("{offender:?} signed {kind}"))
 }
 
-fn member_offline_line(names: Names<'_>, member: &PublicKey, is_leaving: bool) -> (Level, String) {
+fn offline_line(names: Names<'_>, member: &PublicKey, is_leaving: bool) -> (Level, String) {
     let why = if is_leaving { "was switched off" } else { "has vanished" };
     (Level::Warn, format!("{} {why}", display_name(names, member)))
 }

@@ -94,11 +94,8 @@ impl OpenInstance {
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, record.view, has_quorum);
             ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
             let Some(indexed) = indexed else { return };
-            self.feed_input(
-                ctx.now,
-                Input::Proposal { vote: indexed, prepared, verdict },
-                outcomes,
-            );
+            let input = Input::Proposal { vote: indexed, prepared, verdict };
+            self.feed_input(ctx.now, input, outcomes);
         } else {
             self.outgoing.record_vote(vote);
             self.gossip.schedule_vote_requests(

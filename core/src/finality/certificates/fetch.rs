@@ -314,12 +314,9 @@ impl Certificates {
                 self.end_page(ctx, peers, &page);
                 break;
             };
-            let class = match self.classify(&seal, &ctx.db) {
-                Ok(class) => class,
-                Err(_) => {
-                    checked.blamed = self.on_invalid_seal(ctx, peers, &page);
-                    break;
-                }
+            let Ok(class) = self.classify(&seal, &ctx.db) else {
+                checked.blamed = self.on_invalid_seal(ctx, peers, &page);
+                break;
             };
             let electorate = match &class {
                 SealRelation::Next => self.electorate.clone(),
@@ -336,17 +333,13 @@ impl Certificates {
                     break;
                 }
             };
-            let (certificate, (done, left)) =
-                (&seal.certificate, (&mut page.verified_signatures, &mut signatures));
+            let quorum = &seal.certificate;
+            let (done, left) = (&mut page.verified_signatures, &mut signatures);
             let (network, verifier) = (&self.network, &self.verifier);
-            match electorate.verify_within_budget(
-                certificate,
-                Step::Commit,
-                done,
-                left,
-                network,
-                verifier,
-            ) {
+            let step = Step::Commit;
+            let result =
+                electorate.verify_within_budget(quorum, step, done, left, network, verifier);
+            match result {
                 Ok(true) => page.verified_signatures = 0,
                 Ok(false) => {
                     page.unverified.push_front(seal);

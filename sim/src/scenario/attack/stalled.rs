@@ -263,10 +263,8 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     for host in 0..fifth {
         let vote_withholder = VoteWithholder { from: world.round_start_time(STALL_ROUND), until };
         let (chain, tip_announced_to) = (shown.clone(), BTreeSet::new());
-        world.make_attacker(
-            host,
-            Box::new(ChainServer { vote_withholder, chain, tip_announced_to }),
-        );
+        let server = ChainServer { vote_withholder, chain, tip_announced_to };
+        world.make_attacker(host, Box::new(server));
         // Until then the attacker is offline, and only its key is used.
         world.start_at(host, world.round_start_time(back - 1));
         world.make_attacker(fifth + host, Box::new(vote_withholder));

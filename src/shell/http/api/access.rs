@@ -8,7 +8,7 @@ use hyper::http::request::Parts;
 use hypernode_core::contract::snapshot;
 use hypernode_core::types::cold_key;
 use hypernode_core::types::hash::Hash;
-use hypernode_http::Source;
+use hypernode_http::RequestSender;
 use hypernode_runner::access::is_runner_only_record;
 use serde::Serialize;
 
@@ -66,7 +66,7 @@ impl Listener {
         let Listener::Port { port, is_client_allowed } = self else {
             return Ok(AuthorizedClient { access: Access::Owner, token: None });
         };
-        let source = Source::new(request);
+        let source = RequestSender::new(request);
         if !is_client_allowed {
             return Err(outside_home_network_error());
         }
