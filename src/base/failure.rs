@@ -119,10 +119,10 @@ impl Failure {
     /// Formats the failure as `{"error": {"code", "message", "action"}}`.
     pub fn json(&self) -> String {
         #[derive(Serialize)]
-        struct ErrorEnvelope<'a> {
+        struct Answer<'a> {
             error: &'a Failure,
         }
-        serde_json::to_string(&ErrorEnvelope { error: self }).expect("a failure is plain data")
+        serde_json::to_string(&Answer { error: self }).expect("a failure is plain data")
     }
 }
 

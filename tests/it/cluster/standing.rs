@@ -87,6 +87,11 @@ fn member_of_a_private_network_learns_that_it_was_dropped_while_it_was_off() {
 
     decide(&net, &["members", "admit", "dora", &key], 4);
     net.wait_until_healthy("dora");
+    // A node takes writes only once most of its peers have confirmed that it has caught up.
+    wait_for("a common tip", || {
+        let status = net.ask("dora", &["status"]);
+        (status["peers"]["sharing_tip"] == 3 && status["sync"]["behind"] == false).then_some(())
+    });
     text(&net.on("dora", &["write", "--wait", "back"]));
 }
 
