@@ -149,7 +149,7 @@ pub(crate) fn serve_account(request: &ApiRequest<'_>) -> ApiResult {
 
 pub(crate) fn serve_message(request: &ApiRequest<'_>) -> ApiResult {
     #[derive(Serialize)]
-    struct MessageWithTrace {
+    struct Traced {
         #[serde(flatten)]
         found: FoundDocument,
         trace: Vec<TraceStep>,
@@ -161,7 +161,7 @@ pub(crate) fn serve_message(request: &ApiRequest<'_>) -> ApiResult {
     let waiting = node.waiting(&id).cloned();
     let found = engine.read(|db| FoundDocument::search(db, node.names(), waiting, id, from));
     let (found, trace) = (found?, engine.trace().steps(&id));
-    ok("hypernode.message/1", MessageWithTrace { found, trace })
+    ok("hypernode.message/1", Traced { found, trace })
 }
 
 pub(crate) fn serve_seal(request: &ApiRequest<'_>) -> ApiResult {
