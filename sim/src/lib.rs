@@ -10,7 +10,11 @@
 #![warn(unreachable_pub)]
 #![cfg_attr(
     not(feature = "scenarios"),
-    allow(dead_code, reason = "the world has controls that only scenarios use")
+    allow(
+        dead_code,
+        unreachable_pub,
+        reason = "some items are used or exported only by scenarios"
+    )
 )]
 
 mod alarms;
