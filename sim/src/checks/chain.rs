@@ -242,8 +242,7 @@ mod tests {
     use super::*;
     use crate::honest_network::{honest_network, small_spec};
 
-    /// Regression test: the checks lost track of such a host, and raised false alarms with seeds
-    /// 86783 and 95062.
+    /// If the checks lose track of such a host, they report violations that have not happened.
     #[test]
     fn block_counts_as_held_although_its_parent_is_reported_after_it() {
         let mut world = honest_network("order", &small_spec(4));

@@ -213,7 +213,6 @@ mod tests {
         assert_eq!(world.checks.violations, []);
     }
 
-    /// Regression test for seed 33706.
     #[test]
     fn lone_founder_seals_again_after_two_seals_were_lost() {
         let mut world = lone_founder_that_lost(2);

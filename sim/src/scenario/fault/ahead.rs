@@ -118,7 +118,7 @@ mod tests {
     const PREPARED: Round = Round(CLOCK_JUMP_ROUND + 10);
 
     /// A lone founder with its clock ahead loses its power between the prepare and the commit, and
-    /// comes back with the right time. Three rounds pass. Seed 20869 leads to this situation.
+    /// comes back with the right time. Three rounds pass.
     fn prepared_ahead() -> World {
         let mut world = honest_network("prepared ahead", &small_spec(1));
         let ahead_ms =
