@@ -5,5 +5,6 @@
 
 pub mod api;
 pub mod client;
+pub(crate) mod contact;
 pub mod document;
 mod page;

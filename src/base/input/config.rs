@@ -23,7 +23,7 @@ use crate::shell::memory::{Bounds, MemoryClass};
 use crate::shell::net::discovery::DiscoveryOptions;
 use crate::shell::telemetry::parts::LogLevels;
 use fault::Fault;
-use raw::{Key, Raw, Source};
+use raw::{AnyKey, Key, Raw, Source};
 use value::{
     AUTO, parse_block_retention, parse_bool, parse_default_log_level, parse_etcd_listen,
     parse_host_names, parse_http_port, parse_is_metered, parse_listen, parse_map_size,
@@ -117,6 +117,8 @@ pub(crate) struct NodeSettings {
     pub http: Option<HttpPortConfig>,
     pub keep: Keep,
     pub etcd_listen: Option<Endpoint>,
+    /// Whether this board probes the targets of other members' monitors.
+    pub probes_for_others: bool,
 }
 
 impl NodeSettings {
@@ -127,6 +129,7 @@ impl NodeSettings {
             http: layers.http()?,
             keep: layers.block_retention()?,
             etcd_listen: layers.etcd_listen()?,
+            probes_for_others: layers.probes_for_others()?,
         })
     }
 
@@ -136,6 +139,9 @@ impl NodeSettings {
         keys.extend((self.http != other.http).then(|| Key::Http.name()));
         keys.extend((self.keep != other.keep).then(|| Key::Keep.name()));
         keys.extend((self.etcd_listen != other.etcd_listen).then(|| Key::Etcd.name()));
+        if self.probes_for_others != other.probes_for_others {
+            keys.push(AnyKey::ProbeForOthers.name());
+        }
         keys
     }
 }
@@ -224,6 +230,7 @@ impl Layers {
         self.http()?;
         self.block_retention()?;
         self.etcd_listen()?;
+        self.probes_for_others()?;
         let memory = self.parse_value(Key::Memory, parse_memory_class)?;
         let mut bounds = memory.bounds();
         bounds.map_bytes =
@@ -269,33 +276,53 @@ impl Layers {
         self.parse_value(Key::Keep, parse_block_retention)
     }
 
+    fn probes_for_others(&self) -> Result<bool, Failure> {
+        self.parse_value(AnyKey::ProbeForOthers, parse_bool)
+    }
+
     /// All errors in the configuration. [`Layers::validate`] returns only the first.
     pub fn faults(&self) -> Vec<Fault> {
-        let values = Key::ALL.into_iter().filter_map(|key| {
+        let values = AnyKey::all().filter_map(|key| {
             let failure = match key {
-                Key::Network => self.network().err(),
-                Key::Listen => self.parse_value(key, parse_listen).err(),
-                Key::Peers => self.parse_value(key, parse_peers).err(),
-                Key::Public => self.parse_value(key, parse_public_address).err(),
-                Key::PortMapping | Key::LocalDiscovery => self.parse_value(key, parse_bool).err(),
-                Key::Contact => self.parse_value(key, parse_optional_contact).err(),
-                Key::Line => self.parse_value(key, parse_is_metered).err(),
-                Key::ApiSocket => self.api_socket().err(),
-                Key::Http => self.parse_value(key, parse_http_port).err(),
-                Key::HttpNames => self.parse_value(key, parse_host_names).err(),
-                Key::Keep => self.block_retention().err(),
-                Key::Etcd => self.etcd_listen().err(),
-                Key::Memory => self.parse_value(key, parse_memory_class).err(),
-                Key::MapSize => self.parse_value(key, parse_map_size).err(),
-                Key::Log => self.parse_value(key, parse_default_log_level).err(),
-                Key::LivesWith => self.parse_value(key, parse_parent_pid).err(),
-                Key::Secret | Key::DataDir | Key::SignDir | Key::Ledger => None,
+                AnyKey::Released(key) => self.failure_of(key),
+                AnyKey::ProbeForOthers => self.probes_for_others().err(),
             }?;
             // Defaults are valid, so an invalid value always has a source.
-            let source = self.raw.setting(key)?.source.clone();
-            Some(Fault::invalid_value(source, key, &failure))
+            let source = self.raw.setting_of_any(key)?.source.clone();
+            Some(Fault::invalid_value_of_any(source, key, &failure))
         });
         self.raw.faults().iter().cloned().chain(self.path_faults()).chain(values).collect()
+    }
+
+    /// Why the value of a key is invalid, if it is.
+    fn failure_of(&self, key: Key) -> Option<Failure> {
+        match key {
+            Key::Network => self.network().err(),
+            Key::Listen => self.parse_value(key, parse_listen).err(),
+            Key::Peers => self.parse_value(key, parse_peers).err(),
+            Key::Public => self.parse_value(key, parse_public_address).err(),
+            Key::PortMapping | Key::LocalDiscovery => self.parse_value(key, parse_bool).err(),
+            Key::Contact => self.parse_value(key, parse_optional_contact).err(),
+            Key::Line => self.parse_value(key, parse_is_metered).err(),
+            Key::ApiSocket => self.api_socket().err(),
+            Key::Http => self.parse_value(key, parse_http_port).err(),
+            Key::HttpNames => self.parse_value(key, parse_host_names).err(),
+            Key::Keep => self.block_retention().err(),
+            Key::Etcd => self.etcd_listen().err(),
+            Key::Memory => self.parse_value(key, parse_memory_class).err(),
+            Key::MapSize => self.parse_value(key, parse_map_size).err(),
+            Key::Log => self.parse_value(key, parse_default_log_level).err(),
+            Key::LivesWith => self.parse_value(key, parse_parent_pid).err(),
+            Key::Secret | Key::DataDir | Key::SignDir | Key::Ledger => None,
+        }
+    }
+
+    /// Like [`Layers::effective`], also for the keys that are newer than [`Key`].
+    pub(crate) fn effective_of_any(&self, key: AnyKey) -> (Option<String>, Option<&Source>) {
+        if let AnyKey::Released(key) = key {
+            return self.effective(key);
+        }
+        (self.text(key).map(str::to_owned), self.raw.setting_of_any(key).map(|it| &it.source))
     }
 
     /// The value in effect for a key, and its source. A default has no source.
@@ -350,8 +377,13 @@ impl Layers {
     }
 
     /// The configured text of a key, or its default.
-    fn text(&self, key: Key) -> Option<&str> {
-        self.raw.setting(key).map(|setting| setting.text.as_str()).or(default_value(key))
+    fn text(&self, key: impl Into<AnyKey>) -> Option<&str> {
+        let key = key.into();
+        let default = match key {
+            AnyKey::Released(key) => default_value(key),
+            AnyKey::ProbeForOthers => Some("on"),
+        };
+        self.raw.setting_of_any(key).map(|setting| setting.text.as_str()).or(default)
     }
 
     fn path(&self, key: Key) -> PathBuf {
@@ -375,9 +407,14 @@ impl Layers {
     }
 
     /// Parses the value of a key. An error says where the value came from.
-    fn parse_value<T>(&self, key: Key, parse: fn(&str) -> Result<T, String>) -> Result<T, Failure> {
+    fn parse_value<T>(
+        &self,
+        key: impl Into<AnyKey>,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<T, Failure> {
+        let key = key.into();
         parse(self.text(key).unwrap_or_default().trim()).map_err(|why| {
-            let setting = self.raw.setting(key);
+            let setting = self.raw.setting_of_any(key);
             let source =
                 setting.map_or("built in".to_owned(), |setting| setting.source.to_string());
             let message = format!("{source}: {}: {why}", key.name());
@@ -444,6 +481,22 @@ mod tests {
         assert_eq!(config.memory, MemoryClass::of_machine());
         assert_eq!(config.bounds, config.memory.bounds());
         assert_eq!(layers.faults(), Vec::new());
+    }
+
+    fn layers_of(text: &str) -> Layers {
+        let mut raw = Raw::default();
+        raw.read_text(Path::new(CONFIG_FILE_NAME), text);
+        Layers { raw, file: None, base_dir: "/".into() }
+    }
+
+    #[test]
+    fn probing_for_others_is_on_by_default_and_a_change_needs_a_restart() {
+        let [on, off] =
+            ["", "probe_for_others = false"].map(|it| NodeSettings::read(&layers_of(it)).unwrap());
+        assert!(on.probes_for_others && !off.probes_for_others);
+        assert_eq!(on.changes_needing_restart(&off), ["probe_for_others"]);
+        let faults = layers_of("probe_for_others = 'maybe'").faults();
+        assert_eq!(faults[0].message(), "probe_for_others: \"maybe\": write on or off");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use hypernode_core::contract::status::{AlertStatus, Status};
 
 use crate::base::text::date;
+use crate::shell::http::contact::{why_not_public, why_unusable};
 
 /// The command that enables alerts on a board.
 pub(crate) const START_WATCH_COMMAND: &str = "`sudo systemctl enable --now hypernode-watch`";
@@ -27,8 +28,12 @@ pub(crate) type AlertStatement = (Severity, String, Option<&'static str>);
 /// that.
 pub(crate) fn describe(status: &Status) -> Vec<AlertStatement> {
     let Some(alerts) = &status.alerts else { return Vec::new() };
+    if let Some(why) = alerts.contact.as_ref().and_then(why_unusable) {
+        let advice = "correct `contact` in the configuration, and restart the node";
+        return vec![(Severity::Warning, format!("your contact cannot work: {why}"), Some(advice))];
+    }
     let mut describe = Vec::new();
-    match &alerts.contact {
+    match alerts.contact.as_ref().map(why_not_public) {
         None => {
             let text = "nobody would tell you when something is wrong: no contact is set";
             describe.push((
@@ -37,9 +42,9 @@ pub(crate) fn describe(status: &Status) -> Vec<AlertStatement> {
                 Some("set `contact` in the configuration, and restart the node"),
             ));
         }
-        Some(contact) if !contact.is_public() => {
-            let text = "nobody would tell you when this board vanishes: other members do not write to a contact in a private network, or with a port";
-            describe.push((Severity::Note, text.to_owned(), None));
+        Some(Some(why)) => {
+            let text = format!("nobody would tell you when this board vanishes: {why}");
+            describe.push((Severity::Note, text, None));
         }
         Some(_) if status.peers.masternodes == 0 && !alerts.watchers.is_empty() => {
             let text = "it is unknown whether anybody would tell you when this board vanishes: no other member is connected";

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::fault::Fault;
-use crate::base::input::config::raw::{Key, Source};
+use crate::base::input::config::raw::{AnyKey, Source};
 use crate::base::input::config::{FILE, Layers};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
@@ -131,18 +131,18 @@ impl Config {
 fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
     if json {
-        let row = |key: Key| {
-            let (value, source) = layers.effective(key);
+        let row = |key: AnyKey| {
+            let (value, source) = layers.effective_of_any(key);
             Row { key: key.name(), value, origin: origin(source) }
         };
-        let settings = Key::ALL.into_iter().map(row).collect();
+        let settings = AnyKey::all().map(row).collect();
         let (file, files) = (layers.file.as_deref(), layers.raw.files());
         out.json("config.show", &Report { file, files, settings })?;
         return Ok(Exit::Done);
     }
     let mut table = Table::new(&["key", "value", "from"]);
-    for key in Key::ALL {
-        let (value, source) = layers.effective(key);
+    for key in AnyKey::all() {
+        let (value, source) = layers.effective_of_any(key);
         let from = source.map_or("built in".to_owned(), Source::to_string);
         table.add_row(vec![key.name().to_owned(), value.unwrap_or("none".to_owned()), from]);
     }
@@ -214,7 +214,7 @@ fn origin(read_from: Option<&Source>) -> Origin {
 mod tests {
     use super::*;
     use crate::base::input::config::default_value;
-    use crate::base::input::config::raw::Raw;
+    use crate::base::input::config::raw::{Key, Raw};
 
     #[test]
     fn example_lists_every_key_with_its_default() {

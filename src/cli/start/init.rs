@@ -10,12 +10,12 @@ use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
 use super::launch;
-use super::new_node::{NewNode, absolute, wildcard_endpoint};
+use super::new_node::{NewNode, absolute, warn_if_contact_is_not_public, wildcard_endpoint};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::value::parse_contact;
 use crate::base::input::{config, network_file};
 use crate::base::text::output::Output;
+use crate::shell::http::contact::parse_contact;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a
 /// key that is there already is used.
@@ -86,6 +86,7 @@ impl Init {
         if self.json {
             out.json("init", &report)?;
         } else {
+            warn_if_contact_is_not_public(self.contact.as_ref(), out)?;
             print(&report, &network, out)?;
         }
         Ok(Exit::Done)

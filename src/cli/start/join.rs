@@ -24,7 +24,7 @@ use super::launch;
 use super::new_node::{NewNode, wildcard_endpoint};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::config::value::{parse_contact, parse_listen};
+use crate::base::input::config::value::parse_listen;
 use crate::base::input::config::{Layers, PORT};
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::input::invitation::Invitation;
@@ -33,6 +33,7 @@ use crate::base::text::duration::words;
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
 use crate::cli::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
+use crate::shell::http::contact::parse_contact;
 
 /// Join the network of a friend who has sent you an invitation. The members then admit you with one
 /// command.
@@ -112,7 +113,7 @@ impl Join {
             None => self.with_invitation(out)?,
         };
         if !self.json {
-            node.warn_if_no_contact(self.contact.as_ref(), out)?;
+            node.warn_about_contact(self.contact.as_ref(), out)?;
         }
         if self.no_start {
             if !self.json {

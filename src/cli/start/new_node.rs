@@ -20,6 +20,7 @@ use crate::base::input::{config, file, secret, sign_state};
 use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
+use crate::shell::http::contact::why_not_public;
 
 /// A file beside the sign state, from the making of a key until its node is complete. It holds the
 /// public key. Without it, a command that is given again would take the key for one that may have
@@ -152,14 +153,14 @@ impl NewNode {
         }
     }
 
-    /// Warns the owner of a new node that no alerts are sent without a contact.
-    pub(crate) fn warn_if_no_contact(
+    /// Warns the owner of a new node who has no contact, or one that other members do not write to.
+    pub(crate) fn warn_about_contact(
         &self,
         contact: Option<&Contact>,
         out: &mut Output,
     ) -> Result<(), Failure> {
         if contact.is_some() || self.config_existed {
-            return Ok(());
+            return warn_if_contact_is_not_public(contact, out);
         }
         let config = escape_path(&self.config);
         out.line(format_args!(
@@ -198,6 +199,15 @@ impl NewNode {
         }
         text
     }
+}
+
+/// Warns an owner whose contact gets messages from the own board only.
+pub(crate) fn warn_if_contact_is_not_public(
+    contact: Option<&Contact>,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let Some(why) = contact.and_then(why_not_public) else { return Ok(()) };
+    out.line(format_args!("Nobody will tell you when this board vanishes: {why}."))
 }
 
 /// The endpoint for listening on `port` at all addresses of the machine.

@@ -19,6 +19,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::invitation::Invitation;
 use crate::base::input::{config, file, host_name};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::contact::parse_contact;
 
 /// A copy of the section, kept until the board is online.
 const PENDING_JOIN_FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
@@ -72,7 +73,8 @@ impl Wish {
 
     fn contact(&self) -> Result<Option<Contact>, String> {
         let text = self.contact.as_deref().unwrap_or_default().trim();
-        config::value::parse_optional_contact(text).map_err(|error| format!("contact: {error}"))
+        let contact = (!text.is_empty()).then(|| parse_contact(text)).transpose();
+        contact.map_err(|error| format!("contact: {error}"))
     }
 
     /// The arguments and standard input of the command that joins or creates the network. The

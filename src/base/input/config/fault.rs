@@ -1,6 +1,6 @@
 //! What can be wrong with a configuration: where, which key, why, and what to do about it.
 
-use super::key::{Key, Source};
+use super::key::{AnyKey, Key, Source};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 
@@ -34,12 +34,20 @@ impl Fault {
 
     /// The error for a value of the wrong TOML type.
     pub fn wrong_type(source: Source, key: Key) -> Fault {
+        Fault::wrong_type_of_any(source, key.into())
+    }
+
+    pub(super) fn wrong_type_of_any(source: Source, key: AnyKey) -> Fault {
         let why = "the value must be a text in quotes".to_owned();
         Fault { source, key: Some(key.name().to_owned()), why, action: DEFAULT_ADVICE.to_owned() }
     }
 
     /// The error for a value that could not be parsed.
     pub fn invalid_value(source: Source, key: Key, failure: &Failure) -> Fault {
+        Fault::invalid_value_of_any(source, key.into(), failure)
+    }
+
+    pub(super) fn invalid_value_of_any(source: Source, key: AnyKey, failure: &Failure) -> Fault {
         // The source and the key stand at the head of some messages already.
         let head = format!("{source}: {}: ", key.name());
         let why = failure.message().strip_prefix(&head).unwrap_or(failure.message()).to_owned();

@@ -95,9 +95,38 @@ impl Key {
             _ => None,
         }
     }
+}
 
-    pub(super) fn from_name(name: &str) -> Option<Key> {
-        Key::ALL.into_iter().find(|key| key.name() == name)
+/// Any key of the configuration: a [`Key`], which is released and cannot gain variants, or one that
+/// is newer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum AnyKey {
+    Released(Key),
+    ProbeForOthers,
+}
+
+impl AnyKey {
+    /// All keys, in the order of the documentation.
+    pub(crate) fn all() -> impl Iterator<Item = AnyKey> {
+        Key::ALL.into_iter().map(AnyKey::Released).chain([AnyKey::ProbeForOthers])
+    }
+
+    /// The key's name in files.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            AnyKey::Released(key) => key.name(),
+            AnyKey::ProbeForOthers => "probe_for_others",
+        }
+    }
+
+    pub(super) fn from_name(name: &str) -> Option<AnyKey> {
+        AnyKey::all().find(|key| key.name() == name)
+    }
+}
+
+impl From<Key> for AnyKey {
+    fn from(key: Key) -> AnyKey {
+        AnyKey::Released(key)
     }
 }
 

@@ -13,6 +13,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, toml_text};
 
+pub(crate) use super::key::AnyKey;
 pub use super::key::{Key, Source};
 
 /// The largest configuration file that is read, in bytes.
@@ -34,7 +35,7 @@ pub struct Setting {
 /// The unparsed settings of all layers, merged.
 #[derive(Debug, Default)]
 pub struct Raw {
-    settings: BTreeMap<Key, Setting>,
+    settings: BTreeMap<AnyKey, Setting>,
     /// The files that were read, in this order.
     files: Vec<PathBuf>,
     /// Errors found while reading, ordered by file and line.
@@ -65,6 +66,10 @@ impl Raw {
 
     /// What is set for a key.
     pub fn setting(&self, key: Key) -> Option<&Setting> {
+        self.setting_of_any(key.into())
+    }
+
+    pub(super) fn setting_of_any(&self, key: AnyKey) -> Option<&Setting> {
         self.settings.get(&key)
     }
 
@@ -74,7 +79,7 @@ impl Raw {
         for (name, value) in variables {
             let (Some(name), Some(text)) = (name.to_str(), value.to_str()) else { continue };
             let Some(key) = name.strip_prefix(ENVIRONMENT) else { continue };
-            if let Some(key) = Key::from_name(&key.to_ascii_lowercase()) {
+            if let Some(key) = AnyKey::from_name(&key.to_ascii_lowercase()) {
                 let source = Source::Environment(name.to_owned());
                 self.settings.insert(key, Setting { text: text.to_owned(), source });
             }
@@ -84,7 +89,7 @@ impl Raw {
     /// Applies a command-line flag, if it was given.
     pub fn flag(&mut self, name: &'static str, key: Key, value: Option<String>) {
         if let Some(text) = value {
-            self.settings.insert(key, Setting { text, source: Source::Flag(name) });
+            self.settings.insert(key.into(), Setting { text, source: Source::Flag(name) });
         }
     }
 
@@ -139,9 +144,14 @@ impl Raw {
 }
 
 /// Converts one TOML entry into a setting.
-fn parse_setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Setting), Fault> {
-    let Some(key) = Key::from_name(name) else {
-        let (typed, names) = (name.to_lowercase().replace('-', "_"), Key::ALL.map(Key::name));
+fn parse_setting(
+    name: &str,
+    value: &DeValue<'_>,
+    source: Source,
+) -> Result<(AnyKey, Setting), Fault> {
+    let Some(key) = AnyKey::from_name(name) else {
+        let typed = name.to_lowercase().replace('-', "_");
+        let names: Vec<&str> = AnyKey::all().map(AnyKey::name).collect();
         let meant =
             Key::from_alias(&typed).map_or_else(|| most_similar_name(&typed, &names), Key::name);
         return Err(Fault::unknown_key(source, &name.chars().take(80).collect::<String>(), meant));
@@ -151,9 +161,10 @@ fn parse_setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key
         (DeValue::Integer(number), _) if number.radix() == 10 => Some(number.as_str().to_owned()),
         (
             DeValue::Boolean(is_on),
-            Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd,
+            AnyKey::Released(Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd)
+            | AnyKey::ProbeForOthers,
         ) => Some(if *is_on { "on" } else { "off" }.to_owned()),
-        (DeValue::Array(items), Key::Peers | Key::HttpNames) => {
+        (DeValue::Array(items), AnyKey::Released(Key::Peers | Key::HttpNames)) => {
             let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();
             hosts.map(|hosts| hosts.join(", "))
         }
@@ -161,7 +172,7 @@ fn parse_setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key
     };
     match text {
         Some(text) => Ok((key, Setting { text, source })),
-        None => Err(Fault::wrong_type(source, key)),
+        None => Err(Fault::wrong_type_of_any(source, key)),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::base::text::duration;
 use crate::base::text::number::{parse_byte_size, parse_unsigned};
 use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::http::api::{HTTP_PORT, HttpPortConfig};
+use crate::shell::http::contact::parse_contact_leniently;
 use crate::shell::memory::MemoryClass;
 use crate::shell::telemetry::parts::LogLevels;
 
@@ -133,23 +134,7 @@ pub(crate) fn parse_is_metered(text: &str) -> Result<bool, String> {
 
 /// Parses where alerts for the owner go. An empty text means no contact.
 pub(crate) fn parse_optional_contact(text: &str) -> Result<Option<Contact>, String> {
-    (!text.is_empty()).then(|| parse_contact(text)).transpose()
-}
-
-/// Parses a mail address or a webhook URL. `mailto:` and `https://` may be left out.
-pub(crate) fn parse_contact(text: &str) -> Result<Contact, String> {
-    // As mail programs show it: Anna <anna@example.org>.
-    let inner = text.trim().strip_suffix('>').and_then(|it| it.rsplit_once('<'));
-    let bare = inner.map_or(text.trim(), |(_, address)| address);
-    let (scheme, rest) = bare.split_once(':').unwrap_or_default();
-    let whole = match scheme.to_ascii_lowercase().as_str() {
-        "mailto" => format!("mailto:{}", rest.trim_start_matches([' ', '/'])),
-        scheme @ ("https" | "http") => format!("{scheme}:{rest}"),
-        _ if bare.contains('@') && !bare.contains('/') => format!("mailto:{bare}"),
-        _ if bare.contains('/') && !bare.contains("://") => format!("https://{bare}"),
-        _ => bare.to_owned(),
-    };
-    Contact::parse_own(&whole).map_err(|error| format!("{text:?}: {error}"))
+    (!text.is_empty()).then(|| parse_contact_leniently(text)).transpose()
 }
 
 /// Parses `memory`: the name of a class, an amount of RAM, or `auto` for this machine's.
@@ -271,15 +256,6 @@ mod tests {
             parse_peers("anna.local:6969, [::1]:6969,[::2]:6969")
         );
         assert_eq!(parse_peers(""), Ok(Vec::new()));
-        for (typed, clean) in [
-            ("anna@example.org", "mailto:anna@example.org"),
-            ("Anna B <anna@example.org>", "mailto:anna@example.org"),
-            ("MAILTO: anna@example.org", "mailto:anna@example.org"),
-            ("ntfy.sh/Anna", "https://ntfy.sh/Anna"),
-            ("Https://ntfy.example.org:8443/abc", "https://ntfy.example.org:8443/abc"),
-        ] {
-            assert_eq!(parse_contact(typed).unwrap().as_str(), clean);
-        }
         for typed in ["512MiB", "512 mb", "0.5G"] {
             assert_eq!(
                 (parse_map_size(typed), parse_memory_class(typed)),

@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::PORT;
-use crate::base::input::config::value::{parse_contact, parse_listen};
+use crate::base::input::config::value::parse_listen;
 use crate::base::input::host_name::{self, parse_name};
 use crate::base::text::duration::{self, words};
 use crate::base::text::number::parse_positive;
@@ -24,6 +24,7 @@ use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::start::launch;
 use crate::cli::start::new_node::{NewNode, wildcard_endpoint};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::contact::parse_contact;
 use crate::shell::net::discovery::route::local_ip;
 
 /// Make a network whose first member is this machine, and start it. Others join with
@@ -183,7 +184,7 @@ impl New {
             true => "Keep a copy of it: until you are four, you alone can let others in.",
             false => "Keep a copy of it.",
         })?;
-        node.warn_if_no_contact(self.contact.as_ref(), out)?;
+        node.warn_about_contact(self.contact.as_ref(), out)?;
         let config = match &self.dir {
             Some(_) => format!(" --config {}", shell_quote(&node.config)),
             None => String::new(),
