@@ -2,7 +2,8 @@
 //!
 //! `runner` creates keys, a network file and configurations (`files`) in a directory of its own
 //! (`directory`), starts the nodes (`node_processes`), polls them (`poll`), collects their answers
-//! (`observations`) and displays them (`view`).
+//! (`observations`) and displays them (`view`). `sample_monitor` gives the nodes a service to
+//! watch.
 //!
 //! May import: no other service.
 
@@ -13,4 +14,5 @@ mod node_processes;
 pub(crate) mod observations;
 mod poll;
 pub(crate) mod runner;
+mod sample_monitor;
 mod view;

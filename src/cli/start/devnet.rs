@@ -129,6 +129,8 @@ impl Devnet {
             mining: !self.no_mining,
             records: !self.no_records,
             etcd: self.etcd,
+            // The monitor is for a person who watches. It would distort a run that is measured.
+            sample_monitor: !self.no_records && !self.json && self.rounds.is_none(),
         }
     }
 

@@ -69,6 +69,11 @@ impl DevnetNode {
         Endpoint { port: self.endpoint.port + 1, ..self.endpoint }
     }
 
+    /// The address of the devnet's own service, if this node monitors it.
+    pub(crate) fn sample_service(&self) -> Endpoint {
+        Endpoint { port: self.endpoint.port + 2, ..self.endpoint }
+    }
+
     /// The address on which the node serves etcd's clients, if that is enabled.
     pub(crate) fn etcd(&self) -> Endpoint {
         Endpoint { port: ETCD_PORT, ..self.endpoint }

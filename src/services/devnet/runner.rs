@@ -19,6 +19,7 @@ use super::ledger::{LEDGER_FILE, Miner};
 use super::node_processes::{NodeProcesses, ProcessState};
 use super::observations::{Observations, Summary, common_tip};
 use super::poll::{self, PollResult};
+use super::sample_monitor;
 use super::view::{DevnetView, FrameInput};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
@@ -53,7 +54,9 @@ pub(crate) struct Runner {
     clock: SystemClock,
     process_states: Vec<ProcessState>,
     miner: Option<Miner>,
-    json: bool,
+    /// The states of the sample monitor, if it runs.
+    monitor_states: Option<Receiver<String>>,
+    options: RunOptions,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -65,6 +68,8 @@ pub(crate) struct RunOptions {
     pub records: bool,
     /// Whether each node answers the clients of etcd.
     pub etcd: bool,
+    /// Whether the first node monitors a service that the devnet runs.
+    pub sample_monitor: bool,
 }
 
 /// Why waiting ended.
@@ -120,6 +125,7 @@ impl Runner {
     /// summary, and whether all live nodes share one tip.
     pub(crate) fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
         self.view.print_intro();
+        self.start_sample_monitor();
         let clock = self.files.network.clock;
         let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
         let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
@@ -176,9 +182,13 @@ impl Runner {
         let pause = Duration::from_millis(POLL_MS_MAX.min(files.network.clock.slot_ms / 8));
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
         let answers = poll::start(sockets, pause, options.records).map_err(failed)?;
+        let mut view = DevnetView::new(&files, options.json, options.etcd).map_err(failed)?;
+        if let Some(node) = files.nodes.first().filter(|_| options.sample_monitor) {
+            view.add_monitor_hint(node);
+        }
         Ok(Runner {
             observed: Observations::new(&files),
-            view: DevnetView::new(&files, options.json, options.etcd).map_err(failed)?,
+            view: view,
             process_states: vec![ProcessState::Running; files.nodes.len()],
             processes,
             files,
@@ -186,8 +196,23 @@ impl Runner {
             signals,
             clock: SystemClock::start(),
             miner,
-            json: options.json,
+            monitor_states: None,
+            options,
         })
+    }
+
+    /// Starts the sample monitor, if it is wanted. The devnet runs on without it if that fails.
+    fn start_sample_monitor(&mut self) {
+        let Some(node) = self.files.nodes.first().filter(|_| self.options.sample_monitor) else {
+            return;
+        };
+        match sample_monitor::start(node) {
+            Ok(states) => self.monitor_states = Some(states),
+            Err(error) => {
+                let address = node.sample_service();
+                self.view.show_monitor(&format!("without its service at {address}: {error}"));
+            }
+        }
     }
 
     fn now(&self) -> Timestamp {
@@ -243,6 +268,9 @@ impl Runner {
             let news = self.observed.observe(answer);
             self.view.print_news(&news, &self.observed);
         }
+        if let Some(state) = self.monitor_states.as_ref().and_then(|it| it.try_recv().ok()) {
+            self.view.show_monitor(&state);
+        }
         self.view.print_missing_voters(&self.observed);
         let now = self.now();
         if let Some(miner) = &mut self.miner {
@@ -254,7 +282,7 @@ impl Runner {
             FrameInput { now: self.clock.now().wall, clock, process_states: &self.process_states };
         self.view.draw(&snapshot, &mut self.observed);
         // Stop if the output is closed (`| head`), unless a JSON summary is still expected.
-        if self.view.is_closed() && !self.json { Wakeup::Interrupted } else { pause }
+        if self.view.is_closed() && !self.options.json { Wakeup::Interrupted } else { pause }
     }
 
     fn update_process_states(&mut self) {

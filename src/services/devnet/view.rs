@@ -11,6 +11,7 @@ use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use super::files::{DevnetFiles, DevnetNode};
 use super::node_processes::ProcessState;
 use super::observations::{NewBlocksAndSeal, Observations, SeenSeal, SeenSlot};
+use super::sample_monitor::SAMPLE_MONITOR_NAME;
 use crate::base::text::duration::{format_precise, words};
 use crate::base::text::number::format_count;
 use crate::base::text::seal;
@@ -43,6 +44,8 @@ pub(crate) struct DevnetView {
     title: String,
     /// The index and the missing voters of the late seal that was reported last.
     reported_missing_voters: Option<(u64, Vec<String>)>,
+    /// The line about the sample monitor, if there is one.
+    monitor_line: Option<String>,
     is_closed: bool,
 }
 
@@ -97,6 +100,7 @@ impl DevnetView {
             terminal_size: DEFAULT_TERMINAL_SIZE,
             hints: hints(files).into_iter().chain(etcd).collect(),
             reported_missing_voters: None,
+            monitor_line: None,
             is_closed: false,
             title: format!(
                 "hypernode devnet: {nodes}, {} + {} slots of {}, in {}",
@@ -106,6 +110,25 @@ impl DevnetView {
                 folder.map_or(Path::new(""), relative_to_cwd).display()
             ),
         })
+    }
+
+    /// Adds the hint on how to list monitors, after the two hints about the page.
+    pub(crate) fn add_monitor_hint(&mut self, node: &DevnetNode) {
+        let hint = Hint {
+            description: "list the monitors",
+            command: pasteable_command("monitor list --api", &node.socket()),
+            short_command: "hypernode monitor list --api FOLDER/node-1/api.sock",
+        };
+        self.hints.insert(2, hint);
+    }
+
+    /// Shows the state of the sample monitor: in the frame, or as a line whenever it changes.
+    pub(crate) fn show_monitor(&mut self, state: &str) {
+        let line = format!("sample monitor \"{SAMPLE_MONITOR_NAME}\" is {state}");
+        if !self.is_terminal && self.monitor_line.as_ref() != Some(&line) {
+            self.write(&format!("{line}\n"));
+        }
+        self.monitor_line = Some(line);
     }
 
     /// Prints the title and the hints, unless the output is a terminal.
@@ -234,8 +257,9 @@ impl DevnetView {
             self.round_line(snapshot, observed),
             style.dim(LEGEND),
             self.seal_status_line(observed),
-            String::new(),
         ];
+        lines.extend(self.monitor_line.clone());
+        lines.push(String::new());
         let room = height.saturating_sub(RESERVED_LINES).max(3);
         let mut table =
             Table::new(&["", ">height", "tip", ">seal", ">forged", ">missed", ">peers", ""]);
