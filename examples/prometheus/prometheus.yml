@@ -9,6 +9,9 @@ rule_files:
 scrape_configs:
   # The rules and the dashboard look for this job name.
   - job_name: hypernode
+    # Without a token, a node names only public monitors. A token works only at the node that made it.
+    # authorization:
+    #   credentials_file: /etc/prometheus/hypernode.token
     static_configs:
       # The HTTP port of each node. On a card it is 80: "192.168.1.11:80".
       - targets: ["127.0.0.1:8080"]

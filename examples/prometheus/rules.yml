@@ -108,3 +108,37 @@ groups:
           description: >-
             The members are deciding, or have decided, on a parameter that this version does not know.
             Once it applies, the node signs nothing. Update it as in docs/operate/updates.md.
+
+      - alert: HypernodeMonitorDown
+        # The homes have confirmed the failure already, so the rule need not wait. One alert for each monitor, however
+        # many nodes report it.
+        expr: count by (monitor, member) (hypernode_monitor_up == 0)
+        labels: {severity: critical}
+        annotations:
+          summary: "The monitor {{ $labels.monitor }} of {{ $labels.member }} is down"
+          description: "`hypernode monitor show` with its name says what has failed, since when, and which homes see it."
+
+      - alert: HypernodeUnnamedMonitorDown
+        # Without a token, a node names only public monitors, but counts all of its own. So this takes the named ones
+        # of the node's own member from that count.
+        expr: >-
+          hypernode_monitors{state="down"} > on (instance) (
+            count by (instance) (
+              hypernode_monitor_up == 0
+              and on (instance, member) label_replace(hypernode_info, "member", "$1", "name", "(.*)")
+            )
+            or on (instance) 0 * hypernode_monitors{state="down"}
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "A monitor of {{ $labels.instance }} that is not public is down"
+          description: Run `hypernode monitor list` on it. If Prometheus has a token, its alerts name the monitor.
+
+      - alert: HypernodeCertificateEnding
+        # The latest date counts, since a node may not have heard of a renewal yet.
+        expr: max by (monitor, member) (hypernode_monitor_certificate_end_timestamp_seconds) - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.member }}'s monitor {{ $labels.monitor }} has less than 14 days left"
+          description: Renew it, or find out why it is no longer renewed. `hypernode monitor show` with its name gives the date.

@@ -2,6 +2,7 @@
 
 No alert is raised while all is well, and the unchanged rules fire when a node is killed. All queries name metrics that
 exist, and docs/operate/monitoring.md lists the metrics and the alerts. Made-up series show that each rule can fire.
+The devnet's sample monitor raises its alert too.
 """
 
 import json
@@ -18,8 +19,10 @@ TOOLS = REPOSITORY / "target/prometheus/usr/bin"
 RULES = REPOSITORY / "examples/prometheus/rules.yml"
 CONFIG = REPOSITORY / "examples/prometheus/prometheus.yml"
 PROMETHEUS = "127.0.0.1:9090"
-# These have a series only while something is wrong.
-EMPTY_WHEN_WELL = {"hypernode_health_reason", "hypernode_blocks_refused_total"}
+CERTIFICATE_END = "hypernode_monitor_certificate_end_timestamp_seconds"
+DAY = 86400
+# These have a series only while something is wrong, or for a monitor with a certificate.
+EMPTY_WHEN_WELL = {"hypernode_health_reason", "hypernode_blocks_refused_total", CERTIFICATE_END}
 # For each alert, series that raise it, with a value for each minute in the notation of promtool.
 TROUBLES = [
     ("HypernodeDown", {'up{job="hypernode"}': "0x20"}),
@@ -35,6 +38,22 @@ TROUBLES = [
     ("HypernodeClockWrong", {"hypernode_clock_trusted": "0x20"}),
     ("HypernodeClockWrong", {"hypernode_clock_offset_seconds": "-3x20"}),
     ("HypernodeUpdateNeeded", {"hypernode_update_needed": "1x20"}),
+    ("HypernodeMonitorDown", {
+        'hypernode_monitor_up{instance="a",monitor="cloud",member="anna"}': "0x20",
+        'hypernode_monitor_up{instance="b",monitor="cloud",member="anna"}': "0x20",
+        'hypernode_monitor_up{instance="a",monitor="nas",member="anna"}': "1x20",
+        'hypernode_monitors{instance="a",state="down"}': "1x20",
+        'hypernode_info{instance="a",name="anna"}': "1x20",
+    }),
+    ("HypernodeUnnamedMonitorDown", {
+        'hypernode_monitors{instance="a",state="down"}': "1x20",
+        'hypernode_monitors{instance="b",state="down"}': "0x20",
+    }),
+    ("HypernodeCertificateEnding", {
+        CERTIFICATE_END + '{instance="a",monitor="ending"}': f"{13 * DAY}x20",
+        CERTIFICATE_END + '{instance="a",monitor="renewed"}': f"{13 * DAY}x20",
+        CERTIFICATE_END + '{instance="b",monitor="renewed"}': f"{15 * DAY}x20",
+    }),
 ]
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -69,8 +88,8 @@ def loaded_rules():
 
 
 def metrics_in(expression):
-    """What is left of a query without its labels, ranges, functions and operators."""
-    bare = re.sub(r"\{[^}]*\}|\[[^]]*\]|\b(?:by|without|on|ignoring) *\([^)]*\)", " ", expression)
+    """What is left of a query without its labels, texts, ranges, functions and operators."""
+    bare = re.sub(r'\{[^}]*\}|"[^"]*"|\[[^]]*\]|\b(?:by|without|on|ignoring) *\([^)]*\)', " ", expression)
     return set(re.findall(r"\b[a-zA-Z_]\w*\b(?! *\()", bare)) - {"and", "or", "unless", "bool"}
 
 
@@ -159,7 +178,17 @@ def alerts(*states):
     """Each with the member or the node that it is about. The disk is that of this machine, so it may well be full."""
     found = [it["labels"] for it in ask("alerts")["alerts"] if it["state"] in states]
     found = [it for it in found if it["alertname"] != "HypernodeDiskNearlyFull"]
+    # The devnet's own service fails on purpose.
+    found = [it for it in found if it.get("monitor") != "flaky"]
     return {(it["alertname"], it.get("member") or it["instance"]) for it in found}
+
+
+def check_sample_monitor(network):
+    """The devnet's service fails early in the run. The devnet shows that and its end, and one alert is raised."""
+    log, story = network.directory / "devnet.log", r'(?s)monitor list.*"flaky" is down[^\n]*503.*"flaky" is up'
+    wait("the devnet's service to fail and to return", 120, lambda: re.search(story, log.read_text()))
+    raised = [it["metric"] for it in query('max_over_time(ALERTS{alertname=~".*MonitorDown"}[10m])')]
+    assert [(it["alertname"], it.get("monitor")) for it in raised] == [("HypernodeMonitorDown", "flaky")]
 
 
 def test_shipped_rules_fire_only_when_a_node_is_killed(network):
@@ -169,6 +198,9 @@ def test_shipped_rules_fire_only_when_a_node_is_killed(network):
     hosts = [node.http for node in net]
     wait("all to be healthy", 60, lambda: all(get(host, "/health")[0] == 200 for host in hosts))
     start_prometheus(network, hosts)
+    steady = {"action": "add", "name": "prometheus", "target": f"http://{PROMETHEUS}/-/ready", "public": True}
+    assert net[1].request("/v1/monitors", steady)["name"] == "prometheus"
+    wait("the first probe", 60, lambda: query('hypernode_monitor_response_seconds{monitor="prometheus"}'))
 
     text = get(hosts[0], "/metrics")[1]
     promtool("check", "metrics", text=text)
@@ -192,3 +224,4 @@ def test_shipped_rules_fire_only_when_a_node_is_killed(network):
         words = alert["annotations"]
         assert words["description"] and not re.search(r"<no value>|<error|  |^ ", words["summary"]), alert
     promtool("check", "metrics", text=get(hosts[0], "/metrics")[1])
+    check_sample_monitor(network)
