@@ -3,7 +3,8 @@
 //!
 //! With `--on-change` it starts a program for each message, which sends it to the owner. Then it
 //! also does what other members ask of this node: it sends messages to their owners when they are
-//! away (`core/src/monitor/watchers.rs`).
+//! away (`core/src/monitor/watchers.rs`). And it probes the targets of monitors and sends their
+//! alerts (`monitor_worker`).
 //!
 //! It polls the node every few seconds for the present situation, and compares that with what it
 //! has reported. So everything is reported once, also when the node restarts, and with `--remember`
@@ -16,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hypernode_core::types::clock::Timestamp;
-use smol::Timer;
+use smol::channel::{self, Receiver, Sender};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -27,12 +28,17 @@ use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 use condition::{Event, IsolationLevel, PollFindings};
 use memory::Memory;
+use monitor_changes::DownMonitors;
 use notifier::{Message, Notifier};
 
 mod condition;
 mod memory;
+mod monitor_changes;
+mod monitor_worker;
 pub(crate) mod notifier;
 mod outbox;
+mod probe_queue;
+mod prober;
 mod uplink;
 
 /// The time between two polls of the node.
@@ -56,6 +62,12 @@ pub(crate) struct WatchService {
     /// How many consecutive polls have found the node isolated.
     isolated_polls: u32,
     has_polled: bool,
+    /// Whether the node has started this service. Then nobody has asked for its own conditions.
+    is_fallback: bool,
+    /// `None` if the worker for monitors runs, whose alerts say the same.
+    down_monitors: Option<DownMonitors>,
+    /// Alerts that the worker for monitors wants printed.
+    alerts_to_print: (Sender<Message>, Receiver<Message>),
 }
 
 impl WatchService {
@@ -76,7 +88,28 @@ impl WatchService {
             isolation: IsolationLevel::None,
             isolated_polls: 0,
             has_polled: false,
+            is_fallback: false,
+            down_monitors: Some(DownMonitors::default()),
+            alerts_to_print: channel::bounded(monitor_worker::ALERTS_MAX),
         })
+    }
+
+    /// The service that a node starts for its monitors if no other runs.
+    pub(crate) fn fallback(
+        api: ApiClient,
+        config: Option<PathBuf>,
+    ) -> Result<WatchService, Failure> {
+        let service = WatchService::new(api, config, Some(Notifier::built_in()), None)?;
+        Ok(WatchService { is_fallback: true, ..service })
+    }
+
+    /// Starts to probe for the node, if it is on this machine and we can send its alerts. `api` is
+    /// a second client of that node.
+    pub(crate) fn start_probing(&mut self, api: ApiClient) -> Result<(), Failure> {
+        let (Some(notifier), Ok(())) = (&self.notifier, api.require_local()) else { return Ok(()) };
+        self.down_monitors = None;
+        let to_print = self.alerts_to_print.0.clone();
+        monitor_worker::start(api, notifier.duplicate(), self.is_fallback, to_print)
     }
 
     /// Takes the owner's contact from the configuration, in case the node is down from the start.
@@ -95,7 +128,14 @@ impl WatchService {
     ) -> CommandResult {
         loop {
             self.poll(&mut print)?;
-            smol::block_on(Timer::after(POLL_INTERVAL));
+            if let Some(monitors) = self.down_monitors.as_mut().filter(|_| !self.is_node_down) {
+                monitors.poll(&self.api, now()).iter().try_for_each(&mut print)?;
+            }
+            let next_poll = prober::instant() + POLL_INTERVAL;
+            let next_alert = || prober::until(next_poll, self.alerts_to_print.1.recv());
+            while let Some(Ok(message)) = smol::future::block_on(next_alert()) {
+                print(&message)?;
+            }
         }
     }
 
@@ -131,7 +171,9 @@ impl WatchService {
         };
         self.has_polled = true;
         let facts = PollFindings::gather(&self.api, self.config.as_deref(), watch.as_ref());
-        self.alert_state.queue_alerts_for_changes(now, &facts).iter().try_for_each(print)?;
+        if !self.is_fallback {
+            self.alert_state.queue_alerts_for_changes(now, &facts).iter().try_for_each(print)?;
+        }
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.
         let isolation =

@@ -12,6 +12,8 @@ use super::alerts;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
+use crate::base::input::config::Layers;
+use crate::base::input::parent;
 use crate::base::text::output::{Output, print_stderr};
 use crate::base::text::{date, duration};
 use crate::services::watch::notifier::Notifier;
@@ -24,7 +26,7 @@ const MUTE_UNTIL_UNIX_MAX: u64 = 253_402_300_799;
 const TEST_ALERT_POLLS_MAX: u32 = 40;
 
 /// Say what an owner should know, as it happens: members that are away or back, missed slots, late
-/// seals, open decisions, a full disk, a wrong clock, updates.
+/// seals, open decisions, a full disk, a wrong clock, updates, monitors that are down.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "watch")]
 pub(crate) struct Watch {
@@ -36,8 +38,8 @@ pub(crate) struct Watch {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// program that sends each message. It finds the message in HN_EVENT, HN_MEMBER, HN_TIME and
-    /// HN_TEXT, and where it goes in HN_TO
+    /// program that sends each message. It finds the message in HN_EVENT, HN_MEMBER, HN_TIME,
+    /// HN_SUBJECT and HN_TEXT, and where it goes in HN_TO. With it, monitors are probed too
     #[argh(option)]
     pub on_change: Option<PathBuf>,
 
@@ -49,6 +51,11 @@ pub(crate) struct Watch {
     /// file that remembers what was said, so that nothing is said twice after a restart
     #[argh(option)]
     pub remember: Option<PathBuf>,
+
+    /// only probe monitors, send their alerts and write to other owners, with a built-in program. A
+    /// node starts this by itself if no `watch --on-change` runs
+    #[argh(switch)]
+    pub fallback: bool,
 
     /// have another member write to you now, to see whether it arrives
     #[argh(switch)]
@@ -66,9 +73,12 @@ pub(crate) struct Watch {
 impl Watch {
     /// Watches until it is stopped. With `--test` or `--mute` it does only that.
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let api = self.client()?;
         if self.mute.is_some() && self.test {
             return Err(Failure::usage("--mute and --test exclude each other"));
+        }
+        if self.fallback {
+            return self.run_fallback(api);
         }
         if let Some(time) = self.mute {
             return mute(&api, time, self.json, out);
@@ -76,16 +86,45 @@ impl Watch {
         if self.test {
             return request_test_alert(&api, self.json, out);
         }
-        let program = self.on_change.map(|path| Notifier::new(&path, self.check_program));
-        let mut service =
-            WatchService::new(api, self.config, program.transpose()?, self.remember.as_deref())?;
+        let program = self.on_change.as_ref().map(|path| Notifier::new(path, self.check_program));
+        let mut service = WatchService::new(
+            api,
+            self.config.clone(),
+            program.transpose()?,
+            self.remember.as_deref(),
+        )?;
         if self.api.is_none() {
             service.load_contact();
         }
+        service.start_probing(self.client()?)?;
         service.run(|message| {
             out.line(if self.json { message.json() } else { message.line() })?;
             out.flush()
         })
+    }
+
+    /// Runs as a child of the node. The node takes the end of our standard input for our exit, so
+    /// we must keep it open, and give each of our children another.
+    fn run_fallback(&self, api: ApiClient) -> CommandResult {
+        let has_program = self.on_change.is_some() || self.check_program;
+        if has_program || self.remember.is_some() || self.mute.is_some() || self.test || self.json {
+            return Err(Failure::usage("--fallback goes only with --config or --api"));
+        }
+        api.require_local()?;
+        if self.api.is_none() {
+            parent::exit_with_parent(&Layers::read(self.config.as_deref())?)?;
+        }
+        let mut service = WatchService::fallback(api, self.config.clone())?;
+        service.start_probing(self.client()?)?;
+        // Standard error is the node's log.
+        service.run(|message| {
+            print_stderr(message.line());
+            Ok(())
+        })
+    }
+
+    fn client(&self) -> Result<ApiClient, Failure> {
+        ApiClient::from_options(self.api.as_deref(), self.config.as_deref())
     }
 }
 

@@ -50,6 +50,10 @@ pub(crate) enum Event {
     /// Anything else for which the node does not do its work.
     Trouble,
     Test,
+    MonitorDown,
+    MonitorUp,
+    /// The certificate of a monitor's target ends soon.
+    Certificate,
 }
 
 /// An ongoing situation that the owner should know about.
@@ -111,6 +115,9 @@ impl Event {
             Event::Update => "update",
             Event::Trouble => "trouble",
             Event::Test => "test",
+            Event::MonitorDown => "monitor_down",
+            Event::MonitorUp => "monitor_up",
+            Event::Certificate => "certificate",
         }
     }
 }

@@ -185,6 +185,9 @@ fn all_clear_message(condition: &Condition, now: u64) -> Option<Message> {
         | Event::SlotMissed
         | Event::DecisionOpen
         | Event::Update
+        | Event::MonitorDown
+        | Event::MonitorUp
+        | Event::Certificate
         | Event::Test => return None,
     };
     let member = member.filter(|_| event == Event::MemberBack);

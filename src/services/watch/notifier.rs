@@ -13,6 +13,7 @@ use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::text::plain;
 use hypernode_core::types::watch::{Occasion, SendingReport};
+use hypernode_monitors::probe::{Alert, AlertEvent};
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,8 @@ use crate::base::failure::Failure;
 use crate::base::text::date;
 use crate::shell::http::document::NoticeDocument;
 
+/// The package's program for sending messages, for machines on which it is not installed.
+const BUILT_IN_SCRIPT: &str = include_str!("../../../systemd/tell");
 /// Seconds that the program may take for a message.
 const TIMEOUT_SECONDS: &str = "60";
 /// After a message could not be sent, the next try comes after so many seconds, then after twice as
@@ -55,6 +58,8 @@ pub(crate) struct Message {
 /// The program that sends messages.
 pub(crate) struct Notifier {
     program_path: PathBuf,
+    /// Whether the program is [`BUILT_IN_SCRIPT`]. Then the path is only its name in errors.
+    is_built_in: bool,
     /// Messages to the owners of other members that could not be sent. Until the next try, another
     /// member may have sent them.
     failed_notices: BTreeMap<(PublicKey, Occasion), (Backoff, String)>,
@@ -127,6 +132,17 @@ impl Message {
         Message { event, member: Some(member.clone()), at: at.0 / 1000, text }
     }
 
+    /// The message of an alert about monitors.
+    pub(crate) fn from_alert(alert: &Alert) -> Message {
+        let event = match alert.event {
+            AlertEvent::MonitorDown => Event::MonitorDown,
+            AlertEvent::MonitorUp => Event::MonitorUp,
+            AlertEvent::Certificate => Event::Certificate,
+        };
+        let (member, text) = (Some(alert.member.clone()), alert.text.clone());
+        Message { event, member, at: alert.at.0 / 1000, text }
+    }
+
     /// Formats the message as a line with its time.
     pub(crate) fn line(&self) -> String {
         format!("{}  {}", date::format_to_second(Timestamp::from_secs(self.at)), plain(&self.text))
@@ -151,13 +167,28 @@ impl Notifier {
                 "name its whole path, such as /usr/lib/hypernode/tell, and `chmod +x` it",
             ));
         };
-        let cached_self_check_errors = supports_check.then(Default::default);
-        Ok(Notifier {
-            program_path: path,
+        Ok(Notifier::for_program(path, supports_check))
+    }
+
+    /// A notifier that needs no installed program.
+    pub(crate) fn built_in() -> Notifier {
+        Notifier { is_built_in: true, ..Notifier::for_program("tell".into(), true) }
+    }
+
+    /// A second notifier with the same program, with which another thread can send.
+    pub(crate) fn duplicate(&self) -> Notifier {
+        let path = self.program_path.clone();
+        Notifier { is_built_in: self.is_built_in, ..Notifier::for_program(path, false) }
+    }
+
+    fn for_program(program_path: PathBuf, supports_check: bool) -> Notifier {
+        Notifier {
+            program_path,
+            is_built_in: false,
             failed_notices: BTreeMap::new(),
-            cached_self_check_errors,
+            cached_self_check_errors: supports_check.then(Default::default),
             uplink: Uplink::default(),
-        })
+        }
     }
 
     /// Whether a contact's server has been reachable for long enough. `None` if the program does
@@ -222,7 +253,29 @@ impl Notifier {
         to: Option<&Contact>,
         is_own: bool,
     ) -> Result<(), SendError> {
+        let subject = match (message.event, &message.member) {
+            (Event::MemberAway, Some(member)) => format!("{member} is away"),
+            (Event::MemberBack, Some(member)) => format!("{member} is back"),
+            (event, _) => event.name().to_owned(),
+        };
+        self.send_with_subject(message, &subject, to, is_own)
+    }
+
+    /// Sends an alert about monitors to their owner.
+    pub(crate) fn send_alert(&self, alert: &Alert) -> Result<(), SendError> {
+        let message = Message::from_alert(alert);
+        self.send_with_subject(&message, &alert.subject, alert.contact.as_ref(), alert.own)
+    }
+
+    fn send_with_subject(
+        &self,
+        message: &Message,
+        subject: &str,
+        to: Option<&Contact>,
+        is_own: bool,
+    ) -> Result<(), SendError> {
         let mut command = self.command_for(to, is_own).map_err(SendError::Failed)?;
+        command.env("HN_SUBJECT", &*plain(subject));
         command.env("HN_EVENT", message.event.name());
         command.env("HN_MEMBER", message.member.as_deref().unwrap_or_default());
         command.env("HN_TIME", message.at.to_string()).env("HN_TEXT", &*plain(&message.text));
@@ -277,10 +330,11 @@ impl Notifier {
 
     fn command(&self) -> Command {
         let mut command = Command::new("timeout");
-        command
-            .args(["--kill-after=5", TIMEOUT_SECONDS])
-            .arg(&self.program_path)
-            .stdin(Stdio::null());
+        command.args(["--kill-after=5", TIMEOUT_SECONDS]);
+        if self.is_built_in {
+            command.args(["sh", "-c", BUILT_IN_SCRIPT]);
+        }
+        command.arg(&self.program_path).stdin(Stdio::null());
         command
     }
 

@@ -170,6 +170,9 @@ fn daily_max(event: Event) -> u32 {
         | Event::Clock
         | Event::Update
         | Event::Trouble
+        | Event::MonitorDown
+        | Event::MonitorUp
+        | Event::Certificate
         | Event::Test => DAILY_ALERTS_PER_KIND_MAX,
     }
 }

@@ -1,0 +1,140 @@
+//! Makes one probe of a monitor's target. Read `addresses` first: every address that a probe
+//! contacts on somebody's behalf has passed it.
+
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, TcpStream};
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use hypernode_monitors::definition::Check;
+use hypernode_monitors::probe::{Obstacle, Outcome, Probe, Problem};
+use rustix::io::Errno;
+use smol::future::{self, FutureExt};
+use smol::{Async, Timer};
+
+mod addresses;
+mod curl;
+mod dns;
+mod icmp;
+mod web;
+
+/// How long one address of a target is tried alone before the next joins it, as in RFC 8305.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
+
+/// The result of a step of a probe. An error is the outcome with which the probe ends.
+type StepResult<T> = Result<T, Outcome>;
+
+/// Probes a target. Its time starts now, however long the probe has waited for its turn.
+pub(super) async fn run(probe: &Probe) -> Outcome {
+    try_probe(probe).await.unwrap_or_else(|outcome| outcome)
+}
+
+/// The present moment on the monotonic clock.
+#[allow(clippy::disallowed_methods, reason = "probes are timed")]
+pub(super) fn instant() -> Instant {
+    Instant::now()
+}
+
+async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
+    let deadline = instant() + Duration::from_millis(probe.timeout_ms);
+    let scope = &probe.scope;
+    let time = match &probe.check {
+        Check::Http { url, keyword, statuses, insecure, .. } => {
+            let (keyword, insecure) = (keyword.as_deref().unwrap_or_default(), *insecure);
+            let check = web::WebCheck { keyword, statuses, insecure, scope, deadline };
+            return check.run(url, &probe.headers).await;
+        }
+        Check::Tcp { host, port } => {
+            let found = addresses::resolve(host, *port, scope, deadline).await?;
+            first_success(&found, deadline, connect).await?
+        }
+        Check::Ping { host } => {
+            let found = addresses::resolve(host, 0, scope, deadline).await?;
+            first_success(&found, deadline, |address| icmp::ping(address, deadline)).await?
+        }
+        Check::Dns { name, record, server, expect } => {
+            let (record, expect) = (*record, expect.as_deref());
+            dns::DnsCheck { name, record, expect, scope, deadline }.run(server.as_ref()).await?
+        }
+        Check::Job { .. } => return Err(Outcome::Unable(Obstacle::System)),
+    };
+    Ok(Outcome::Up { time_ms: milliseconds(time), certificate_ends: None })
+}
+
+/// Opens a TCP connection, and returns how long that took.
+async fn connect(address: SocketAddr) -> StepResult<Duration> {
+    let started = instant();
+    Async::<TcpStream>::connect(address).await.map_err(socket_outcome)?;
+    Ok(started.elapsed())
+}
+
+/// Tries all addresses, each a little after the one before. Returns the first success, or else the
+/// first failure.
+async fn first_success<T, F: Future<Output = StepResult<T>>>(
+    addresses: &[SocketAddr],
+    deadline: Instant,
+    attempt: impl Fn(SocketAddr) -> F,
+) -> StepResult<T> {
+    let attempt = &attempt;
+    let delayed = |(position, address): (u32, SocketAddr)| {
+        Box::pin(async move {
+            Timer::after(NEXT_ADDRESS_DELAY * position).await;
+            attempt(address).await
+        })
+    };
+    let mut attempts: Vec<_> = (0..).zip(addresses.iter().copied()).map(delayed).collect();
+    let (mut success, mut failure) = (None, None);
+    let race = future::poll_fn(|context| {
+        attempts.retain_mut(|attempt| {
+            match attempt.poll(context) {
+                Poll::Pending => return true,
+                Poll::Ready(Ok(value)) => success = Some(value),
+                Poll::Ready(Err(outcome)) => failure = failure.or(Some(outcome)),
+            }
+            false
+        });
+        if success.is_some() || attempts.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    });
+    until(deadline, race).await;
+    success.ok_or(failure.unwrap_or(Outcome::Down(Problem::Timeout)))
+}
+
+/// Waits for `work`. Returns `None` if the deadline comes first.
+pub(super) async fn until<T>(deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
+    let expiry = async {
+        Timer::at(deadline).await;
+        None
+    };
+    // The timer is asked first, so that a target that never stops sending cannot outlast it.
+    expiry.or(async { Some(work.await) }).await
+}
+
+/// The time after which an unanswered datagram is sent again. It allows at least four tries.
+fn resend_interval(deadline: Instant) -> Duration {
+    (deadline.duration_since(instant()) / 4)
+        .clamp(Duration::from_millis(100), Duration::from_secs(1))
+}
+
+/// What the error of a socket says about the target.
+fn socket_outcome(error: io::Error) -> Outcome {
+    if error.kind() == ErrorKind::UnexpectedEof {
+        return Outcome::Down(Problem::Reset);
+    }
+    match Errno::from_io_error(&error) {
+        Some(Errno::CONNREFUSED) => Outcome::Down(Problem::Refused),
+        Some(Errno::CONNRESET | Errno::CONNABORTED | Errno::PIPE) => Outcome::Down(Problem::Reset),
+        Some(Errno::TIMEDOUT) => Outcome::Down(Problem::Timeout),
+        Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS) => own_fault(error),
+        _ => Outcome::Down(Problem::Unreachable),
+    }
+}
+
+/// The outcome for an error of this machine, which says nothing about the target.
+fn own_fault<E>(_error: E) -> Outcome {
+    Outcome::Unable(Obstacle::System)
+}
+
+/// Rounds up, so that no answer seems to have taken no time.
+fn milliseconds(time: Duration) -> u32 {
+    u32::try_from(time.as_micros().div_ceil(1000)).unwrap_or(u32::MAX)
+}
