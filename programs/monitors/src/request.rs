@@ -1,0 +1,494 @@
+//! Turns what an owner asks for into a monitor's definition and secrets.
+//!
+//! The command, the page and other clients all send a [`MonitorRequest`], so they share its
+//! defaults and its refusals. That is why no message here names a flag or a field of a form.
+
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::text::is_active;
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+use crate::definition::{
+    Check, Definition, JOB_EVERY_SECONDS, JOB_GRACE_SECONDS, KEYWORD_BYTES_MAX, NAME_CHARS_MAX,
+    PROBE_EVERY_SECONDS, PROBE_TIMEOUT_SECONDS, RecordType, STATUS_RANGES_MAX, Secrets,
+    hash_ping_secret, is_name,
+};
+pub use crate::target::{MonitorKind, RequestError};
+use crate::target::{ParsedTarget, is_at_home, parse_host, parse_host_port};
+
+/// The longest definition as JSON. It leaves room for the rest of a record, and for the byte that
+/// resuming adds.
+const DEFINITION_BYTES_MAX: usize = 940;
+const HEADERS_MAX: usize = 8;
+/// The limit for all headers of a monitor together.
+const HEADER_BYTES_MAX: usize = 4096;
+const CERTIFICATE_DAYS_MAX: u16 = 365;
+
+const DEFAULT_EVERY_SECONDS: u32 = 60;
+const DEFAULT_TIMEOUT_SECONDS: u32 = 10;
+const DEFAULT_STATUSES: (u16, u16) = (200, 299);
+const DEFAULT_CERTIFICATE_DAYS: u16 = 14;
+const DNS_PORT: u16 = 53;
+
+/// The body of `POST /v1/monitors`. A setting that is left out keeps its value, or its default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MonitorRequest {
+    #[serde(default)]
+    pub action: MonitorAction,
+    pub name: String,
+    /// The target as the owner has typed it.
+    pub target: Option<String>,
+    /// Needed for a job. Otherwise the target suggests the kind.
+    pub kind: Option<MonitorKind>,
+    pub every_seconds: Option<u32>,
+    pub timeout_seconds: Option<u32>,
+    /// How late a job may be.
+    pub grace_seconds: Option<u32>,
+    /// A text that the body must contain. An empty one removes the keyword.
+    pub keyword: Option<String>,
+    /// The accepted HTTP statuses, such as `200-299,401`.
+    pub status: Option<String>,
+    pub insecure: Option<bool>,
+    pub certificate_days: Option<u16>,
+    /// Secret headers, each as `Name: value`. They replace all earlier ones.
+    pub headers: Option<Vec<String>>,
+    /// The type of DNS record, in upper or lower case.
+    pub record: Option<String>,
+    /// The name server as `HOST[:PORT]`. An empty text stands for each home's own.
+    pub server: Option<String>,
+    /// A value that a DNS answer must have. An empty text accepts any.
+    pub expect: Option<String>,
+    pub home: Option<bool>,
+    pub public: Option<bool>,
+    /// Whether a job gets a new ping URL in place of its old one.
+    pub new_secret: Option<bool>,
+}
+
+/// What to do with a monitor.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MonitorAction {
+    #[default]
+    Add,
+    Change,
+    Pause,
+    Resume,
+    Remove,
+}
+
+impl MonitorRequest {
+    /// The monitor after this request, given the `old` one of the same name. A job that needs a new
+    /// ping URL gets `fresh_secret`. To remove a monitor is left to the caller.
+    pub fn apply(
+        &self,
+        old: Option<(&Definition, &Secrets)>,
+        now: Timestamp,
+        fresh_secret: &str,
+    ) -> Result<(Definition, Secrets), RequestError> {
+        if matches!(self.action, MonitorAction::Add | MonitorAction::Change) {
+            return self.define(old, now, fresh_secret);
+        }
+        let (old, secrets) =
+            old.ok_or_else(|| RequestError::new("there is no such monitor", "add it first"))?;
+        if self.has_settings() {
+            return Err(RequestError::new(
+                "pause, resume and remove take only a name",
+                "change the settings in a request of their own",
+            ));
+        }
+        let mut new = old.clone();
+        match self.action {
+            MonitorAction::Pause => new.paused = true,
+            MonitorAction::Resume if old.paused => (new.paused, new.since) = (false, now),
+            _ => {}
+        }
+        Ok((new, secrets.clone()))
+    }
+
+    /// Whether the request holds more than an action and a name.
+    pub fn has_settings(&self) -> bool {
+        *self != MonitorRequest { action: self.action, name: self.name.clone(), ..Self::default() }
+    }
+
+    fn define(
+        &self,
+        old: Option<(&Definition, &Secrets)>,
+        now: Timestamp,
+        fresh_secret: &str,
+    ) -> Result<(Definition, Secrets), RequestError> {
+        let (old, old_secrets) = old.unzip();
+        let name = old.map_or(self.name.trim(), |old| &old.name).to_owned();
+        if !is_name(&name) {
+            return Err(RequestError::new(
+                "this cannot be the name of a monitor",
+                format!(
+                    "use up to {NAME_CHARS_MAX} letters and digits; blanks, dots, - and _ may \
+                     follow the first"
+                ),
+            ));
+        }
+        let mut secrets = old_secrets.cloned().unwrap_or_default();
+        let old_check = old.map(|old| &old.check);
+        let (mut check, login) = self.choose_check(old_check, &mut secrets, fresh_secret)?;
+        self.refuse_unfit_settings(kind_of(&check))?;
+        self.set_http(&mut check, &mut secrets, login)?;
+        self.set_dns(&mut check)?;
+        let (every_seconds, timeout_seconds) = match check {
+            Check::Job { .. } => self.job_times(old.filter(|old| old.is_job()))?,
+            _ => self.probe_times(old.filter(|old| !old.is_job()))?,
+        };
+        let home = self.decide_home(&check, old)?;
+        let same_test = old.filter(|old| {
+            (&old.check, old.home, old_secrets) == (&check, home, Some(&secrets))
+                && (!old.is_job() || old.every_seconds == every_seconds)
+        });
+        let new = Definition {
+            name,
+            check,
+            every_seconds,
+            timeout_seconds,
+            home,
+            public: self.public.unwrap_or(old.is_some_and(|old| old.public)),
+            paused: old.is_some_and(|old| old.paused),
+            since: same_test.map_or(now, |old| old.since),
+        };
+        let fits = serde_json::to_vec(&new).is_ok_and(|json| json.len() <= DEFINITION_BYTES_MAX);
+        if !fits || !new.is_valid() {
+            return Err(RequestError::new(
+                "the monitor does not fit into a record",
+                "shorten its name, its target or the text that it expects",
+            ));
+        }
+        Ok((new, secrets))
+    }
+
+    /// The check before this request's settings apply, and the header for a password in its URL.
+    /// Secrets that do not belong to that check are dropped.
+    fn choose_check(
+        &self,
+        old: Option<&Check>,
+        secrets: &mut Secrets,
+        fresh_secret: &str,
+    ) -> Result<(Check, Option<String>), RequestError> {
+        let old_kind = old.map(kind_of);
+        let kind = self.kind.or(old_kind);
+        let is_job = kind == Some(MonitorKind::Job);
+        let keeps_check = kind == old_kind && !(is_job && self.new_secret == Some(true));
+        match (self.target.as_deref().filter(|text| !text.trim().is_empty()), old) {
+            (Some(_), _) if self.kind == Some(MonitorKind::Job) => Err(RequestError::new(
+                "a job has no target",
+                "leave out the target; the job gets an address to call",
+            )),
+            (Some(text), _) => {
+                Ok(retarget(old, ParsedTarget::parse(text, self.kind, old_kind)?, secrets))
+            }
+            (None, Some(old)) if keeps_check => Ok((old.clone(), None)),
+            (None, _) if is_job => {
+                *secrets = Secrets { headers: Vec::new(), ping: Some(fresh_secret.to_owned()) };
+                Ok((Check::Job { secret_hash: hash_ping_secret(fresh_secret) }, None))
+            }
+            (None, _) => Err(RequestError::new(
+                "the monitor has no target",
+                "give one, such as https://example.org, or make the monitor a job",
+            )),
+        }
+    }
+
+    /// Empty and false values ask for nothing, so a form may send them with any kind.
+    fn refuse_unfit_settings(&self, kind: MonitorKind) -> Result<(), RequestError> {
+        let is_set = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
+        let web = (kind == MonitorKind::Http, "start the target with https:// or http://");
+        let dns = (kind == MonitorKind::Dns, "start the target with dns://");
+        let job = (kind == MonitorKind::Job, "make the monitor a job");
+        let settings = [
+            ("a keyword", is_set(&self.keyword), web),
+            ("a status", is_set(&self.status), web),
+            ("accepting any certificate", self.insecure == Some(true), web),
+            ("a warning about the certificate", self.certificate_days.is_some(), web),
+            ("a header", self.headers.as_ref().is_some_and(|all| !all.is_empty()), web),
+            ("a record type", is_set(&self.record), dns),
+            ("a name server", is_set(&self.server), dns),
+            ("an expected answer", is_set(&self.expect), dns),
+            ("a grace time", self.grace_seconds.is_some(), job),
+            ("a new secret", self.new_secret == Some(true), job),
+            ("a timeout", self.timeout_seconds.is_some(), (!job.0, "set the grace time instead")),
+            ("probing at home", self.home == Some(true), (!job.0, "give the monitor a target")),
+        ];
+        match settings.into_iter().find(|(_, is_given, (fits, _))| *is_given && !fits) {
+            Some((setting, _, (_, remedy))) => Err(RequestError::new(
+                format!("{setting} does not apply to {}", kind.noun()),
+                format!("leave it out, or {remedy}"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn set_http(
+        &self,
+        check: &mut Check,
+        secrets: &mut Secrets,
+        login: Option<String>,
+    ) -> Result<(), RequestError> {
+        let Check::Http { keyword, statuses, insecure, certificate_days, has_headers, .. } = check
+        else {
+            return Ok(());
+        };
+        if let Some(text) = &self.keyword {
+            *keyword = parse_text("the keyword", text)?;
+        }
+        if let Some(text) = &self.status {
+            *statuses = parse_statuses(text)?;
+        }
+        *insecure = self.insecure.unwrap_or(*insecure);
+        *certificate_days = self.certificate_days.unwrap_or(*certificate_days);
+        if *certificate_days > CERTIFICATE_DAYS_MAX {
+            return Err(RequestError::new(
+                "the warning about the certificate would come too early",
+                format!("give up to {CERTIFICATE_DAYS_MAX} days, or 0 for no warning"),
+            ));
+        }
+        let headers = &mut secrets.headers;
+        if let Some(lines) = &self.headers {
+            *headers = lines.iter().map(|line| parse_header(line)).collect::<Result<_, _>>()?;
+            *has_headers = !headers.is_empty();
+        }
+        if let Some(login) = login {
+            let is_login = |line: &String| line.to_lowercase().starts_with("authorization:");
+            if self.headers.is_some() && headers.iter().any(is_login) {
+                return Err(RequestError::new(
+                    "there is both a password in the target and an Authorization header",
+                    "leave out one of them",
+                ));
+            }
+            headers.retain(|line| !is_login(line));
+            headers.push(login);
+            *has_headers = true;
+        }
+        if headers.len() > HEADERS_MAX || headers.concat().len() > HEADER_BYTES_MAX {
+            return Err(RequestError::new(
+                "the headers are too many or too long",
+                format!("give up to {HEADERS_MAX} headers, of {HEADER_BYTES_MAX} bytes together"),
+            ));
+        }
+        Ok(())
+    }
+
+    fn set_dns(&self, check: &mut Check) -> Result<(), RequestError> {
+        let Check::Dns { record, server, expect, .. } = check else { return Ok(()) };
+        if let Some(text) = &self.record {
+            *record = parse_record_type(text)?;
+        }
+        if let Some(text) = &self.server {
+            *server = (!text.is_empty()).then(|| parse_server(text)).transpose()?;
+        }
+        if let Some(text) = &self.expect {
+            *expect = parse_text("the expected answer", text.trim())?;
+        }
+        *expect = expect.as_deref().map(|text| parse_answer(*record, text)).transpose()?;
+        Ok(())
+    }
+
+    /// The interval and the timeout of probes.
+    fn probe_times(&self, old: Option<&Definition>) -> Result<(u32, u32), RequestError> {
+        let defaults = (DEFAULT_EVERY_SECONDS, DEFAULT_TIMEOUT_SECONDS);
+        let (every, timeout) = old.map_or(defaults, |old| (old.every_seconds, old.timeout_seconds));
+        Ok((
+            require_range(
+                "the interval",
+                self.every_seconds.unwrap_or(every),
+                PROBE_EVERY_SECONDS,
+            )?,
+            require_range(
+                "the timeout",
+                self.timeout_seconds.unwrap_or(timeout),
+                PROBE_TIMEOUT_SECONDS,
+            )?,
+        ))
+    }
+
+    /// The period and the grace time of a job. A default grace time follows a new period.
+    fn job_times(&self, old: Option<&Definition>) -> Result<(u32, u32), RequestError> {
+        let default_grace = |every: u32| (every / 10).clamp(60, 3600);
+        let every = self.every_seconds.or(old.map(|old| old.every_seconds)).ok_or_else(|| {
+            RequestError::new("the job has no period", "say how often the job runs")
+        })?;
+        let chosen = old.filter(|old| old.timeout_seconds != default_grace(old.every_seconds));
+        let grace = self.grace_seconds.or(chosen.map(|old| old.timeout_seconds));
+        let grace = grace.unwrap_or(default_grace(every));
+        Ok((
+            require_range("the job's period", every, JOB_EVERY_SECONDS)?,
+            require_range("the grace time", grace, JOB_GRACE_SECONDS)?,
+        ))
+    }
+
+    fn decide_home(&self, check: &Check, old: Option<&Definition>) -> Result<bool, RequestError> {
+        let host = check.host();
+        match (host.as_deref().is_some_and(is_at_home), self.home) {
+            (true, Some(false)) => Err(RequestError::new(
+                "other homes cannot reach a private name or address",
+                "let only your own board probe it, or give its public address",
+            )),
+            (true, _) => Ok(true),
+            (false, Some(home)) => Ok(home),
+            (false, None) => Ok(old.is_some_and(|old| old.home && old.check.host() == host)),
+        }
+    }
+}
+
+fn kind_of(check: &Check) -> MonitorKind {
+    match check {
+        Check::Http { .. } => MonitorKind::Http,
+        Check::Tcp { .. } => MonitorKind::Tcp,
+        Check::Ping { .. } => MonitorKind::Ping,
+        Check::Dns { .. } => MonitorKind::Dns,
+        Check::Job { .. } => MonitorKind::Job,
+    }
+}
+
+/// The check of a new target, with the settings of an old check of the same kind, and the header
+/// for a password in the target. Headers stay only within their origin: they may hold a password.
+fn retarget(
+    old: Option<&Check>,
+    target: ParsedTarget,
+    secrets: &mut Secrets,
+) -> (Check, Option<String>) {
+    let old_headers = std::mem::take(secrets).headers;
+    match (target, old.cloned()) {
+        (ParsedTarget::Http { url: new_url, login }, old) => {
+            let mut check =
+                old.filter(|old| kind_of(old) == MonitorKind::Http).unwrap_or(Check::Http {
+                    url: String::new(),
+                    keyword: None,
+                    statuses: vec![DEFAULT_STATUSES],
+                    insecure: false,
+                    certificate_days: DEFAULT_CERTIFICATE_DAYS,
+                    has_headers: false,
+                });
+            if let Check::Http { url, has_headers, .. } = &mut check {
+                match Url::parse(url).is_ok_and(|url| url.origin() == new_url.origin()) {
+                    true => secrets.headers = old_headers,
+                    false => *has_headers = false,
+                }
+                *url = new_url.into();
+            }
+            (check, login)
+        }
+        (ParsedTarget::Tcp { host, port }, _) => (Check::Tcp { host, port }, None),
+        (ParsedTarget::Ping { host }, _) => (Check::Ping { host }, None),
+        (ParsedTarget::Dns { name }, Some(Check::Dns { record, server, expect, .. })) => {
+            (Check::Dns { name, record, server, expect }, None)
+        }
+        (ParsedTarget::Dns { name }, _) => {
+            (Check::Dns { name, record: RecordType::A, server: None, expect: None }, None)
+        }
+    }
+}
+
+fn require_range(
+    what: &str,
+    seconds: u32,
+    range: RangeInclusive<u32>,
+) -> Result<u32, RequestError> {
+    let show = |seconds: u32| match seconds {
+        1 => "1 second".to_owned(),
+        ..86_400 => format!("{seconds} seconds"),
+        86_400 => "1 day".to_owned(),
+        _ => format!("{} days", seconds / 86_400),
+    };
+    if range.contains(&seconds) {
+        return Ok(seconds);
+    }
+    Err(RequestError::new(
+        format!("{what} is too {}", if seconds < *range.start() { "short" } else { "long" }),
+        format!("give a time from {} to {}", show(*range.start()), show(*range.end())),
+    ))
+}
+
+fn parse_text(what: &str, text: &str) -> Result<Option<String>, RequestError> {
+    if text.len() > KEYWORD_BYTES_MAX || text.contains(is_active) {
+        return Err(RequestError::new(
+            format!("{what} is too long, or has a control character"),
+            format!("give one line of up to {KEYWORD_BYTES_MAX} bytes"),
+        ));
+    }
+    Ok((!text.is_empty()).then(|| text.to_owned()))
+}
+
+fn parse_statuses(text: &str) -> Result<Vec<(u16, u16)>, RequestError> {
+    if text.trim().is_empty() {
+        return Ok(vec![DEFAULT_STATUSES]);
+    }
+    let status = |text: String| text.trim().parse().ok().filter(|it| (100..=599).contains(it));
+    let range = |text: &str| {
+        let (low, high) = text.split_once('-').unwrap_or((text, text));
+        let (low, high) = (status(low.replace("xx", "00"))?, status(high.replace("xx", "99"))?);
+        (low <= high).then_some((low, high))
+    };
+    let ranges: Option<Vec<_>> = text.to_lowercase().split(',').map(range).collect();
+    ranges.filter(|ranges| ranges.len() <= STATUS_RANGES_MAX).ok_or_else(|| {
+        RequestError::new(
+            "the list of HTTP statuses is not valid",
+            format!("give up to {STATUS_RANGES_MAX} statuses or ranges, such as 200-299,401"),
+        )
+    })
+}
+
+fn parse_header(line: &str) -> Result<String, RequestError> {
+    let is_token = |it: char| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it);
+    let (name, value) = line.split_once(':').unwrap_or_default();
+    let (name, value) = (name.trim(), value.trim());
+    if name.is_empty()
+        || !name.chars().all(is_token)
+        || value.is_empty()
+        || value.contains(is_active)
+    {
+        return Err(RequestError::new(
+            "a header is not valid",
+            "write each on one line, as Name: value",
+        ));
+    }
+    Ok(format!("{name}: {value}"))
+}
+
+fn parse_record_type(text: &str) -> Result<RecordType, RequestError> {
+    serde_json::from_value(text.trim().to_uppercase().into()).map_err(|_| {
+        RequestError::new("the record type is not known", "give A, AAAA, CNAME, MX, NS or TXT")
+    })
+}
+
+fn parse_server(text: &str) -> Result<(String, u16), RequestError> {
+    let (host, port) = parse_host_port(text).ok_or_else(|| {
+        RequestError::new(
+            "the name server is not a valid address",
+            "give one such as ns1.example.org or 192.168.1.2:5353",
+        )
+    })?;
+    Ok((host, port.unwrap_or(DNS_PORT)))
+}
+
+/// The normal form of an expected answer. One that no record of the type can have is refused, since
+/// the monitor would be down for ever.
+fn parse_answer(record: RecordType, text: &str) -> Result<String, RequestError> {
+    let ip = text.parse::<IpAddr>().ok();
+    let (answer, wanted) = match record {
+        RecordType::A => (ip.filter(IpAddr::is_ipv4).map(|ip| ip.to_string()), "an IPv4 address"),
+        RecordType::Aaaa => {
+            (ip.filter(IpAddr::is_ipv6).map(|ip| ip.to_string()), "an IPv6 address")
+        }
+        RecordType::Txt => return Ok(text.to_owned()),
+        _ => (parse_host(text).filter(|_| ip.is_none()), "a host name"),
+    };
+    answer.ok_or_else(|| {
+        RequestError::new(
+            "the expected answer does not fit the record type",
+            format!("expect {wanted}, or choose another record type"),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests;

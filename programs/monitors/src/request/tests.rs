@@ -1,0 +1,162 @@
+//! Requests as clients send them, and the monitors or refusals that they lead to.
+
+use serde_json::{Value, json};
+
+use super::*;
+
+type Applied = (Definition, Secrets);
+
+/// Adds a monitor at the time 1, or changes `old` at the time 2.
+fn send(old: Option<&Applied>, mut body: Value) -> Result<Applied, RequestError> {
+    let (action, time, secret) =
+        if old.is_some() { ("change", 2, "second") } else { ("add", 1, "first") };
+    let fields = body.as_object_mut().unwrap();
+    fields.entry("name").or_insert("cloud".into());
+    fields.entry("action").or_insert(action.into());
+    let request: MonitorRequest = serde_json::from_value(body).unwrap();
+    request.apply(old.map(|old| (&old.0, &old.1)), Timestamp(time), secret)
+}
+
+fn add(target: &str) -> Applied {
+    send(None, json!({"target": target})).expect(target)
+}
+
+fn change(old: &Applied, body: Value) -> Applied {
+    send(Some(old), body).unwrap()
+}
+
+#[test]
+fn targets_are_read_as_people_type_them() {
+    for (typed, normal) in [
+        ("example.org", "https://example.org/"),
+        (" \"<HTTPS://Example.ORG.:443/A b#top>\"\n", "https://example.org/A%20b"),
+        ("„exam\u{200b}ple.org/“", "https://example.org/"),
+        ("Bücher.example/ü", "https://xn--bcher-kva.example/%C3%BC"),
+        ("example.org/?to=http://a", "https://example.org/?to=http://a"),
+        ("example.org:8443/@anna", "https://example.org:8443/@anna"),
+        ("nas:8080/health", "http://nas:8080/health"),
+        ("http://2001:db8::1/a", "http://[2001:db8::1]/a"),
+        ("2001:DB8:0::1", "ping://[2001:db8::1]"),
+        ("[2001:db8::1]", "ping://[2001:db8::1]"),
+        ("[2001:db8::1]:22", "tcp://[2001:db8::1]:22"),
+        ("192.168.1.30:445", "tcp://192.168.1.30:445"),
+        ("::ffff:192.168.1.30", "ping://192.168.1.30"),
+        ("TCP://Bücher.example:22/", "tcp://xn--bcher-kva.example:22"),
+        ("dns://_dmarc.Example.org.", "dns://_dmarc.example.org"),
+    ] {
+        assert_eq!(add(typed).0.check.to_string(), normal);
+        assert_eq!(add(normal), add(typed));
+    }
+}
+
+#[test]
+fn bad_targets_are_refused_without_repeating_them() {
+    let targets = "|https://|https//example.org|https:/example.org|two words|a\nb|-f|192.168.1|\
+        192.168.1.300|010.0.0.1|nas:0|nas:65536|tcp://nas|tcp://nas:22/a|ping://nas:22|\
+        dns://192.0.2.1|file:///a|anna@example.org|ftp://a:hunter@nas|tcp://a:hunter@nas:22|\
+        https://a:12/hunter@nas|https://a:b@hunter#c@nas|https://a:hunter@";
+    for target in targets.split('|') {
+        let error = send(None, json!({"target": target})).expect_err(target);
+        assert!(!format!("{error:?}").contains("hunter"), "{error:?}");
+    }
+}
+
+#[test]
+fn private_targets_are_at_home_and_cannot_be_given_to_others() {
+    for target in ["nas", "a.LOCAL", "a.lan:22", "fritz.box", "a.fritz.box", "10.0.0.1", "fd00::1"]
+    {
+        assert!(add(target).0.home, "{target}");
+        assert!(send(None, json!({"target": target, "home": false})).is_err(), "{target}");
+    }
+    for target in ["example.org", "notfritz.box", "lan.example.org", "2001:db8::1"] {
+        assert!(!change(&add("nas"), json!({"target": target})).0.home, "{target}");
+    }
+    let chosen = change(&add("example.org"), json!({"home": true}));
+    assert!(change(&chosen, json!({"target": "example.org/a"})).0.home);
+}
+
+#[test]
+fn password_becomes_a_header_that_stays_within_its_origin() {
+    let old = add("https://Aladdin:open%20sesame@example.org");
+    assert_eq!(old.1.headers, ["Authorization: Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ=="]);
+    assert_eq!(old.0.check.to_string(), "https://example.org/");
+    assert!(old.0.is_owner_only());
+    assert_eq!(change(&old, json!({"target": "example.org/a"})).1, old.1);
+    let renewed = change(&old, json!({"target": "a:b@c@example.org"}));
+    assert_eq!(renewed.1.headers, ["Authorization: Basic YTpiQGM="]);
+    for target in ["example.com", "http://example.org", "example.org:8443", "ping://example.org"] {
+        let (definition, secrets) = change(&old, json!({"target": target}));
+        assert!(secrets.headers.is_empty() && !definition.is_owner_only(), "{target}");
+    }
+    assert!(!change(&old, json!({"headers": []})).0.is_owner_only());
+    let lost = (old.0, Secrets::default());
+    assert!(change(&lost, json!({"public": true})).0.is_owner_only());
+}
+
+#[test]
+fn old_results_count_until_the_test_itself_changes() {
+    let old = add("https://a:b@example.org");
+    for (body, since) in [
+        (json!({"public": true, "every_seconds": 90, "timeout_seconds": 5}), 1),
+        (json!({"target": "EXAMPLE.org", "status": "2xx", "keyword": ""}), 1),
+        (json!({"action": "pause"}), 1),
+        (json!({"action": "resume"}), 1),
+        (json!({"keyword": "a"}), 2),
+        (json!({"headers": ["A: b"]}), 2),
+        (json!({"home": true}), 2),
+    ] {
+        assert_eq!(change(&old, body.clone()).0.since, Timestamp(since), "{body}");
+    }
+    let paused = change(&old, json!({"action": "pause"}));
+    assert!(change(&paused, json!({"keyword": "a"})).0.paused);
+    let resumed = change(&paused, json!({"action": "resume"})).0;
+    assert_eq!((resumed.paused, resumed.since), (false, Timestamp(2)));
+}
+
+#[test]
+fn job_keeps_its_secret_and_a_chosen_grace_time() {
+    let job = send(None, json!({"kind": "job", "every_seconds": 86_400})).unwrap();
+    assert_eq!((job.0.timeout_seconds, job.1.ping.as_deref()), (3600, Some("first")));
+    let hourly = json!({"kind": "job", "every_seconds": 3600});
+    let (faster, secrets) = change(&job, hourly.clone());
+    assert_eq!((faster.timeout_seconds, faster.since, &secrets), (360, Timestamp(2), &job.1));
+    assert_eq!(change(&change(&job, json!({"grace_seconds": 7})), hourly).0.timeout_seconds, 7);
+    let renewed = change(&job, json!({"new_secret": true})).0;
+    assert_eq!(renewed.check, Check::Job { secret_hash: hash_ping_secret("second") });
+    let (probed, secrets) = change(&job, json!({"target": "example.org"}));
+    assert_eq!((probed.every_seconds, probed.timeout_seconds, secrets.ping), (60, 10, None));
+}
+
+#[test]
+fn dns_settings_get_their_normal_form_and_outlast_a_new_name() {
+    let settings = json!({"record": "mx", "server": "10.0.0.2", "expect": "Mail.Example.org."});
+    let old = change(&add("dns://example.org"), settings);
+    let new = change(&old, json!({"target": "example.com"})).0;
+    let (server, expect) = (Some(("10.0.0.2".into(), 53)), Some("mail.example.org".into()));
+    let check = Check::Dns { name: "example.com".into(), record: RecordType::Mx, server, expect };
+    assert_eq!((new.check, new.home), (check, true));
+}
+
+#[test]
+fn unfit_settings_are_refused_with_the_reason() {
+    let long = format!("nas/?{}", "\\".repeat(380));
+    for (body, reason) in [
+        (json!({"target": "nas:22", "keyword": "a"}), "a keyword does not apply to a TCP port"),
+        (json!({"target": "nas", "grace_seconds": 5}), "a grace time does not apply"),
+        (json!({"target": "nas", "kind": "job"}), "a job has no target"),
+        (json!({"target": "http://nas", "kind": "tcp"}), "but the kind is a TCP port"),
+        (json!({"kind": "job"}), "no period"),
+        (json!({"target": "nas", "every_seconds": 29}), "the interval is too short"),
+        (json!({"target": "nas", "timeout_seconds": 26}), "the timeout is too long"),
+        (json!({"target": "nas", "status": "299-200"}), "statuses"),
+        (json!({"target": "nas", "headers": ["A: b\r\nC: d"]}), "a header is not valid"),
+        (json!({"target": "nas", "keyword": "\u{1b}[2J"}), "control character"),
+        (json!({"target": "nas", "name": "=1+1"}), "name of a monitor"),
+        (json!({"target": "dns://nas", "expect": "::1"}), "does not fit the record type"),
+        (json!({"target": long}), "does not fit into a record"),
+    ] {
+        let error = send(None, body).expect_err(reason);
+        assert!(error.message.contains(reason), "{error:?}");
+    }
+    assert!(send(Some(&add("nas")), json!({"action": "pause", "public": true})).is_err());
+}

@@ -1,0 +1,280 @@
+//! Reads the target of a monitor as people type or paste it.
+//!
+//! No error repeats the text, because it may hold a password.
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use hypernode_core::types::endpoint::is_public;
+use hypernode_core::types::text::{is_active, is_invisible};
+use serde::{Deserialize, Serialize};
+use url::{Host, Url};
+
+use crate::definition::{URL_BYTES_MAX, is_host};
+
+/// The domains that only a home's own router or machines resolve.
+const HOME_DOMAINS: [&str; 12] = [
+    "local",
+    "localhost",
+    "localdomain",
+    "lan",
+    "home",
+    "home.arpa",
+    "internal",
+    "intranet",
+    "private",
+    "corp",
+    "fritz.box",
+    "speedport.ip",
+];
+const EXAMPLES: &str =
+    "give a target such as https://example.org, 192.168.1.30:445, ping://nas or dns://example.org";
+
+/// What a monitor tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MonitorKind {
+    Http,
+    Tcp,
+    Ping,
+    Dns,
+    Job,
+}
+
+/// Why a request is refused.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestError {
+    /// What is wrong, in lower case and without a full stop.
+    pub message: String,
+    /// What to do about it, in the same form.
+    pub action: String,
+}
+
+/// A target in its normal form.
+#[derive(Debug)]
+pub(crate) enum ParsedTarget {
+    /// `login` is the header that stands for a user and password in the URL as typed.
+    Http {
+        url: Url,
+        login: Option<String>,
+    },
+    Tcp {
+        host: String,
+        port: u16,
+    },
+    Ping {
+        host: String,
+    },
+    Dns {
+        name: String,
+    },
+}
+
+impl RequestError {
+    pub(crate) fn new(message: impl Into<String>, action: impl Into<String>) -> RequestError {
+        RequestError { message: message.into(), action: action.into() }
+    }
+}
+
+impl MonitorKind {
+    /// The kind as part of a sentence.
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            MonitorKind::Http => "a web address",
+            MonitorKind::Tcp => "a TCP port",
+            MonitorKind::Ping => "a ping",
+            MonitorKind::Dns => "a DNS query",
+            MonitorKind::Job => "a job",
+        }
+    }
+}
+
+impl ParsedTarget {
+    /// Reads a target of the kind `wanted`, or else of the kind that the text suggests. Where the
+    /// text leaves that open, a monitor keeps its `previous` kind.
+    pub(crate) fn parse(
+        typed: &str,
+        wanted: Option<MonitorKind>,
+        previous: Option<MonitorKind>,
+    ) -> Result<ParsedTarget, RequestError> {
+        let text = unwrap_pasted(typed);
+        if text.contains(is_active) {
+            return Err(bad_target("the target has a line break or a control character"));
+        }
+        let (scheme, rest) = split_scheme(&text);
+        let kind = match scheme.as_deref() {
+            Some("http" | "https") => MonitorKind::Http,
+            Some("tcp") => MonitorKind::Tcp,
+            Some("ping" | "icmp") => MonitorKind::Ping,
+            Some("dns") => MonitorKind::Dns,
+            Some(_) => return Err(bad_target("monitors do not know the target's protocol")),
+            None => wanted.unwrap_or_else(|| guess_kind(rest, previous)),
+        };
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != kind) {
+            return Err(RequestError::new(
+                format!("the target is {}, but the kind is {}", kind.noun(), wanted.noun()),
+                "choose the other kind, or leave out the target's start, up to ://",
+            ));
+        }
+        if kind == MonitorKind::Http {
+            return parse_url(scheme.as_deref(), rest);
+        }
+        let (host, port) = parse_host_port(rest)
+            .ok_or_else(|| bad_target("the target's host or port is not valid"))?;
+        match (kind, port) {
+            (MonitorKind::Tcp, Some(port)) => Ok(ParsedTarget::Tcp { host, port }),
+            (MonitorKind::Tcp, None) => {
+                Err(RequestError::new("the target has no port", "add one, as in example.org:22"))
+            }
+            (_, Some(_)) => Err(RequestError::new(
+                format!("the target of {} has no port", kind.noun()),
+                "leave out the port, or test it with a target such as tcp://example.org:22",
+            )),
+            (MonitorKind::Dns, None) if host.parse::<IpAddr>().is_ok() => Err(RequestError::new(
+                "the target of a DNS query is the name to look up",
+                "give a name such as dns://example.org, and this address as the server",
+            )),
+            (MonitorKind::Dns, None) => Ok(ParsedTarget::Dns { name: host }),
+            (_, None) => Ok(ParsedTarget::Ping { host }),
+        }
+    }
+}
+
+/// Whether a host in its normal form can only be in a home's own network.
+pub(crate) fn is_at_home(host: &str) -> bool {
+    let is_under = |domain: &&str| {
+        host.strip_suffix(domain).is_some_and(|start| start.is_empty() || start.ends_with('.'))
+    };
+    match host.parse() {
+        Ok(ip) => !is_public(ip),
+        Err(_) => !host.contains('.') || HOME_DOMAINS.iter().any(is_under),
+    }
+}
+
+/// Reads `HOST` or `HOST:PORT`. An IPv6 address needs brackets only before a port.
+pub(crate) fn parse_host_port(text: &str) -> Option<(String, Option<u16>)> {
+    let text = text.trim().trim_end_matches('/');
+    if let Some(host) = parse_host(text) {
+        return Some((host, None));
+    }
+    let (host, port) = text.rsplit_once(':')?;
+    let port = port.parse().ok().filter(|port| *port > 0)?;
+    Some((parse_host(host)?, Some(port)))
+}
+
+/// The normal form of a host: an IP address, or a name in lower-case ASCII.
+pub(crate) fn parse_host(text: &str) -> Option<String> {
+    if let Ok(ip) = text.parse::<IpAddr>() {
+        return Some(ip.to_canonical().to_string());
+    }
+    match Host::parse(text.strip_suffix('.').unwrap_or(text)).ok()? {
+        Host::Domain(name) => is_host(&name).then_some(name),
+        Host::Ipv6(ip) => Some(ip.to_canonical().to_string()),
+        // A URL reads 192.168.1 as 192.168.0.1, and 010 as 8. People mean neither.
+        Host::Ipv4(_) => None,
+    }
+}
+
+fn bad_target(message: &str) -> RequestError {
+    RequestError::new(message, EXAMPLES)
+}
+
+/// Removes what mails, chats and word processors put around an address, or into it.
+fn unwrap_pasted(text: &str) -> String {
+    let is_quote = |it| "\"'`<>“”„‘’«»".contains(it);
+    let text = text.replace(is_invisible, "");
+    let mut text = text.trim();
+    while let Some(inner) = text.strip_prefix(is_quote).and_then(|it| it.strip_suffix(is_quote)) {
+        text = inner.trim();
+    }
+    text.to_owned()
+}
+
+fn split_scheme(text: &str) -> (Option<String>, &str) {
+    match text.split_once("://") {
+        Some((scheme, rest)) if !scheme.contains(['/', '?', '#', ':']) => {
+            (Some(scheme.to_ascii_lowercase()), rest.trim_start())
+        }
+        _ => (None, text),
+    }
+}
+
+fn guess_kind(text: &str, previous: Option<MonitorKind>) -> MonitorKind {
+    match (parse_host_port(text), previous) {
+        (None, _) | (_, Some(MonitorKind::Http)) => MonitorKind::Http,
+        (Some((_, Some(_))), _) => MonitorKind::Tcp,
+        (_, Some(kind)) if kind != MonitorKind::Job => kind,
+        (Some((host, None)), _) if host.parse::<IpAddr>().is_ok() => MonitorKind::Ping,
+        _ => MonitorKind::Http,
+    }
+}
+
+fn parse_url(scheme: Option<&str>, rest: &str) -> Result<ParsedTarget, RequestError> {
+    let invalid = || bad_target("the target is not a valid address");
+    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
+    if scheme.is_none()
+        && !login.is_empty()
+        && (!login.contains(':') || login.starts_with("mailto:"))
+    {
+        return Err(bad_target("the target looks like a mail address"));
+    }
+    // In `anna:12/34@example.org` the password would pass for a port and a path, and be published.
+    let may_be_login = !login.is_empty() || address.contains(':') && !address.starts_with('[');
+    if may_be_login && path.replace("/@", "").contains('@') {
+        return Err(RequestError::new(
+            "it is not clear whether the part of the target before @ is a password",
+            "in a password, write / as %2F, ? as %3F and # as %23; in a path, write @ as %40",
+        ));
+    }
+    let (host, port) = parse_host_port(address).ok_or_else(invalid)?;
+    if scheme.is_none() && matches!(host.as_str(), "http" | "https") {
+        return Err(invalid());
+    }
+    // Like a browser, expect no TLS on a port that is not known for it.
+    let scheme =
+        scheme.unwrap_or(if matches!(port, None | Some(443 | 8443)) { "https" } else { "http" });
+    let host = if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
+    let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+    let mut url = Url::parse(&format!("{scheme}://{host}{port}{path}")).map_err(|_| invalid())?;
+    url.set_fragment(None);
+    if url.as_str().len() > URL_BYTES_MAX {
+        return Err(RequestError::new(
+            format!("the target is longer than {URL_BYTES_MAX} bytes"),
+            "give a shorter address of the same service",
+        ));
+    }
+    Ok(ParsedTarget::Http { url, login: (!login.is_empty()).then(|| login_header(login)) })
+}
+
+/// The header of HTTP's basic authentication for the `USER[:PASSWORD]` of a URL.
+fn login_header(login: &str) -> String {
+    let mut bytes = Vec::new();
+    let mut rest = login.as_bytes();
+    while let [first, tail @ ..] = rest {
+        let digit = |index: usize| u8::try_from(char::from(*tail.get(index)?).to_digit(16)?).ok();
+        let (byte, used) = match (first, digit(0), digit(1)) {
+            (b'%', Some(high), Some(low)) => (high * 16 + low, 2),
+            _ => (*first, 0),
+        };
+        bytes.push(byte);
+        rest = &tail[used..];
+    }
+    if !login.contains(':') {
+        bytes.push(b':');
+    }
+    format!("Authorization: Basic {}", encode_base64(&bytes))
+}
+
+fn encode_base64(bytes: &[u8]) -> String {
+    const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    let mut text = String::new();
+    for chunk in bytes.chunks(3) {
+        let byte = |index| chunk.get(index).copied().map_or(0, usize::from);
+        let bits = (byte(0) << 16) | (byte(1) << 8) | byte(2);
+        for index in 0..4 {
+            let digit = char::from(DIGITS[(bits >> (18 - 6 * index)) & 63]);
+            text.push(if index <= chunk.len() { digit } else { '=' });
+        }
+    }
+    text
+}
