@@ -2,6 +2,7 @@
 //!
 //! May import: `exit`, `failure`.
 
+pub(crate) mod csv;
 pub(crate) mod date;
 pub(crate) mod duration;
 pub(crate) mod number;

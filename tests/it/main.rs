@@ -21,6 +21,7 @@ mod hostile;
 mod input;
 mod mesh;
 mod migrate;
+mod monitor_commands;
 mod power;
 mod property;
 mod pruning;

@@ -110,23 +110,19 @@ impl Page {
     fn base_url(&self, at: Endpoint) -> String {
         match self.url.as_deref().map(|url| url.trim().trim_end_matches('/')) {
             Some(url) => url.to_owned(),
-            None => {
-                // Use an IP address, since some phones cannot resolve NAME.local.
-                let own = || {
-                    [Family::V4, Family::V6]
-                        .into_iter()
-                        .find_map(|family| route::local_ip(at, family))
-                };
-                let ip = if at.ip.is_unspecified() {
-                    own().unwrap_or([127, 0, 0, 1].into())
-                } else {
-                    at.ip
-                };
-                let base_url = format!("http://{}", Endpoint { ip, ..at });
-                base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
-            }
+            None => port_url(at),
         }
     }
+}
+
+/// The URL by which other machines reach the HTTP port that listens at `at`.
+pub(super) fn port_url(at: Endpoint) -> String {
+    // Use an IP address, since some phones cannot resolve NAME.local.
+    let own =
+        || [Family::V4, Family::V6].into_iter().find_map(|family| route::local_ip(at, family));
+    let ip = if at.ip.is_unspecified() { own().unwrap_or([127, 0, 0, 1].into()) } else { at.ip };
+    let base_url = format!("http://{}", Endpoint { ip, ..at });
+    base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
 }
 
 /// A QR code as text, two squares in each character. The ink is the light part, as most terminals

@@ -13,6 +13,7 @@ use hypernode_core::monitor::health::{Health, Verdict, idle_ms_until_next_beat, 
 use hypernode_core::types::name::title;
 
 use super::alerts::{self, Severity};
+use super::monitor;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, ApiClient};
@@ -98,7 +99,8 @@ impl Status {
         if self.json {
             return Ok((text, exit));
         }
-        Ok((format_status(&answer, style) + &beside::format_extra_status(&text, style)?, exit))
+        let extra = beside::format_extra_status(&text, monitor::summarise_own(api), style)?;
+        Ok((format_status(&answer, style) + &extra, exit))
     }
 }
 

@@ -32,9 +32,13 @@ pub(crate) fn describe_away_members(json: &str) -> Vec<String> {
     api::parse::<ExtraStatus>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
 }
 
-/// Formats upgrade, absent members, key spaces, tasks and system support. Each line starts with a
-/// newline.
-pub(crate) fn format_extra_status(json: &str, style: Style) -> Result<String, Failure> {
+/// Formats upgrade, absent members, monitors, key spaces, tasks and system support. Each line
+/// starts with a newline. `monitors` is their summary, and whether all is well with them.
+pub(crate) fn format_extra_status(
+    json: &str,
+    monitors: Option<(String, bool)>,
+    style: Style,
+) -> Result<String, Failure> {
     let (ExtraStatus { spaces, tasks, switch, away }, mut lines) =
         (api::parse(json)?, String::new());
     let mut add = |mut name: &str, (text, is_well): (String, bool)| {
@@ -45,6 +49,7 @@ pub(crate) fn format_extra_status(json: &str, style: Style) -> Result<String, Fa
     };
     switch.iter().filter_map(describe_switch).for_each(|it| add("upgrade", (it, true)));
     away.iter().for_each(|member| add("away", (away_sentence(member), false)));
+    monitors.into_iter().for_each(|summary| add("monitors", summary));
     spaces.iter().for_each(|space| add("space", describe_key_space(space)));
     for task in tasks {
         task.describe().into_iter().for_each(|it| add("task", (it, task.down.is_none())));

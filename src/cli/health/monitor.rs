@@ -1,0 +1,293 @@
+//! `monitor`: sets up the services and jobs that the members watch, and shows how they are.
+//!
+//! The node checks every request, so that the command and the page accept the same.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_monitors::definition::Check;
+use hypernode_monitors::document::{MonitorDocument, MonitorsDocument};
+use hypernode_monitors::request::{MonitorAction, MonitorRequest};
+
+use super::alerts::START_WATCH_COMMAND;
+use super::page;
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::api::{self, ApiClient};
+use crate::base::input::config::Layers;
+use crate::base::text::output::{Output, print_stderr, shell_quote};
+use crate::cli::maintain::token::NO_HTTP_PORT_ADVICE;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::api::TokensDocument;
+use arguments::{ListMonitors, MonitorCommand, ShowMonitor};
+
+mod arguments;
+mod describe;
+mod tables;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How often to ask for the first results. That takes 30 s, which is longer than any probe.
+const RESULT_POLLS_MAX: u32 = 150;
+/// How often to ask a node that has just started, and is still reading its monitors.
+const START_POLLS_MAX: u32 = 25;
+const BRIEF_LIST_PATH: &str = "/v1/monitors?history=0";
+
+/// Let the members watch your web sites, ports and jobs, and tell you when one is down. Without a
+/// command it lists the monitors.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "monitor")]
+pub(crate) struct Monitor {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// socket of the node or http://HOST:PORT, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    #[argh(subcommand)]
+    command: Option<MonitorCommand>,
+}
+
+impl Monitor {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        let named = |action, name: &str| MonitorRequest {
+            action,
+            name: name.trim().to_owned(),
+            ..MonitorRequest::default()
+        };
+        let mut send = |request| self.send(&api, &request, out);
+        let done = match &self.command {
+            None => self.list(&api, &ListMonitors::default(), out),
+            Some(MonitorCommand::List(list)) => self.list(&api, list, out),
+            Some(MonitorCommand::Show(show)) => self.show(&api, show, out),
+            Some(MonitorCommand::Add(add)) => send(add.request()?),
+            Some(MonitorCommand::Change(change)) => send(change.request()?),
+            Some(MonitorCommand::Pause(it)) => send(named(MonitorAction::Pause, &it.name)),
+            Some(MonitorCommand::Resume(it)) => send(named(MonitorAction::Resume, &it.name)),
+            Some(MonitorCommand::Remove(it)) => send(named(MonitorAction::Remove, &it.name)),
+        };
+        done.map(|()| Exit::Done).map_err(|failure| explain_old_node(&api, failure))
+    }
+
+    fn list(&self, api: &ApiClient, list: &ListMonitors, out: &mut Output) -> Result<(), Failure> {
+        self.refuse_two_formats(list.csv)?;
+        let path = format!("/v1/monitors{}", member_query(list.member.as_deref()));
+        let text = retry_while_starting(|| api.fetch_text(&path))?;
+        if self.json {
+            return out.line(text);
+        }
+        let all: MonitorsDocument = api::parse(&text)?;
+        if list.csv {
+            return out.line(tables::monitors_csv(&all.monitors));
+        }
+        if all.monitors.is_empty() {
+            print_stderr("there are no monitors: `hypernode monitor add NAME TARGET` adds one");
+            return Ok(());
+        }
+        out.line(tables::monitors_table(&all.monitors).render_to_width(out.columns()))?;
+        let troubled = all.monitors.iter().filter(|it| it.own && it.reason.is_some());
+        let sentences: Vec<String> = troubled.map(describe::state_sentence).collect();
+        if !sentences.is_empty() {
+            out.line(format_args!("\n{}", sentences.join("\n")))?;
+        }
+        out.flush()?;
+        if all.monitors.iter().any(|it| it.own && !it.definition.paused) {
+            warn_of_missing_setup(&all, true);
+        }
+        Ok(())
+    }
+
+    fn show(&self, api: &ApiClient, show: &ShowMonitor, out: &mut Output) -> Result<(), Failure> {
+        self.refuse_two_formats(show.csv)?;
+        let path = monitor_path(&show.name) + &member_query(show.member.as_deref());
+        let text = retry_while_starting(|| api.fetch_text(&path))?;
+        if self.json {
+            return out.line(text);
+        }
+        let monitor: MonitorDocument = api::parse(&text)?;
+        if show.csv {
+            return out.line(tables::incidents_csv(&monitor.summary));
+        }
+        out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
+        self.print_job_call(api, &monitor, out)?;
+        out.line(format_args!("\n{}", describe::details(&monitor)))?;
+        let (homes, incidents) = (&monitor.homes, &monitor.summary.incidents);
+        if !homes.is_empty() {
+            out.line(format_args!("\n{}", tables::homes_table(homes).render()))?;
+        }
+        if !incidents.is_empty() {
+            out.line(format_args!("\n{}", tables::incidents_table(incidents).render()))?;
+        }
+        Ok(())
+    }
+
+    /// Sends a request, and prints the monitor once its first results are there.
+    fn send(
+        &self,
+        api: &ApiClient,
+        request: &MonitorRequest,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let mut text = retry_while_starting(|| api.post("/v1/monitors", request))?;
+        let is_removed = request.action == MonitorAction::Remove;
+        if !is_removed {
+            text = wait_for_results(api, text)?;
+        }
+        if self.json {
+            return out.line(text);
+        }
+        let monitor: MonitorDocument = api::parse(&text)?;
+        if is_removed {
+            return out.line(format_args!("{} is removed.", monitor.summary.name));
+        }
+        let is_added = request.action == MonitorAction::Add;
+        if !is_added || monitor.ping_path.is_none() {
+            out.line(describe::headline(&monitor, SystemClock::start().now().wall))?;
+        }
+        if request.kind.is_some() || request.new_secret.is_some() {
+            self.print_job_call(api, &monitor, out)?;
+        }
+        out.flush()?;
+        if request.target.is_some() || request.headers.is_some() {
+            print_target_notes(&monitor);
+        }
+        if let Some(all) = is_added.then(|| api.fetch_json(BRIEF_LIST_PATH).ok()).flatten() {
+            // A job is added without a wait, so the node may still be starting its prober.
+            warn_of_missing_setup(&all, !monitor.definition.is_job());
+        }
+        Ok(())
+    }
+
+    /// Prints the command with which a job reports, if the node has shown its secret.
+    fn print_job_call(
+        &self,
+        api: &ApiClient,
+        monitor: &MonitorDocument,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let Some(path) = &monitor.ping_path else { return Ok(()) };
+        let (address, note) = self.curl_address(api)?;
+        out.line(format_args!("Let the job call: curl -fsS {address}{}", shell_quote(path)))?;
+        out.flush()?;
+        if let Some(note) = note {
+            print_stderr(format_args!("{note}; for others, {NO_HTTP_PORT_ADVICE}"));
+        }
+        Ok(())
+    }
+
+    /// How curl reaches the node, up to the path, and a note if other machines cannot.
+    fn curl_address(&self, api: &ApiClient) -> Result<(String, Option<&'static str>), Failure> {
+        let url = self.api.as_deref().and_then(Path::to_str).filter(|it| it.contains("://"));
+        if let Some(url) = url {
+            return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
+        }
+        if let Some(at) = api.fetch_json::<TokensDocument>("/v1/tokens")?.http {
+            let note = at.ip.is_loopback().then_some("only jobs on this machine can call that");
+            return Ok((page::port_url(at), note));
+        }
+        let socket = match &self.api {
+            Some(socket) => socket.clone(),
+            None => Layers::read(self.config.as_deref())?.api_socket()?,
+        };
+        // The job runs in another directory.
+        let socket = shell_quote(std::path::absolute(&socket).unwrap_or(socket));
+        let note = "this node has no HTTP port, so only jobs that may use its socket can report";
+        Ok((format!("--unix-socket {socket} http://node"), Some(note)))
+    }
+
+    fn refuse_two_formats(&self, csv: bool) -> Result<(), Failure> {
+        match csv && self.json {
+            true => Err(Failure::usage("--csv and --json exclude each other")),
+            false => Ok(()),
+        }
+    }
+}
+
+/// What `status` says about this member's monitors, and whether all is well. `None` if there are
+/// none, or if the node cannot list them, as one of version 0.2.0 cannot.
+pub(super) fn summarise_own(api: &ApiClient) -> Option<(String, bool)> {
+    describe::count_own(&api.fetch_json(BRIEF_LIST_PATH).ok()?)
+}
+
+/// Takes the JSON of a monitor, and returns it anew once the first results are in.
+fn wait_for_results(api: &ApiClient, mut text: String) -> Result<String, Failure> {
+    for _ in 0..RESULT_POLLS_MAX {
+        let monitor: MonitorDocument = api::parse(&text)?;
+        if !monitor.is_checking {
+            break;
+        }
+        smol::block_on(smol::Timer::after(POLL_INTERVAL));
+        // The request has succeeded, even if its results cannot be fetched.
+        let Ok(newer) = api.fetch_text(&monitor_path(&monitor.summary.name)) else { break };
+        text = newer;
+    }
+    Ok(text)
+}
+
+fn retry_while_starting(ask: impl Fn() -> Result<String, Failure>) -> Result<String, Failure> {
+    for _ in 0..START_POLLS_MAX {
+        match ask() {
+            Err(failure) if failure.has_code("unavailable") => {
+                smol::block_on(smol::Timer::after(POLL_INTERVAL));
+            }
+            answer => return answer,
+        }
+    }
+    ask()
+}
+
+/// An older node answers `not_found` to every route of monitors, which would mislead.
+fn explain_old_node(api: &ApiClient, failure: Failure) -> Failure {
+    let is_missing = |failure: &Failure| failure.has_code("not_found");
+    if is_missing(&failure) && api.fetch_text(BRIEF_LIST_PATH).is_err_and(|it| is_missing(&it)) {
+        return Failure::new(Exit::Failed, "update_needed", "this node is too old for monitors")
+            .action("update it, and restart it");
+    }
+    failure
+}
+
+fn print_target_notes(monitor: &MonitorDocument) {
+    if monitor.definition.home {
+        print_stderr("only this board probes it, because the target is in your home");
+    } else if monitor.definition.is_owner_only() {
+        print_stderr("only this board probes it, because its headers and password stay here");
+    }
+    if matches!(&monitor.definition.check, Check::Http { url, .. } if url.contains('?')) {
+        print_stderr(
+            "every member can read the target, also after its ?; if a secret is in it, revoke \
+             that, and give the new one with --header",
+        );
+    }
+}
+
+fn warn_of_missing_setup(all: &MonitorsDocument, expects_prober: bool) {
+    if expects_prober && !all.is_probing {
+        print_stderr(format_args!("nothing probes on this board: run {START_WATCH_COMMAND}"));
+    }
+    if !all.has_contact {
+        print_stderr(
+            "no contact is set, so no alert reaches you: set `contact` in the configuration, and \
+             restart the node",
+        );
+    }
+}
+
+fn monitor_path(name: &str) -> String {
+    format!("/v1/monitors/{}", percent_encode(name))
+}
+
+fn member_query(member: Option<&str>) -> String {
+    member.map(|member| format!("?member={}", percent_encode(member))).unwrap_or_default()
+}
+
+fn percent_encode(text: &str) -> String {
+    // Only in a query does + stand for a blank.
+    form_urlencoded::byte_serialize(text.trim().as_bytes()).collect::<String>().replace('+', "%20")
+}
