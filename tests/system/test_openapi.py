@@ -22,6 +22,8 @@ RECOVERY = ["recover", "getCheckpoint"]
 OF_PROGRAMS = ["runCalls", "answerQuery", "getSnapshotPart", "holdSnapshot"]
 # Browsers and chat programs add options to links, so these need not refuse an unknown one.
 FILES = {"getPage", "getPageFile"}
+# Clients of Healthchecks add options of their own.
+PINGS = {"reportJob", "postJobReport"}
 # Examples that the node has to supply, by operation and name.
 LIVE = {}
 TOKENS = {None: None, "wrong": "hnt_" + "0" * 40}
@@ -203,6 +205,19 @@ def prepare(node):
     LIVE["getFigures", "since"], LIVE["getFigures", "until"] = first["starts_at"] // 1000, first["ends_at"] // 1000
     wait("the store to run", 60, lambda: "revision" in node.request("/v1/kv/put", {"key": "door", "value": "shut"}))
     wait("a row in the history", 60, lambda: node.request("/v1/history")["hours"])
+    prepare_monitors(node)
+
+
+def prepare_monitors(node):
+    """Adds a job with an incident, and monitors of the node's own port."""
+    wait("the monitors to be read", 60, lambda: "monitors" in node.request("/v1/monitors"))
+    job = node.request("/v1/monitors", {"name": "backup", "kind": "job", "every_seconds": 86400, "public": True})
+    LIVE["reportJob", "secret"] = LIVE["postJobReport", "secret"] = job["ping_path"].removeprefix("/ping/")
+    assert request(node, None, "GET", job["ping_path"] + "/fail").status == 200
+    for kind in ("tcp", "http"):
+        node.request("/v1/monitors", {"name": kind, "target": f"{kind}://{node.http}"})
+    wait("an incident", 60, lambda: node.request("/v1/monitors/backup")["incidents"])
+    wait("a probe", 60, lambda: node.request("/v1/monitors/tcp")["times"])
 
 
 def lose_the_others(net, recover):
@@ -242,6 +257,6 @@ def test_node_answers_as_the_file_says(network):
     for name in ("getHealth", "getStatus", "getPeers", "getOverview", "getMembers", "getMempool"):
         operations[name].ask()
     for operation in found:
-        if operation.name not in FILES:
+        if operation.name not in FILES | PINGS:
             check_unknown_option(operation)
     print(f"{len(found)} operations with {sum(len(it.parameters) for it in found)} parameters are as the file says")
