@@ -187,6 +187,12 @@ impl Watchers {
         &self.watched[&self.own_key].request
     }
 
+    /// The request of a member that has chosen this node as one of its watchers.
+    pub fn request_of(&self, member: &PublicKey) -> Option<&Entrusted> {
+        let request = &self.watched.get(member)?.request;
+        request.watchers.contains(&self.own_key).then_some(request)
+    }
+
     /// The contact at which our own owner wants to be notified.
     pub fn contact(&self) -> Option<&Contact> {
         self.owner_contact.as_ref()

@@ -147,6 +147,11 @@ impl Node {
         self.records.own_records().text_of(number)
     }
 
+    /// The number, topic and content of each record of ours that no seal covers yet.
+    pub fn unsealed_records(&self) -> impl Iterator<Item = (u64, &str, &str)> {
+        self.records.own_records().unsealed_texts()
+    }
+
     /// Whether the record of ours with this number is final.
     pub fn is_sealed_record(&self, db: &dyn Reader, number: u64) -> bool {
         number <= self.records.last_own_record_number(&self.replica)
@@ -223,6 +228,11 @@ impl Node {
     /// Whether a peer has proven to be a masternode.
     pub fn is_masternode_peer(&self, peer: PeerId) -> bool {
         self.replica.is_masternode_peer(peer)
+    }
+
+    /// The members that are connected with this node.
+    pub fn connected_members(&self) -> impl Iterator<Item = (PeerId, PublicKey)> {
+        self.replica.member_peers().filter_map(|peer| Some((peer.id, peer.key?)))
     }
 
     /// The IP addresses of the members.

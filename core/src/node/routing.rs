@@ -51,6 +51,7 @@ impl Node {
             ExtensionMessage::Reserve(refused) => {
                 self.reserve.on_peer_refused_writers(from, *refused)
             }
+            ExtensionMessage::Monitor(_) => {}
         }
     }
 

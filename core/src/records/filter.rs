@@ -13,6 +13,7 @@ use crate::types::address::Address;
 use crate::types::clock::Height;
 use crate::types::cold_key;
 use crate::types::key::PublicKey;
+use crate::types::record::MONITORS_TOPIC;
 
 /// The height in the key of the sentinel row that ends a term's list and points to its newest
 /// block.
@@ -36,9 +37,10 @@ pub struct Filter {
 pub(super) struct IndexTerm(Vec<u8>);
 
 /// Whether programs write the records of a topic, in a form that is not for people: calls,
-/// snapshots and cold keys.
+/// snapshots, cold keys and monitors.
 pub fn is_program_topic(topic: &str) -> bool {
-    snapshot::is_topic_of_calls(topic) || [snapshot::TOPIC, cold_key::TOPIC].contains(&topic)
+    snapshot::is_topic_of_calls(topic)
+        || [snapshot::TOPIC, cold_key::TOPIC, MONITORS_TOPIC].contains(&topic)
 }
 
 /// The topics of the indexed records. `None` if there are too many.

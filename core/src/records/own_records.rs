@@ -239,6 +239,14 @@ impl OwnRecords {
         self.records.get(&number)?.text.as_ref()
     }
 
+    /// The number, topic and content of each record that no seal covers yet.
+    pub(crate) fn unsealed_texts(&self) -> impl Iterator<Item = (u64, &str, &str)> {
+        self.records.iter().filter_map(|(number, record)| {
+            let (topic, content) = record.text.as_ref()?;
+            Some((*number, topic.as_str(), content.as_str()))
+        })
+    }
+
     /// Whether there may be records to send.
     pub fn is_due(&self, round: Round, last: u64) -> bool {
         self.last_fully_sent_at != Some((round, last))

@@ -21,6 +21,7 @@ const RELAY_FRAME_KIND: u8 = 104;
 const OUTAGE_FRAME_KIND: u8 = 105;
 const JOIN_FRAME_KIND: u8 = 106;
 const RESERVE_FRAME_KIND: u8 = 107;
+const MONITOR_FRAME_KIND: u8 = 108;
 
 /// What one peer says to another in a frame that release 0.2.0 does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,12 +35,15 @@ pub enum ExtensionMessage {
     Join(JoinMessage),
     /// Says whose new records the sender refuses, because its disk is nearly full.
     Reserve(Refused),
+    /// What the monitors of two members tell each other (§23). The driver passes it on to them,
+    /// and the core only counts it against the sender's budget.
+    Monitor(Vec<u8>),
 }
 
 impl ExtensionMessage {
     /// Whether frames of this kind are extensions that this version knows.
     pub fn is_known(kind: u8) -> bool {
-        matches!(kind, RELAY_FRAME_KIND | OUTAGE_FRAME_KIND | JOIN_FRAME_KIND | RESERVE_FRAME_KIND)
+        matches!(kind, RELAY_FRAME_KIND..=MONITOR_FRAME_KIND)
     }
 
     /// The number that stands for this kind of message in a frame.
@@ -49,6 +53,7 @@ impl ExtensionMessage {
             ExtensionMessage::Outage(_) => OUTAGE_FRAME_KIND,
             ExtensionMessage::Join(_) => JOIN_FRAME_KIND,
             ExtensionMessage::Reserve(_) => RESERVE_FRAME_KIND,
+            ExtensionMessage::Monitor(_) => MONITOR_FRAME_KIND,
         }
     }
 
@@ -59,6 +64,7 @@ impl ExtensionMessage {
             ExtensionMessage::Outage(message) => encode_frame(self.kind(), message),
             ExtensionMessage::Join(message) => encode_frame(self.kind(), message),
             ExtensionMessage::Reserve(message) => encode_frame(self.kind(), message),
+            ExtensionMessage::Monitor(bytes) => encode_frame(self.kind(), bytes),
         }
     }
 
@@ -70,6 +76,7 @@ impl ExtensionMessage {
             OUTAGE_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Outage),
             JOIN_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Join),
             RESERVE_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Reserve),
+            MONITOR_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Monitor),
             _ => return Ok(None),
         };
         match decoded {
@@ -81,7 +88,9 @@ impl ExtensionMessage {
 
     fn is_within_limits(&self) -> bool {
         match self {
-            ExtensionMessage::Relay(_) | ExtensionMessage::Reserve(_) => true,
+            ExtensionMessage::Relay(_)
+            | ExtensionMessage::Reserve(_)
+            | ExtensionMessage::Monitor(_) => true,
             ExtensionMessage::Outage(message) => message.is_within_limits(),
             ExtensionMessage::Join(message) => message.is_within_limits(),
         }

@@ -14,6 +14,8 @@ pub const CONTENT_MAX: usize = 1024;
 pub const LONG_CONTENT_MAX: usize = 60 * 1024;
 /// The longest topic, in bytes.
 pub const TOPIC_MAX: usize = 32;
+/// The topic of the records that define monitors and list their incidents (§23).
+pub const MONITORS_TOPIC: &str = "hypernode.monitors";
 
 /// A text that a member writes into the chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

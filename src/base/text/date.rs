@@ -1,6 +1,7 @@
 //! Formats and parses dates and times, always in UTC.
 
 use hypernode_core::types::clock::Timestamp;
+pub(crate) use hypernode_monitors::format_time as format_in_words;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
@@ -18,13 +19,6 @@ pub(crate) fn format_to_second(at: Timestamp) -> String {
 /// Formats a time as in the log: `2026-12-17T14:02:09.250Z`.
 pub(crate) fn format_to_millisecond(at: Timestamp) -> String {
     format!("{}.{:03}Z", format_to_second(at).trim_end_matches('Z').replace(' ', "T"), at.0 % 1000)
-}
-
-/// Formats a time as in `17 December 2026 at 14:02 UTC`.
-pub(crate) fn format_in_words(at: Timestamp) -> String {
-    let form =
-        format_description!("[day padding:none] [month repr:long] [year] at [hour]:[minute] UTC");
-    date_time(at).format(form).unwrap_or_default()
 }
 
 /// Parses a day such as `2026-12-17` into its start and end in Unix seconds. If the text has a time

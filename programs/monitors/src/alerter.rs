@@ -1,0 +1,182 @@
+//! Decides which board writes to an owner, and when.
+//!
+//! The owner's own board comes first, and then its watchers in their order. A board leaves some
+//! time to each one before it that answers the roll call and says that it can send. Whoever has
+//! sent an alert tells the others. A board that dies between the two causes a second message, which
+//! is better than none.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_core::types::key::PublicKey;
+
+use crate::announcement::{self, Announcement};
+use crate::definition::MonitorId;
+use crate::homes::Homes;
+use crate::probe::{Alert, Delivery};
+use crate::surroundings::Surroundings;
+use crate::wire::Alerted;
+
+/// News waits this long for other news, and up to the second time while more is on its way.
+const GATHER_MS_MIN: u64 = 1_500;
+const GATHER_MS_MAX: u64 = 5_000;
+/// How long we wait for each board before us. It may have just connected, and be catching up.
+const STAGGER_MS: u64 = 25_000;
+/// How long sending may take. The worker gives its program a minute.
+const SENDING_MS_MAX: u64 = 80_000;
+/// The pause after a failed alert. It doubles up to the second time.
+const RETRY_MS_MIN: u64 = 15_000;
+const RETRY_MS_MAX: u64 = 10 * 60_000;
+/// The most alerts in a day to another owner, whose contact may really be a stranger's.
+const DAILY_FOREIGN_ALERTS_MAX: u32 = 60;
+
+/// This board's alerts to one owner.
+#[derive(Default)]
+pub(crate) struct Alerter {
+    /// Since when there has been news for the owner.
+    news_since: Option<Timestamp>,
+    /// Since when the others know that we can send, and so wait for us.
+    able_since: Option<Timestamp>,
+    sending: Option<AlertInFlight>,
+    retry_at: Timestamp,
+    retry_delay_ms: u64,
+    /// Whether the last alert has failed while no member answered.
+    has_failed_cut_off: bool,
+    /// The present UTC day, and how many alerts we have tried to send on it.
+    attempts_today: (u64, u32),
+}
+
+struct AlertInFlight {
+    ticket: u64,
+    started_at: Timestamp,
+    told: AlertContents,
+}
+
+/// For each monitor in an alert: its definition's `since`, and what the owner knows afterwards.
+pub(crate) type AlertContents = BTreeMap<MonitorId, (Timestamp, Alerted)>;
+
+/// The news for one owner at one moment.
+pub(crate) struct OwnerNews<'a> {
+    pub owner: PublicKey,
+    pub announcements: Vec<Announcement<'a>>,
+    /// Whether probes are under way that may add to it.
+    pub may_grow: bool,
+}
+
+impl Alerter {
+    pub(crate) fn can_send(&self) -> bool {
+        self.able_since.is_some()
+    }
+
+    pub(crate) fn is_sending(&self) -> bool {
+        self.sending.is_some()
+    }
+
+    /// Notes that another member has sent an alert, so that it gets time for the next one, too.
+    pub(crate) fn on_sent_by_other(&mut self) {
+        self.news_since = None;
+    }
+
+    /// Returns the alert that this board should send now, if any.
+    pub(crate) fn review(
+        &mut self,
+        now: Timestamp,
+        mut news: OwnerNews<'_>,
+        homes: &mut Homes,
+        node: &Surroundings<'_>,
+    ) -> Option<Alert> {
+        let (recipient, own) = (node.recipients.get(&news.owner)?, news.owner == homes.own_key);
+        self.update_ability(now, homes, node.has_worker, own);
+        let has_news = !news.announcements.is_empty() && now >= recipient.muted_until;
+        self.news_since = has_news.then(|| self.news_since.unwrap_or(now));
+        let waiting_since = self.news_since?.max(self.able_since?);
+        if self.is_sending()
+            || !self.is_our_turn(now, waiting_since, &news, &recipient.watchers, homes)
+        {
+            return None;
+        }
+        news.announcements.sort_by_key(|it| (it.event(), &it.tracker.definition.name));
+        let (first, rest) = news.announcements.split_first()?;
+        let told = news.announcements.iter();
+        let told = told.map(|it| (it.tracker.id, (it.tracker.definition.since, it.alerted(now))));
+        // Alerts to two owners may begin in the same millisecond, and need different tickets.
+        let position = node.recipients.range(..news.owner).count() as u64;
+        let ticket = now.0.saturating_mul(1_000).saturating_add(position);
+        self.sending = Some(AlertInFlight { ticket, started_at: now, told: told.collect() });
+        self.attempts_today.1 += 1;
+        Some(Alert {
+            ticket,
+            event: first.event(),
+            member: (node.name_of)(&news.owner).unwrap_or_default(),
+            contact: recipient.contact.clone(),
+            own,
+            at: now,
+            subject: match rest.len() {
+                0 => first.headline(),
+                more => format!("{}, and {more} more", first.headline()),
+            },
+            text: announcement::compose(now, &news.announcements, node.name_of),
+        })
+    }
+
+    /// Takes the worker's report on an alert. Returns the alert's contents if the ticket is ours.
+    pub(crate) fn finish(
+        &mut self,
+        now: Timestamp,
+        ticket: u64,
+        delivery: Delivery,
+        homes: &Homes,
+    ) -> Option<AlertContents> {
+        let sending = self.sending.take_if(|it| it.ticket == ticket)?;
+        // If our line is dead, the news may be false, and must not slip out when the line returns.
+        self.has_failed_cut_off = delivery != Delivery::Sent && homes.is_cut_off();
+        self.retry_delay_ms = match delivery {
+            Delivery::Sent => 0,
+            _ if self.has_failed_cut_off => RETRY_MS_MAX,
+            _ => (2 * self.retry_delay_ms).clamp(RETRY_MS_MIN, RETRY_MS_MAX),
+        };
+        (self.retry_at, self.news_since) = (now.plus(self.retry_delay_ms), None);
+        Some(sending.told)
+    }
+
+    fn update_ability(&mut self, now: Timestamp, homes: &Homes, has_worker: bool, is_own: bool) {
+        self.sending.take_if(|it| now.since(it.started_at) >= SENDING_MS_MAX);
+        if self.attempts_today.0 != now.0 / DAY_MS {
+            self.attempts_today = (now.0 / DAY_MS, 0);
+        }
+        if self.has_failed_cut_off && homes.is_online() {
+            (self.has_failed_cut_off, self.retry_at, self.retry_delay_ms) = (false, now, 0);
+        }
+        let is_able = has_worker
+            && now >= self.retry_at
+            && homes.has_caught_up(now)
+            && (is_own || self.attempts_today.1 < DAILY_FOREIGN_ALERTS_MAX);
+        self.able_since = is_able.then(|| self.able_since.unwrap_or(now));
+    }
+
+    fn is_our_turn(
+        &self,
+        now: Timestamp,
+        waiting_since: Timestamp,
+        news: &OwnerNews<'_>,
+        watchers: &[PublicKey],
+        homes: &mut Homes,
+    ) -> bool {
+        homes.call_roll(now);
+        let (owner, own_key) = (&news.owner, homes.own_key);
+        let senders = || [owner].into_iter().chain(watchers);
+        let before = senders().take_while(|it| **it != own_key).filter_map(|it| homes.offer_of(it));
+        let rank = before.filter(|offer| offer.can_alert.contains(owner)).count() as u64;
+        let mut others = senders().filter(|it| **it != own_key).filter_map(|it| homes.offer_of(it));
+        let is_other_sending = others.any(|offer| offer.is_alerting.contains(owner));
+        let wait_ms = rank * STAGGER_MS
+            + if is_other_sending { SENDING_MS_MAX } else { 0 }
+            + if news.may_grow { GATHER_MS_MAX } else { GATHER_MS_MIN };
+        // The others cannot see a target at home, so a board that is cut off reports it itself.
+        let is_only_ours = news.announcements.iter().any(|it| it.tracker.definition.home);
+        // A recent answer shows that we would have heard of another member's alert.
+        let recently = Timestamp(now.0.saturating_sub(2 * GATHER_MS_MIN)).max(waiting_since);
+        now.since(waiting_since) >= wait_ms
+            && homes.check_line(now, now, recently).is_some_and(|works| works || is_only_ours)
+    }
+}

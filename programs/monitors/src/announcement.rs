@@ -1,0 +1,204 @@
+//! What an owner has yet to hear about a monitor, and the words for it.
+
+use hypernode_core::types::clock::{DAY_MS, Timestamp, words};
+use time::OffsetDateTime;
+use time::macros::format_description;
+
+use crate::definition::Check;
+use crate::document::MonitorState;
+use crate::probe::AlertEvent;
+use crate::surroundings::MemberNames;
+use crate::tracker::{LastingState, Tracker};
+use crate::verdict::OpenIncident;
+use crate::wire::Alerted;
+
+/// The most incidents of one monitor that are announced in a day. Their ends are always announced.
+const DAILY_ALARMS_MAX: u8 = 10;
+/// How often an owner is reminded of a certificate that is about to end.
+const CERTIFICATE_REMINDER_MS: u64 = 6 * DAY_MS;
+/// Once a message has so many bytes, further monitors are only named. Discord takes 2,000.
+const DETAILED_TEXT_BYTES: usize = 900;
+/// Once a message has so many bytes, further monitors are only counted.
+const NAMED_TEXT_BYTES: usize = 1_700;
+
+/// News for an owner about one monitor.
+pub(crate) struct Announcement<'a> {
+    pub tracker: &'a Tracker,
+    kind: AnnouncementKind<'a>,
+}
+
+#[derive(Clone, Copy)]
+enum AnnouncementKind<'a> {
+    Down(&'a OpenIncident),
+    Up,
+    /// An incident that ended at this time, before the owner could be told.
+    WasDown(&'a OpenIncident, Timestamp),
+    CertificateEnds(Timestamp),
+}
+
+impl<'a> Announcement<'a> {
+    /// The news that the owner of a monitor should get now, if any.
+    pub(crate) fn due(now: Timestamp, tracker: &'a Tracker) -> Option<Announcement<'a>> {
+        let LastingState { incident, alerted, untold, .. } = &tracker.lasting;
+        let may_alarm = alarms_today(alerted, now) < DAILY_ALARMS_MAX;
+        let kind = match (tracker.state, incident, untold) {
+            (MonitorState::Down, Some(incident), _) if !alerted.is_down && may_alarm => {
+                is_newer_than_alert(tracker).then_some(AnnouncementKind::Down(incident))?
+            }
+            (MonitorState::Up, ..) if alerted.is_down => {
+                is_newer_than_alert(tracker).then_some(AnnouncementKind::Up)?
+            }
+            (MonitorState::Up, _, Some((incident, to)))
+                if alerted.at < incident.since && may_alarm && now.since(*to) < DAY_MS =>
+            {
+                AnnouncementKind::WasDown(incident, *to)
+            }
+            (MonitorState::Up, ..) => {
+                AnnouncementKind::CertificateEnds(ending_certificate(now, tracker)?)
+            }
+            _ => return None,
+        };
+        Some(Announcement { tracker, kind })
+    }
+
+    pub(crate) fn event(&self) -> AlertEvent {
+        match self.kind {
+            AnnouncementKind::Down(_) => AlertEvent::MonitorDown,
+            AnnouncementKind::Up | AnnouncementKind::WasDown(..) => AlertEvent::MonitorUp,
+            AnnouncementKind::CertificateEnds(_) => AlertEvent::Certificate,
+        }
+    }
+
+    /// What the owner will have been told once this is sent.
+    pub(crate) fn alerted(&self, now: Timestamp) -> Alerted {
+        let before = self.tracker.lasting.alerted;
+        let mut after = Alerted {
+            at: now.max(before.at.plus(1)),
+            is_down: self.event() == AlertEvent::MonitorDown,
+            alarms_that_day: alarms_today(&before, now),
+            ..before
+        };
+        match self.kind {
+            AnnouncementKind::Down(incident) | AnnouncementKind::WasDown(incident, _) => {
+                after.incident_since = incident.since;
+                after.alarms_that_day += 1;
+            }
+            AnnouncementKind::CertificateEnds(_) => after.certificate_warned_at = now,
+            AnnouncementKind::Up => {}
+        }
+        after
+    }
+
+    /// The news in a few words, such as `cloud is down`.
+    pub(crate) fn headline(&self) -> String {
+        let name = &self.tracker.definition.name;
+        match self.kind {
+            AnnouncementKind::Down(_) => format!("{name} is down"),
+            AnnouncementKind::Up => format!("{name} is up again"),
+            AnnouncementKind::WasDown(..) => format!("{name} was down"),
+            AnnouncementKind::CertificateEnds(_) => format!("The certificate of {name} ends soon"),
+        }
+    }
+
+    fn text(&self, now: Timestamp, name_of: MemberNames<'_>) -> String {
+        let Tracker { definition, lasting, changed_at, .. } = self.tracker;
+        let name = &definition.name;
+        let cause = |incident: &OpenIncident| {
+            let mut homes: Vec<String> = incident.seen_from.iter().filter_map(name_of).collect();
+            homes.sort_unstable();
+            let last = homes.pop().unwrap_or_else(|| "a former member".to_owned());
+            let seen = match (homes.is_empty(), definition.is_job()) {
+                (true, true) => format!("from {last}"),
+                (true, false) => format!("only from {last}"),
+                (false, _) => format!("from {} and {last}", homes.join(", ")),
+            };
+            let limit = match self.alerted(now).alarms_that_day {
+                DAILY_ALARMS_MAX => {
+                    " It has failed often today: the next alarm comes tomorrow at the earliest."
+                }
+                _ => "",
+            };
+            format!("{}. Seen {seen}.{limit}", incident.problem)
+        };
+        match self.kind {
+            AnnouncementKind::Down(incident) => {
+                let target = if definition.is_job() {
+                    String::new()
+                } else {
+                    format!(" ({})", definition.check)
+                };
+                format!(
+                    "{name}{target} is down since {}: {}",
+                    format_time(incident.since),
+                    cause(incident)
+                )
+            }
+            // A board that was off meanwhile does not know when the incident has ended.
+            AnnouncementKind::Up => match changed_at.since(lasting.alerted.incident_since) {
+                0 => format!("{name} is up again."),
+                length_ms => format!("{name} is up again, after {}.", words(length_ms)),
+            },
+            AnnouncementKind::WasDown(incident, to) => {
+                let (from, length) = (format_time(incident.since), words(to.since(incident.since)));
+                format!("{name} was down from {from}, for {length}: {}", cause(incident))
+            }
+            AnnouncementKind::CertificateEnds(at) => {
+                let left = words(at.since(now));
+                format!("The certificate of {name} ends on {}, in {left}.", format_time(at))
+            }
+        }
+    }
+}
+
+/// One message with all this news.
+pub(crate) fn compose(
+    now: Timestamp,
+    news: &[Announcement<'_>],
+    name_of: MemberNames<'_>,
+) -> String {
+    let mut text = String::new();
+    for (done, one) in news.iter().enumerate() {
+        match text.len() {
+            0..DETAILED_TEXT_BYTES => text += &format!("{} ", one.text(now, name_of)),
+            DETAILED_TEXT_BYTES..NAMED_TEXT_BYTES => text += &format!("{}. ", one.headline()),
+            _ => return format!("{text}The page has news about {} more.", news.len() - done),
+        }
+    }
+    text.trim_end().to_owned()
+}
+
+/// Whether our state rests on something newer than the last alert. If not, we may only lag behind
+/// the member that has sent it.
+fn is_newer_than_alert(tracker: &Tracker) -> bool {
+    let LastingState { incident, alerted, reports, .. } = &tracker.lasting;
+    match tracker.definition.is_job() {
+        true => {
+            let deadline = reports.deadline(&tracker.definition).0;
+            deadline > alerted.incident_since && (incident.is_some() || !reports.is_running())
+        }
+        false => tracker.findings.latest(incident.is_none()).is_some_and(|at| at > alerted.at),
+    }
+}
+
+fn ending_certificate(now: Timestamp, tracker: &Tracker) -> Option<Timestamp> {
+    let Check::Http { certificate_days, insecure: false, .. } = tracker.definition.check else {
+        return None;
+    };
+    let is_time =
+        now.since(tracker.lasting.alerted.certificate_warned_at) >= CERTIFICATE_REMINDER_MS;
+    let soon = now..now.plus(u64::from(certificate_days) * DAY_MS);
+    tracker.findings.certificate_ends().filter(|ends| is_time && soon.contains(ends))
+}
+
+fn alarms_today(alerted: &Alerted, now: Timestamp) -> u8 {
+    if alerted.at.0 / DAY_MS == now.0 / DAY_MS { alerted.alarms_that_day } else { 0 }
+}
+
+/// Formats a time for a message, as in `17 December 2026 at 14:02 UTC`.
+pub fn format_time(at: Timestamp) -> String {
+    let seconds = i64::try_from(at.0 / 1000).unwrap_or(i64::MAX);
+    let at = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
+    let form =
+        format_description!("[day padding:none] [month repr:long] [year] at [hour]:[minute] UTC");
+    at.format(form).unwrap_or_default()
+}

@@ -1,0 +1,242 @@
+//! What a monitor watches. Definitions are stored in the chain as JSON, so their keys must stay.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::text::plain;
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+/// The most monitors of one member.
+pub const MONITORS_PER_MEMBER_MAX: usize = 50;
+/// The longest name of a monitor, in characters.
+pub const NAME_CHARS_MAX: usize = 40;
+/// The longest URL in bytes. A whole definition must fit a record of 1,024 bytes.
+pub const URL_BYTES_MAX: usize = 400;
+/// The longest keyword, or expected DNS answer, in bytes.
+pub const KEYWORD_BYTES_MAX: usize = 100;
+/// The most ranges of accepted HTTP statuses.
+pub const STATUS_RANGES_MAX: usize = 8;
+/// The seconds that may lie between two probes.
+pub const PROBE_EVERY_SECONDS: RangeInclusive<u32> = 30..=86_400;
+/// The seconds that a probe may be given.
+pub const PROBE_TIMEOUT_SECONDS: RangeInclusive<u32> = 1..=25;
+/// The seconds that may lie between two reports of a job.
+pub const JOB_EVERY_SECONDS: RangeInclusive<u32> = 30..=366 * 86_400;
+/// The seconds by which a job may be allowed to be late.
+pub const JOB_GRACE_SECONDS: RangeInclusive<u32> = 1..=366 * 86_400;
+
+/// Stands for a monitor's owner and name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct MonitorId(pub(crate) [u8; 12]);
+
+/// A monitor as its owner has set it up. Every member can read this, so it holds no secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Definition {
+    pub name: String,
+    pub check: Check,
+    /// The time between two probes, or between two reports of a job.
+    pub every_seconds: u32,
+    /// How long a probe may take, or how late a job may be.
+    pub timeout_seconds: u32,
+    /// Whether the target is in the owner's home. Then only the owner's board probes it.
+    pub home: bool,
+    /// Whether the status page shows the monitor to everybody.
+    pub public: bool,
+    pub paused: bool,
+    /// When the monitor was added, resumed, or given another target. Older results do not count.
+    pub since: Timestamp,
+}
+
+/// What is tested. A `host` is a name in lower-case ASCII, or an IP address without brackets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Check {
+    Http {
+        /// An `http` or `https` URL without a user or password.
+        url: String,
+        /// A text that the body must contain.
+        keyword: Option<String>,
+        /// The lowest and highest of each range of accepted statuses. A redirect is followed
+        /// unless its own status is accepted.
+        statuses: Vec<(u16, u16)>,
+        /// Whether any certificate is accepted.
+        insecure: bool,
+        /// How many days before its certificate ends the owner is warned; 0 for never.
+        certificate_days: u16,
+        /// Whether requests need headers that only the owner's board has.
+        has_headers: bool,
+    },
+    Tcp {
+        host: String,
+        port: u16,
+    },
+    Ping {
+        host: String,
+    },
+    Dns {
+        name: String,
+        record: RecordType,
+        /// The host and port of the name server to ask, in place of each home's own.
+        server: Option<(String, u16)>,
+        /// A value that one of the answers must have.
+        expect: Option<String>,
+    },
+    Job {
+        /// The hash of the secret in the job's ping URL, by [`hash_ping_secret`].
+        secret_hash: Hash,
+    },
+}
+
+/// The types of DNS record that a monitor can ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum RecordType {
+    A,
+    Aaaa,
+    Cname,
+    Mx,
+    Ns,
+    Txt,
+}
+
+/// The part of a monitor that never leaves its owner's board.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secrets {
+    /// Request headers, each as `Name: value`.
+    pub headers: Vec<String>,
+    /// The secret in a job's ping URL.
+    pub ping: Option<String>,
+}
+
+impl MonitorId {
+    /// The id of a member's monitor. The case of the name does not matter.
+    pub fn new(owner: &PublicKey, name: &str) -> MonitorId {
+        let digest = hash("monitor", &[&owner.0, name.to_lowercase().as_bytes()]);
+        MonitorId(*digest.0.first_chunk().expect("a hash has 32 bytes"))
+    }
+}
+
+impl Definition {
+    /// Whether the definition keeps all limits. Another member's is used only if it does.
+    pub fn is_valid(&self) -> bool {
+        let (every, timeout) = match self.is_job() {
+            true => (JOB_EVERY_SECONDS, JOB_GRACE_SECONDS),
+            false => (PROBE_EVERY_SECONDS, PROBE_TIMEOUT_SECONDS),
+        };
+        is_name(&self.name)
+            && every.contains(&self.every_seconds)
+            && timeout.contains(&self.timeout_seconds)
+            && self.check.is_valid()
+    }
+
+    /// Whether the monitor waits for reports, and is never probed.
+    pub fn is_job(&self) -> bool {
+        matches!(self.check, Check::Job { .. })
+    }
+
+    pub(crate) fn every_ms(&self) -> u64 {
+        u64::from(self.every_seconds) * 1_000
+    }
+
+    pub(crate) fn timeout_ms(&self) -> u64 {
+        u64::from(self.timeout_seconds) * 1_000
+    }
+
+    /// Whether the results so far still count after a change to `other`.
+    pub(crate) fn shares_results_with(&self, other: &Definition) -> bool {
+        (self.since, self.paused, self.home, &self.check)
+            == (other.since, other.paused, other.home, &other.check)
+    }
+
+    /// Whether only the owner's board can probe the target.
+    pub fn is_owner_only(&self) -> bool {
+        self.home || matches!(self.check, Check::Http { has_headers: true, .. })
+    }
+}
+
+impl Check {
+    /// The host that a probe contacts, or the name that it looks up. `None` for a job.
+    pub fn host(&self) -> Option<String> {
+        match self {
+            Check::Http { url, .. } => {
+                Some(Url::parse(url).ok()?.host_str()?.trim_matches(['[', ']']).to_owned())
+            }
+            Check::Tcp { host, .. }
+            | Check::Ping { host }
+            | Check::Dns { server: Some((host, _)), .. }
+            | Check::Dns { name: host, server: None, .. } => Some(host.clone()),
+            Check::Job { .. } => None,
+        }
+    }
+
+    fn is_valid(&self) -> bool {
+        let is_keyword =
+            |text: &String| (1..=KEYWORD_BYTES_MAX).contains(&text.len()) && plain(text) == *text;
+        match self {
+            Check::Http { url, keyword, statuses, .. } => {
+                let is_normal = |parsed: Url| {
+                    matches!(parsed.scheme(), "http" | "https")
+                        && !parsed.authority().contains('@')
+                        && parsed.as_str() == url
+                };
+                url.len() <= URL_BYTES_MAX
+                    && Url::parse(url).is_ok_and(is_normal)
+                    && self.host().is_some_and(|host| is_host(&host))
+                    && keyword.iter().all(is_keyword)
+                    && (1..=STATUS_RANGES_MAX).contains(&statuses.len())
+            }
+            Check::Tcp { host, port } => is_host(host) && *port > 0,
+            Check::Ping { host } => is_host(host),
+            Check::Dns { name, server, expect, .. } => {
+                is_host(name)
+                    && server.iter().all(|(host, port)| is_host(host) && *port > 0)
+                    && expect.iter().all(is_keyword)
+            }
+            Check::Job { .. } => true,
+        }
+    }
+}
+
+/// Shows the target in a form that `monitor add` takes. A job has none.
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bracketed =
+            |host: &str| if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        match self {
+            Check::Http { url, .. } => f.write_str(url),
+            Check::Tcp { host, port } => write!(f, "tcp://{}:{port}", bracketed(host)),
+            Check::Ping { host } => write!(f, "ping://{}", bracketed(host)),
+            Check::Dns { name, .. } => write!(f, "dns://{name}"),
+            Check::Job { .. } => Ok(()),
+        }
+    }
+}
+
+/// Whether a text can name a monitor: letters and digits of any script, with blanks, `.`, `-` or
+/// `_` after the first.
+pub fn is_name(text: &str) -> bool {
+    text.starts_with(char::is_alphanumeric)
+        && !text.ends_with(' ')
+        && text.chars().count() <= NAME_CHARS_MAX
+        && text.chars().all(|it| it.is_alphanumeric() || " .-_".contains(it))
+}
+
+/// Whether a text is an IP address, or a host name in lower-case ASCII without a final dot.
+pub fn is_host(text: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && !label.starts_with('-')
+            && label.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
+    };
+    text.parse::<IpAddr>().is_ok() || text.len() <= 253 && text.split('.').all(is_label)
+}
+
+/// The hash by which every member recognises the secret of a ping URL.
+pub fn hash_ping_secret(secret: &str) -> Hash {
+    hash("ping secret", &[secret.as_bytes()])
+}

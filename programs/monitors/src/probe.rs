@@ -1,0 +1,198 @@
+//! The work that a node hands to `hypernode watch` through `POST /v1/probes`, and its results.
+//!
+//! A result holds numbers and fixed cases only. So no text of a target can reach a page, a terminal
+//! or a message, and no member learns a body through another's board.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::contact::Contact;
+use serde::{Deserialize, Serialize};
+
+use crate::definition::Check;
+
+/// The most probes that are handed out and not yet reported.
+pub const RUNNING_PROBES_MAX: usize = 128;
+
+/// The body of `POST /v1/probes`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkRequest {
+    /// Whether the caller wants work. Then the answer comes when there is some, or after eight
+    /// seconds. Otherwise it comes at once, and is empty.
+    pub wait: bool,
+    /// Whether the node itself has started the caller, for want of another.
+    pub is_fallback: bool,
+    /// The outcomes of probes, each with its ticket.
+    pub outcomes: Vec<(u64, Outcome)>,
+    /// What has become of alerts, each with its ticket.
+    pub deliveries: Vec<(u64, Delivery)>,
+}
+
+/// The answer to `POST /v1/probes`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Work {
+    pub probes: Vec<Probe>,
+    pub alerts: Vec<Alert>,
+}
+
+/// One test of a target.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Probe {
+    pub ticket: u64,
+    /// The test to make. It is never a job.
+    pub check: Check,
+    /// The limit for the whole probe, with all lookups and redirects.
+    pub timeout_ms: u64,
+    /// Secret request headers. They go only to the origin of the check's own URL.
+    pub headers: Vec<String>,
+    pub scope: Scope,
+}
+
+/// Which addresses a probe may contact.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Scope {
+    /// All, since our own owner has named a target at home.
+    Any,
+    /// Public ones, since our own owner has named a target on the internet.
+    Public,
+    /// Public ones outside this home, since another member has named the target. `own_ips` are the
+    /// home's public addresses, as far as the node knows them.
+    Foreign { own_ips: Vec<IpAddr> },
+}
+
+/// What a probe has found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    Up {
+        time_ms: u32,
+        certificate_ends: Option<Timestamp>,
+    },
+    Down(Problem),
+    /// This board cannot test the target, so it has no say.
+    Unable(Obstacle),
+}
+
+/// What is wrong with a target. Frames hold the position of a case, so add new ones at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Problem {
+    Timeout,
+    UnknownName,
+    PrivateAddress,
+    Refused,
+    Unreachable,
+    Reset,
+    BadAnswer,
+    Status(u16),
+    KeywordMissing,
+    TooManyRedirects,
+    BadRedirect,
+    CertificateExpired,
+    CertificateName,
+    CertificateUntrusted,
+    Tls,
+    DnsError(u8),
+    DnsNoRecord,
+    DnsOtherAnswer,
+    JobLate,
+    JobUnfinished,
+    JobFailed(Option<u8>),
+}
+
+/// Why a board cannot test a target. Add new cases at the end, as for [`Problem`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Obstacle {
+    NoIpv6,
+    NoIpv4,
+    NoCurl,
+    PingForbidden,
+    InOwnHome,
+    HeadersLost,
+    System,
+}
+
+/// A message about monitors, for their owner.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Alert {
+    pub ticket: u64,
+    pub event: AlertEvent,
+    /// The owner's name.
+    pub member: String,
+    /// Where to send it. Only our own owner can be without a contact.
+    pub contact: Option<Contact>,
+    /// Whether it is for our own owner. Only then may the contact be in a private network.
+    pub own: bool,
+    pub at: Timestamp,
+    /// A few words for the subject of a mail, such as `cloud is down`.
+    pub subject: String,
+    pub text: String,
+}
+
+/// The worst news in an alert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AlertEvent {
+    MonitorDown,
+    Certificate,
+    MonitorUp,
+}
+
+/// What has become of an alert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Delivery {
+    Sent,
+    /// The program that sends messages needs a contact, and the owner has set none.
+    NoContact,
+    Failed,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Problem::Timeout => "it does not answer in time",
+            Problem::UnknownName => "its name cannot be resolved",
+            Problem::PrivateAddress => "it leads to a private address",
+            Problem::Refused => "it refuses the connection",
+            Problem::Unreachable => "its address cannot be reached",
+            Problem::Reset => "it breaks off the connection",
+            Problem::BadAnswer => "its answer is malformed",
+            Problem::Status(status) => return write!(f, "it answers with HTTP status {status}"),
+            Problem::KeywordMissing => "the keyword is missing",
+            Problem::TooManyRedirects => "it redirects too often",
+            Problem::BadRedirect => "it redirects to an invalid address",
+            Problem::CertificateExpired => "its certificate has expired",
+            Problem::CertificateName => "its certificate is for another name",
+            Problem::CertificateUntrusted => "its certificate is not trusted",
+            Problem::Tls => "the TLS handshake fails",
+            Problem::DnsError(2) => "the name server reports a failure",
+            Problem::DnsError(5) => "the name server refuses the query",
+            Problem::DnsError(code) => return write!(f, "the name server reports error {code}"),
+            Problem::DnsNoRecord => "the name has no record of this type",
+            Problem::DnsOtherAnswer => "the name does not have the expected value",
+            Problem::JobLate => "the job has not reported in time",
+            Problem::JobUnfinished => "the job has started, and has not finished in time",
+            Problem::JobFailed(None) => "the job has reported a failure",
+            Problem::JobFailed(Some(code)) => return write!(f, "the job has exited with {code}"),
+        })
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Obstacle::NoIpv6 => "this home has no IPv6",
+            Obstacle::NoIpv4 => "this home has no IPv4",
+            Obstacle::NoCurl => "curl is not installed on this board",
+            Obstacle::PingForbidden => "this board may not send pings (net.ipv4.ping_group_range)",
+            Obstacle::InOwnHome => "the target is in this home, and the monitor is somebody else's",
+            Obstacle::HeadersLost => "this board has lost the monitor's headers: set them again",
+            Obstacle::System => "this board could not start the probe",
+        })
+    }
+}

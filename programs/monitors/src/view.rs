@@ -1,0 +1,187 @@
+//! Describes monitors for the API.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::key::PublicKey;
+
+use crate::catalog::Catalog;
+use crate::definition::MonitorId;
+use crate::document::{HomeDocument, MonitorDocument, MonitorState, MonitorSummary};
+use crate::homes::Homes;
+use crate::incidents::IncidentLog;
+use crate::probe::Outcome;
+use crate::scheduler::FIRST_CHECK_MS;
+use crate::surroundings::MemberNames;
+use crate::tracker::{PROBERS_MAX, Tracker};
+
+/// How long a new monitor waits for homes that have not offered their help yet.
+const WAIT_FOR_HELPERS_MS: u64 = 4_000;
+/// The most incidents of a monitor that are shown in a list, and for a single monitor.
+const INCIDENTS_IN_LIST_MAX: usize = 5;
+const INCIDENTS_MAX: usize = 100;
+
+/// A read-only view of all monitors at one moment.
+pub struct MonitorsView<'a> {
+    pub(crate) now: Timestamp,
+    pub(crate) trackers: &'a BTreeMap<MonitorId, Tracker>,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) homes: &'a Homes,
+    pub(crate) incidents: &'a IncidentLog,
+    pub(crate) name_of: MemberNames<'a>,
+}
+
+/// How much of a monitor's past a document holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HistoryDepth {
+    None,
+    ForList,
+    Full,
+}
+
+impl MonitorsView<'_> {
+    /// The ids of all monitors with their owners: ours first, and then by member and name.
+    pub fn ids(&self) -> Vec<(MonitorId, PublicKey)> {
+        let mut all: Vec<&Tracker> = self.trackers.values().collect();
+        all.sort_by_cached_key(|it| {
+            (
+                it.owner != self.homes.own_key,
+                self.name(&it.owner),
+                it.definition.name.to_lowercase(),
+            )
+        });
+        all.into_iter().map(|it| (it.id, it.owner)).collect()
+    }
+
+    /// The document of one monitor, without its secret ping path.
+    pub fn describe(&self, id: &MonitorId, depth: HistoryDepth) -> Option<MonitorDocument> {
+        let tracker = self.trackers.get(id)?;
+        let Tracker { definition, lasting, uptime, .. } = tracker;
+        let is_waiting_job =
+            definition.is_job() && !definition.paused && lasting.reports.failure.is_none();
+        Some(MonitorDocument {
+            summary: self.summarise(tracker, depth),
+            own: tracker.owner == self.homes.own_key,
+            target: definition.check.to_string(),
+            definition: definition.clone(),
+            sealed: self.catalog.is_sealed(&tracker.owner, id),
+            reason: match (tracker.state, &lasting.incident) {
+                (MonitorState::Down, Some(incident)) => {
+                    Some(tracker.findings.latest_problem().unwrap_or(incident.problem).to_string())
+                }
+                (MonitorState::Unknown, _) => Some(self.why_unknown(tracker)),
+                _ => None,
+            },
+            is_checking: self.is_checking(tracker),
+            homes: self.describe_homes(tracker),
+            certificate_ends: tracker.findings.certificate_ends(),
+            last_report: lasting.reports.ended_at,
+            deadline: is_waiting_job.then(|| lasting.reports.deadline(definition).0),
+            ping_path: None,
+            times: uptime
+                .recent_times
+                .iter()
+                .copied()
+                .filter(|_| depth != HistoryDepth::None)
+                .collect(),
+        })
+    }
+
+    fn summarise(&self, tracker: &Tracker, depth: HistoryDepth) -> MonitorSummary {
+        let incident =
+            tracker.lasting.incident.as_ref().filter(|_| tracker.state == MonitorState::Down);
+        let mut summary = MonitorSummary {
+            name: tracker.definition.name.clone(),
+            member: self.name(&tracker.owner),
+            state: tracker.state,
+            down_since: incident.map(|it| it.since),
+            hours: Vec::new(),
+            days: Vec::new(),
+            incidents: Vec::new(),
+        };
+        if depth == HistoryDepth::None {
+            return summary;
+        }
+        summary.incidents =
+            self.incidents.list(tracker.id, &tracker.owner, &self.homes.own_key, self.name_of);
+        summary.days = tracker.uptime.days.describe(self.now, &summary.incidents);
+        if depth == HistoryDepth::Full {
+            summary.hours = tracker.uptime.hours.describe(self.now, &summary.incidents);
+            summary.incidents.truncate(INCIDENTS_MAX);
+        } else {
+            summary.incidents.truncate(INCIDENTS_IN_LIST_MAX);
+        }
+        summary
+    }
+
+    /// The homes that probe the target, and those that have tried and cannot.
+    fn describe_homes(&self, tracker: &Tracker) -> Vec<HomeDocument> {
+        let describe = |home: &PublicKey| {
+            let unable = tracker.heard.get(home).filter(|it| !it.is_up() && it.problem().is_none());
+            let heard = tracker.findings.0.get(home).or(unable);
+            let (state, time_ms, reason) = match heard.map(|it| it.observation.outcome) {
+                Some(Outcome::Up { time_ms, .. }) => (MonitorState::Up, Some(time_ms), None),
+                Some(Outcome::Down(why)) => (MonitorState::Down, None, Some(why.to_string())),
+                Some(Outcome::Unable(why)) => (MonitorState::Unknown, None, Some(why.to_string())),
+                None if tracker.probers.contains(home) => {
+                    (MonitorState::Unknown, None, Some("it has not had its turn yet".to_owned()))
+                }
+                None => return None,
+            };
+            Some(HomeDocument {
+                member: self.name(home),
+                state,
+                at: heard.map(|it| it.at),
+                time_ms,
+                reason,
+            })
+        };
+        let mut helpers: Vec<_> =
+            self.homes.helpers_of(&tracker.owner).iter().filter_map(describe).collect();
+        helpers.sort_by(|one, other| one.member.cmp(&other.member));
+        describe(&tracker.owner).into_iter().chain(helpers).collect()
+    }
+
+    fn why_unknown(&self, tracker: &Tracker) -> String {
+        let Tracker { definition, owner, .. } = tracker;
+        let obstacle = tracker.heard.values().find_map(|it| match it.observation.outcome {
+            Outcome::Unable(obstacle) => Some(obstacle),
+            Outcome::Up { .. } | Outcome::Down(_) => None,
+        });
+        let is_ours_at_home = definition.home && *owner == self.homes.own_key;
+        if !self.homes.has_say() && !is_ours_at_home && !self.is_checking(tracker) {
+            "this board reaches no other member".to_owned()
+        } else if definition.is_job() {
+            "the job has not reported yet".to_owned()
+        } else if let Some(problem) = tracker.findings.latest_problem() {
+            format!("one probe has failed, and a second must confirm that {problem}")
+        } else if !tracker.probers.is_empty() || self.is_checking(tracker) {
+            "there is no result yet".to_owned()
+        } else if let Some(obstacle) = obstacle {
+            obstacle.to_string()
+        } else if definition.is_owner_only() && self.homes.offer_of(owner).is_none() {
+            format!("only {} can probe it, and that board does not answer", self.name(owner))
+        } else {
+            "no board probes it: `hypernode watch` is not running".to_owned()
+        }
+    }
+
+    fn is_checking(&self, tracker: &Tracker) -> bool {
+        let Tracker { definition, probers, findings, .. } = tracker;
+        let age_ms = self.now.since(definition.since);
+        let hoped_for = match definition.is_owner_only() {
+            true => 1,
+            false => PROBERS_MAX.min(1 + self.homes.connected_count()),
+        };
+        let is_awaited =
+            |home| !findings.0.contains_key(home) && !tracker.passed.contains_key(home);
+        let is_open = probers.len() < hoped_for && age_ms < WAIT_FOR_HELPERS_MS
+            || probers.iter().any(is_awaited)
+            || !probers.is_empty() && tracker.state == MonitorState::Unknown;
+        is_open && age_ms < FIRST_CHECK_MS && !definition.is_job() && !definition.paused
+    }
+
+    fn name(&self, member: &PublicKey) -> String {
+        (self.name_of)(member).unwrap_or_default()
+    }
+}
