@@ -8,6 +8,7 @@ pub(crate) mod draft;
 pub mod file_permissions;
 pub mod key_file;
 pub mod ledger;
+pub(crate) mod monitor_files;
 pub mod mount;
 pub(super) mod path;
 pub mod sign_state_file;

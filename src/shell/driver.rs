@@ -19,6 +19,7 @@ use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::{Network, Source};
@@ -37,7 +38,9 @@ use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::host::tasks::JobSupervisor;
-use super::http::api::{self, Api, ApiContext, HttpPortConfig, Submission};
+use super::http::api::{
+    self, Api, ApiContext, HttpPortConfig, MonitorFrame, MonitorOptions, Submission,
+};
 use super::memory::Bounds;
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
@@ -55,6 +58,8 @@ use report::HealthReporter;
 
 /// The most client submissions that may queue before the core sees them.
 const QUEUED_SUBMISSIONS_MAX: usize = 32;
+/// The most frames of the monitors that may queue. Their task waits while there are more.
+const QUEUED_MONITOR_FRAMES_MAX: usize = 16;
 /// The most client requests that may wait for the core's reply. The core replies within the same
 /// event, so only a bug can reach this limit.
 const PENDING_REPLIES_MAX: usize = 256;
@@ -104,6 +109,7 @@ pub(crate) struct ExtraOptions {
     /// The command that runs the key-value store, and whether to start it at once.
     pub store: Option<(Command, bool)>,
     pub recorder: Option<Recorder>,
+    pub monitors: MonitorOptions,
 }
 
 /// Runs a node until SIGTERM or SIGINT. On SIGHUP it calls `reload` and applies the result.
@@ -152,7 +158,7 @@ pub async fn drive(
 
 async fn drive_with(
     options: RunOptions,
-    ExtraOptions { port, keep, store, recorder }: ExtraOptions,
+    ExtraOptions { port, keep, store, recorder, monitors }: ExtraOptions,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
@@ -162,6 +168,7 @@ async fn drive_with(
     port.map_or(Ok(()), |port| driver.open_http_port(port))?;
     driver.service_manager.ready();
     store.into_iter().for_each(|(command, is_needed)| driver.api.run_kv_store(command, is_needed));
+    driver.api.run_monitors(monitors, driver.monitor_frames.0.clone());
     let why = driver.run_until_stopped().await;
     match &why {
         Ok(what) => log::info!("stopping: {what}"),
@@ -184,6 +191,7 @@ struct Driver {
     tasks: JobSupervisor,
     reporter: HealthReporter,
     submissions: Receiver<Submission>,
+    monitor_frames: (Sender<MonitorFrame>, Receiver<MonitorFrame>),
     ledger_poller: Option<Watch>,
     pending_replies: BTreeMap<RequestId, Sender<Answer>>,
     last_request_id: u64,
@@ -202,6 +210,8 @@ struct Driver {
 enum LoopEvent {
     Asked(Control),
     Submitted(Submission),
+    /// The monitors have a frame for a peer.
+    MonitorFrame(MonitorFrame),
     /// It is time to poll the PoW ledger.
     Ledger,
     Input(Input),
@@ -275,6 +285,7 @@ impl Driver {
             tasks,
             reporter: HealthReporter::default(),
             submissions,
+            monitor_frames: smol::channel::bounded(QUEUED_MONITOR_FRAMES_MAX),
             ledger_poller: ledger,
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
@@ -308,6 +319,9 @@ impl Driver {
                 LoopEvent::Asked(Control::Reload) => self.reload(),
                 LoopEvent::Asked(Control::Report) => self.log_status(),
                 LoopEvent::Submitted(submission) => self.submit(submission),
+                LoopEvent::MonitorFrame((peer, frame)) => {
+                    self.tcp.send_extension(&[peer], &ExtensionMessage::Monitor(frame));
+                }
                 LoopEvent::Ledger => self.poll_ledger(),
                 LoopEvent::Input(input) => {
                     self.last_input_was_timer = matches!(input, Input::Event(Event::Wake));
@@ -339,7 +353,9 @@ impl Driver {
         let now = self.clock.now().mono;
         let wait = Duration::from_millis(self.engine.borrow().next_wake().since(now));
         let may_be_next = self.last_input_was_timer || !wait.is_zero();
-        let is_asked = !self.control.is_empty() || !self.submissions.is_empty();
+        let is_asked = !self.control.is_empty()
+            || !self.submissions.is_empty()
+            || !self.monitor_frames.1.is_empty();
         if may_be_next && !is_asked && !self.discoverer.has_result() {
             // Fast path: an input that is already queued needs no timer.
             if let Some(input) = self.tcp.try_next_input() {
@@ -357,6 +373,10 @@ impl Driver {
                 Err(_) => smol::future::pending().await,
             }
         };
+        let monitor_frame = async {
+            let frame = self.monitor_frames.1.recv().await;
+            LoopEvent::MonitorFrame(frame.expect("the driver holds a sender"))
+        };
         let wake = async {
             Timer::after(wait.min(SLEEP_MAX)).await;
             LoopEvent::Input(Event::Wake.into())
@@ -371,7 +391,7 @@ impl Driver {
         let event = async { LoopEvent::Input(self.tcp.next_input().await) };
         let discovery =
             async { LoopEvent::Input(Event::Discovery(self.discoverer.next().await).into()) };
-        let asked = control.or(submitted).or(discovery);
+        let asked = control.or(submitted).or(monitor_frame).or(discovery);
         match self.last_input_was_timer {
             true => asked.or(event).or(wake).or(ledger).await,
             false => asked.or(wake).or(event).or(ledger).await,
@@ -409,7 +429,17 @@ impl Driver {
                 from = Some(*peer);
             }
         }
+        let extension = match &input {
+            Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
+            _ => None,
+        };
         let outcome = self.engine.borrow_mut().step(self.clock.now(), input, requests);
+        // The core goes first, since it closes the connection of a peer that sends too much.
+        if let Some((peer, ExtensionMessage::Monitor(frame))) =
+            extension.as_ref().map(|(peer, message)| (*peer, &**message))
+        {
+            self.api.on_monitor_frame(peer, frame);
+        }
         let StepOutcome { outward, is_lost, stop } = outcome;
         self.stop_reason = self.stop_reason.or(stop);
         for output in outward {

@@ -352,6 +352,11 @@ impl Engine {
         reader.finish().map(|()| value)
     }
 
+    /// Our public key, which is known also while the core is down.
+    pub(crate) fn public_key(&self) -> PublicKey {
+        self.parts.key.public()
+    }
+
     /// The network of this node.
     pub fn network(&self) -> &Network {
         &self.parts.network

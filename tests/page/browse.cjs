@@ -2,6 +2,7 @@
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const http = require("node:http");
 const os = require("node:os");
 const { parseArgs } = require("node:util");
 const puppeteer = require("puppeteer-core");
@@ -126,6 +127,61 @@ const STEPS = {
     await tab.sees("#decisions li", "dial_count", "Vote for it");
   },
 
+  async "a website is added, shows its first result, and goes down with a keyword full of HTML"(tab) {
+    http.createServer((_, response) => response.end("Welcome")).listen(7020, "127.0.0.1").unref();
+    await tab.press("nav a[href='#/monitors']");
+    await tab.press("a[href='#/monitors/add']");
+    await tab.sees("#monitor-form", "Every member can read");
+    await tab.fill("[name=name]", "Büro cloud");
+    await tab.fill("[name=target]", "http://");
+    await tab.press("#monitor-form .primary");
+    await tab.sees("#monitor-form [role=alert]");
+    tab.checkConsole(/status of 400 .*v1\/monitors$/);
+    await tab.look("monitor-form");
+    await tab.fill("[name=target]", " http://127.0.0.1:7020 ");
+    await tab.press("#monitor-form .primary");
+    await tab.sees(".verdict", "Up");
+    await tab.sees("#homes li", "node-1", "up");
+    await tab.press("#monitor a[href$=change]");
+    await tab.sees("#monitor-form", "Change Büro cloud");
+    await tab.fill("[name=keyword]", '<b id="injected">x</b>');
+    await tab.press("#monitor-form .primary");
+    await tab.sees("#monitor", "Down since", '<b id="injected">');
+    await tab.sees("#incidents li", "so far");
+    await checkNoMarkup(tab);
+    await tab.look("monitor");
+    await tab.press("button[name=public]");
+    await tab.sees("#monitor a[href=status]");
+  },
+
+  async "a job is unknown until it calls its URL, and is paused, resumed and removed"(tab) {
+    await tab.press("nav a[href='#/monitors']");
+    await tab.press("a[href='#/monitors/add']");
+    await tab.press("button[value=job]");
+    await tab.sees("[name=grace_seconds]");
+    await tab.fill("[name=name]", "nightly");
+    await tab.press("#monitor-form .primary");
+    await tab.sees(".verdict", "Unknown");
+    assert.deepEqual(await tab.texts(".bar .good"), []);
+    await tab.press("textarea.line + div button");
+    await tab.sees("#monitor", "Copied.");
+    assert.ok((await fetch(await tab.page.$eval("textarea.line", (field) => field.value))).ok);
+    await tab.sees(".verdict", "Up");
+    await tab.look("job");
+    await tab.press("button[name=pause]");
+    await tab.sees(".verdict", "Paused");
+    await tab.press("button[name=pause]");
+    await tab.sees("button[name=pause]", "Pause");
+    await tab.press("button[name=remove]");
+    await tab.press("button[name=remove].danger");
+    await tab.sees("#monitors li", "Büro cloud", "down");
+    assert.deepEqual(await tab.texts("[data-name=nightly]"), []);
+    // A poll can reach the node between the removal and its answer.
+    tab.checkConsole(/status of 404 .*monitors\/nightly/);
+    await tab.look("monitors");
+    await tab.press("nav a[href='#/']");
+  },
+
   async "a node that is stopped goes away"(tab, net) {
     net.signal(5, "SIGTERM");
     await tab.sees("#members [data-name=node-5] .state", "away");
@@ -194,6 +250,18 @@ const STEPS = {
     net.signal(1, "SIGSTOP");
     await tab.sees("#health", "The node does not answer");
     await tab.look("silent");
+    net.signal(1, "SIGCONT");
+    await tab.sees(".view:not(.old)");
+  },
+
+  async "the status page needs no login, hides the target, and says when its node hangs"(tab, net) {
+    await tab.page.goto(new URL("status", tab.page.url()).href);
+    await tab.sees("[data-name='Büro cloud'] .state", "down");
+    assert.doesNotMatch((await tab.texts("main"))[0], /127\.0\.0\.1|injected/);
+    await tab.look("status");
+    net.signal(1, "SIGSTOP");
+    await tab.sees("#health", "lost its node");
+    await tab.sees("[data-name='Büro cloud'] .state", "unknown");
     net.signal(1, "SIGCONT");
     await tab.sees(".view:not(.old)");
   },

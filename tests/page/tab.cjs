@@ -29,7 +29,7 @@ class Tab {
     await this.page.setRequestInterception(true);
     this.page.on("request", (request) => {
       const { pathname } = new URL(request.url());
-      const name = pathname === "/" ? "index.html" : pathname.match(/^\/page\/(.+)/)?.[1];
+      const name = { "/": "index.html", "/status": "status.html" }[pathname] ?? pathname.match(/^\/page\/(.+)/)?.[1];
       if (!name) return request.continue();
       const [contentType, body] = [TYPES[path.extname(name)], fs.readFileSync(path.join(PAGE, name))];
       return request.respond({ contentType, body, headers: { "Content-Security-Policy": POLICY } });

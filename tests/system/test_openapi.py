@@ -21,7 +21,7 @@ RECOVERY = ["recover", "getCheckpoint"]
 # Only gateways and programs can ask these rightly, which they do in test_spaces.py.
 OF_PROGRAMS = ["runCalls", "answerQuery", "getSnapshotPart", "holdSnapshot"]
 # Browsers and chat programs add options to links, so these need not refuse an unknown one.
-FILES = {"getPage", "getPageFile"}
+FILES = {"getPage", "getStatusPage", "getPageFile"}
 # Clients of Healthchecks add options of their own.
 PINGS = {"reportJob", "postJobReport"}
 # Examples that the node has to supply, by operation and name.

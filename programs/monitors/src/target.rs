@@ -18,7 +18,7 @@ const HOME_DOMAINS: [&str; 12] = [
     "localdomain",
     "lan",
     "home",
-    "home.arpa",
+    "arpa",
     "internal",
     "intranet",
     "private",
@@ -141,13 +141,15 @@ impl ParsedTarget {
 
 /// Whether a host in its normal form can only be in a home's own network.
 pub(crate) fn is_at_home(host: &str) -> bool {
-    let is_under = |domain: &&str| {
-        host.strip_suffix(domain).is_some_and(|start| start.is_empty() || start.ends_with('.'))
-    };
-    match host.parse() {
-        Ok(ip) => !is_public(ip),
-        Err(_) => !host.contains('.') || HOME_DOMAINS.iter().any(is_under),
-    }
+    host.parse().map_or_else(|_| is_home_name(host), |ip| !is_public(ip))
+}
+
+/// Whether a name in lower case has a meaning only within a home.
+pub fn is_home_name(name: &str) -> bool {
+    let name = name.trim_end_matches('.');
+    let is_below =
+        |domain| name.strip_suffix(domain).is_some_and(|it| it.is_empty() || it.ends_with('.'));
+    !name.contains('.') || HOME_DOMAINS.into_iter().any(is_below)
 }
 
 /// Reads `HOST` or `HOST:PORT`. An IPv6 address needs brackets only before a port.

@@ -1,8 +1,9 @@
 //! `run`: the node, until it is asked to stop.
 
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::rc::Rc;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
@@ -12,17 +13,20 @@ use log::LevelFilter;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::raw::Key;
-use crate::base::input::config::{Config, Layers, NodeSettings};
+use crate::base::input::config::{self, Config, Layers, NodeSettings};
 use crate::base::input::parent;
 use crate::base::text::number::parse_byte_size;
 use crate::base::text::output::{escape_path, start_log};
 use crate::shell::disk::file_permissions;
 use crate::shell::driver::{self, ExtraOptions, Fresh, Reload, RunOptions};
 use crate::shell::engine::recording::Recorder;
+use crate::shell::http::api::MonitorOptions;
 
 /// The default size limit of a recording. A replay holds the database in memory, so a board could
 /// not replay more.
 const RECORDING_BYTES_DEFAULT: u64 = 256 * 1024 * 1024;
+/// Where the package installs the unit of `hypernode watch`.
+const WATCH_UNIT: &str = "/usr/lib/systemd/system/hypernode-watch.service";
 
 /// Run the node, until SIGTERM or Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug, Default)]
@@ -50,13 +54,18 @@ impl Run {
         let layers = self.config_layers()?;
         parent::exit_with_parent(&layers)?;
         let settings = load_settings(&layers)?;
-        let NodeSettings { config, log_levels, http, keep, etcd_listen } = &settings;
+        let NodeSettings { config, log_levels, http, keep, etcd_listen, probes_for_others } =
+            &settings;
         start_log(config.log)?;
         log_levels.apply();
         let store =
             Some((kv_store_command(&layers, *etcd_listen, config.log), etcd_listen.is_some()));
-        let extras =
-            ExtraOptions { port: http.clone(), keep: *keep, store, recorder: self.recorder()? };
+        let monitors = MonitorOptions {
+            probes_for_others: *probes_for_others,
+            fallback_worker: fallback_worker(&layers),
+        };
+        let (port, recorder) = (http.clone(), self.recorder()?);
+        let extras = ExtraOptions { port, keep: *keep, store, recorder, monitors };
         driver::run_with((options(config.clone()), extras), self.reload_callback(settings))
             .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         Ok(Exit::Done)
@@ -122,16 +131,28 @@ fn load_settings(layers: &Layers) -> Result<NodeSettings, Failure> {
 
 /// The key-value store is a process of its own, so that no fault in it can stop a seal.
 fn kv_store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
+    let listen = at.map_or_else(|| "off".to_owned(), |it| it.to_string());
+    let mut command = child_command(&["kv", "serve", "--listen", &listen], layers.file.as_deref());
+    command.env("HYPERNODE_LOG", log.as_str());
+    command
+}
+
+/// The package has a service for probes, which cannot read the key. Only without that does the node
+/// start a worker of its own.
+fn fallback_worker(layers: &Layers) -> Option<Rc<dyn Fn() -> Command>> {
+    let file = layers.file.clone();
+    if file.as_deref() == Some(Path::new(config::FILE)) && Path::new(WATCH_UNIT).exists() {
+        return None;
+    }
+    Some(Rc::new(move || child_command(&["watch", "--fallback"], file.as_deref())))
+}
+
+/// Another command of this program, which ends when the node does.
+fn child_command(words: &[&str], config: Option<&Path>) -> Command {
     // This is our own program also after an update has replaced its file.
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("hypernode").args([
-        "kv",
-        "serve",
-        "--listen",
-        &at.map_or_else(|| "off".to_owned(), |it| it.to_string()),
-    ]);
-    command.args(layers.file.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
-    command.env("HYPERNODE_LOG", log.as_str());
+    command.arg0("hypernode").args(words);
+    command.args(config.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
     parent::make_child_exit_with_us(&mut command);
     command
 }

@@ -27,6 +27,7 @@ pub(crate) enum Job {
     Ledger,
     Log,
     Store,
+    Prober,
     Database,
     Recorder,
 }
@@ -76,6 +77,7 @@ impl Job {
             Job::Ledger => ("ledger", FailurePolicy::Continue),
             Job::Log => ("log", FailurePolicy::Continue),
             Job::Store => ("store", slowly),
+            Job::Prober => ("prober", slowly),
             Job::Database => ("database", FailurePolicy::Reopen),
             Job::Recorder => ("recorder", FailurePolicy::Continue),
         }
@@ -131,6 +133,11 @@ impl JobSupervisor {
             report.restarts += u64::from(down.is_none() && policy != FailurePolicy::Continue);
             report.down = down.map(str::to_owned);
         }
+    }
+
+    /// Stops reporting a job that is no longer needed.
+    pub(crate) fn forget(&self, job: Job) {
+        self.0.borrow_mut().remove(&job);
     }
 
     /// Describes the failure of a job without which the node must exit, if there is one.

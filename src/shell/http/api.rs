@@ -18,6 +18,7 @@ use std::rc::Rc;
 use async_net::TcpListener;
 use async_net::unix::UnixListener;
 use hypernode_core::contract::event::{Answer, PeerId, Request};
+use hypernode_core::node::Node;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::Message;
@@ -44,6 +45,8 @@ mod history;
 mod invitations;
 mod members;
 mod metrics;
+mod monitor_task;
+mod monitors;
 mod overview;
 mod past;
 mod port;
@@ -63,6 +66,8 @@ use access::Listener;
 pub use error::ApiError;
 use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
+use monitor_task::MonitorTask;
+pub(crate) use monitor_task::{MonitorFrame, MonitorOptions};
 pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig};
 use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
@@ -76,7 +81,8 @@ pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
     + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
-    + store::BUFFER_MEMORY_BYTES_MAX;
+    + store::BUFFER_MEMORY_BYTES_MAX
+    + service::monitor_host::MEMORY_BYTES;
 /// The most connections of one listener, not counting long-lived ones. An answer takes
 /// milliseconds, so a connection that is evicted is one whose client does not send or read.
 const CONNECTIONS_MAX: usize = 32;
@@ -112,6 +118,7 @@ pub struct Api {
     port: ListenerTasks,
     /// Runs the key-value store.
     kv_store_task: Option<Task<()>>,
+    monitor_task: Option<Task<()>>,
     /// When the API last checked that its socket file exists.
     last_socket_check: Monotonic,
     socket_exists: bool,
@@ -154,6 +161,7 @@ impl Api {
             socket: ListenerTasks::default(),
             port: ListenerTasks::default(),
             kv_store_task: None,
+            monitor_task: None,
             socket_exists: true,
         };
         api.serve_socket(listener);
@@ -204,6 +212,23 @@ impl Api {
         }
         self.kv_store_task =
             Some(self.executor.spawn(async move { store::run(&service, command).await }));
+    }
+
+    /// Runs the monitors, which send their frames for other members into `frames`.
+    pub(crate) fn run_monitors(&mut self, options: MonitorOptions, frames: Sender<MonitorFrame>) {
+        let service = Rc::clone(&self.service);
+        self.monitor_task = Some(MonitorTask::spawn(&self.executor, service, options, frames));
+    }
+
+    /// Passes a frame on to the monitors, if it is from a member that is still connected.
+    pub(crate) fn on_monitor_frame(&self, peer: PeerId, frame: &[u8]) {
+        let ApiContext { engine, clock, .. } = &self.service.context;
+        let find = |node: &Node| node.connected_members().find(|(id, _)| *id == peer);
+        let sender = engine.borrow().node().ok().and_then(find);
+        if let (Some(sender), Ok(mut host)) = (sender, self.service.monitor_host()) {
+            host.machine.on_frame(clock.now().wall, sender, frame);
+            self.service.wake_monitors();
+        }
     }
 
     fn accept<S: AsyncRead + AsyncWrite + Unpin + 'static>(
@@ -271,8 +296,8 @@ impl Api {
 
     /// Stops the API. When this returns, no task holds a reference to the [`ApiContext`].
     pub async fn stop(mut self) {
-        if let Some(store) = self.kv_store_task.take() {
-            store.cancel().await;
+        for task in [self.kv_store_task.take(), self.monitor_task.take()].into_iter().flatten() {
+            task.cancel().await;
         }
         for listening in [&mut self.socket, &mut self.port] {
             if let Some(accepting) = listening.accepting.take() {
@@ -280,6 +305,7 @@ impl Api {
             }
             listening.connections.close().await;
         }
+        self.service.close_monitors();
         self.service.history.borrow_mut().save_on_shutdown(&self.service.context);
     }
 }

@@ -4,7 +4,11 @@ mod files;
 
 /// The media type and the text of the file at a path.
 pub(crate) fn file(path: &str) -> Option<(&'static str, &'static str)> {
-    let name = if path == "/" { "index.html" } else { path.strip_prefix("/page/")? };
+    let name = match path {
+        "/" => "index.html",
+        "/status" => "status.html",
+        _ => path.strip_prefix("/page/")?,
+    };
     let (_, text) = files::FILES.iter().find(|(it, _)| *it == name)?;
     let kind = match name.rsplit_once('.').map(|(_, ending)| ending) {
         Some("html") => "text/html; charset=utf-8",

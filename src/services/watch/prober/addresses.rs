@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Instant;
 
 use hypernode_core::types::endpoint::{Endpoint, Family, is_public};
+use hypernode_monitors::is_home_name;
 use hypernode_monitors::probe::{Obstacle, Outcome, Problem, Scope};
 
 use super::{StepResult, own_fault, until};
@@ -18,21 +19,6 @@ use crate::shell::net::discovery::route::local_ip;
 const ADDRESSES_PER_FAMILY_MAX: usize = 3;
 /// The length of the IPv6 prefix that providers usually give to a home.
 const HOME_PREFIX_BITS: u32 = 56;
-/// Domains whose names only a home's own resolver knows.
-const HOME_DOMAINS: [&str; 12] = [
-    "local",
-    "localhost",
-    "localdomain",
-    "lan",
-    "home",
-    "internal",
-    "arpa",
-    "intranet",
-    "private",
-    "corp",
-    "fritz.box",
-    "speedport.ip",
-];
 
 /// A range of addresses: one of them, and the number of leading bits that all share.
 type IpPrefix = (IpAddr, u32);
@@ -84,14 +70,6 @@ pub(super) fn is_on_internet(ip: IpAddr) -> bool {
         (Ipv6Addr::new(0x2001, 0, 0, 0, 0, 0, 0, 0).into(), 23),
     ];
     is_public(ip) && !reserved.iter().any(|prefix| contains(*prefix, ip))
-}
-
-/// Whether a name in lower case has a meaning only within a home.
-pub(super) fn is_home_name(name: &str) -> bool {
-    let name = name.trim_end_matches('.');
-    let is_below =
-        |domain| name.strip_suffix(domain).is_some_and(|it| it.is_empty() || it.ends_with('.'));
-    !name.contains('.') || HOME_DOMAINS.into_iter().any(is_below)
 }
 
 /// Fails if the probe is for another member, and any of the addresses is in this home. The other

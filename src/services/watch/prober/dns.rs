@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use hypernode_monitors::definition::RecordType;
+use hypernode_monitors::is_home_name;
 use hypernode_monitors::probe::{Obstacle, Outcome, Problem, Scope};
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, TYPE};
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{Async, future};
 
-use super::addresses::{self, is_home_name, is_on_internet, refuse_own_home, wildcard_for};
+use super::addresses::{self, is_on_internet, refuse_own_home, wildcard_for};
 use super::{
     StepResult, first_success, instant, own_fault, resend_interval, socket_outcome, until,
 };

@@ -8,6 +8,7 @@ use hyper::http::request::Parts;
 use hypernode_core::contract::snapshot;
 use hypernode_core::types::cold_key;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::record::MONITORS_TOPIC;
 use hypernode_http::RequestSender;
 use hypernode_runner::access::is_runner_only_record;
 use serde::Serialize;
@@ -128,8 +129,8 @@ impl Access {
             let message = "no token may write snapshots, marks or roots of programs";
             return Err(forbidden("socket_only", message, "run the program on the node's machine"));
         }
-        // An order of a cold key makes the members vote.
-        if topic == cold_key::TOPIC && self < Access::Write {
+        // An order of a cold key makes the members vote, and a monitor makes their boards probe.
+        if [cold_key::TOPIC, MONITORS_TOPIC].contains(&topic.as_str()) && self < Access::Write {
             Err(data_only_token_error())
         } else {
             Ok(())

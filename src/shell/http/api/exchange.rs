@@ -2,7 +2,9 @@
 //! writes the answer, all within the connection's deadline.
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::io::ErrorKind;
+use std::pin::Pin;
 use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
@@ -22,7 +24,7 @@ use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
 use super::stream::{self, RecordStream};
-use super::{store, writing};
+use super::{monitors, store, writing};
 use crate::shell::http::page;
 
 /// The longest head of a request.
@@ -174,6 +176,11 @@ impl HttpExchange<'_> {
                 let (status, media_type, answer) = store::forward(service, &head, body).await?;
                 return Ok(Reply::Whole(status, media_type, answer));
             }
+            (Handler::Ping, _) => {
+                let answer = self.throttle(|| monitors::take_ping(service, head.uri.path())).await;
+                discard_body(incoming).await;
+                answer?
+            }
             (Handler::PageFile, _) => {
                 let file = self.throttle(|| page::file(head.uri.path())).await;
                 let (media_type, text) = file.expect("the route matches only files that exist");
@@ -258,6 +265,11 @@ async fn acquire_long_body_permit<'a>(
 ) -> Option<SemaphoreGuard<'a>> {
     let is_short = body.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
     if is_short { None } else { Some(permits.acquire().await) }
+}
+
+/// Reads a body to its end. Closing with unread bytes makes a reset, which would overtake the answer.
+async fn discard_body(mut body: Incoming) {
+    while let Some(Ok(_)) = poll_fn(|waker| Pin::new(&mut body).poll_frame(waker)).await {}
 }
 
 fn busy_error() -> ApiError {

@@ -8,7 +8,10 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health;
 use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
+use hypernode_monitors::HistoryDepth;
+use hypernode_monitors::document::{MonitorDocument, MonitorState};
 
+use super::access::Access;
 use super::answer::ApiResult;
 use super::history::SEAL_DELAY_BUCKETS_MS;
 use super::request::ApiRequest;
@@ -59,6 +62,9 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
             &MembersDocument::new(node, engine.network(), now),
             &node.member_connectivity().unknown,
         );
+    }
+    if let Ok(monitors) = super::monitors::describe(request, HistoryDepth::None, |_, _| true) {
+        metrics.write_monitors(&monitors, request.client.access);
     }
     let spaces = super::spaces::list(service).spaces;
     let running = spaces.iter().map(|it| {
@@ -214,6 +220,33 @@ impl MetricsWriter {
             "Connected members that run a newer version.",
             newer,
         );
+    }
+
+    /// Counts all our monitors, and names those of all members that the client may know of.
+    fn write_monitors(&mut self, all: &[MonitorDocument], access: Access) {
+        use MonitorState::{Down, Paused, Unknown, Up};
+        let counts = [Up, Down, Unknown, Paused].map(|state| {
+            let own = all.iter().filter(|it| it.own && it.summary.state == state);
+            (label("state", state.name()), own.count())
+        });
+        self.write_family("monitors", "This member's monitors by their state.", counts);
+        let named = || all.iter().filter(|it| it.definition.public || access >= Access::Read);
+        let labels = |it: &MonitorDocument, more: &str| {
+            format!("{{monitor=\"{}\",member=\"{}\"{more}}}", it.summary.name, it.summary.member)
+        };
+        let known = named().filter(|it| matches!(it.summary.state, Up | Down));
+        let up = known.map(|it| (labels(it, ""), u8::from(it.summary.state == Up)));
+        self.write_family("monitor_up", "Whether a monitor is up, as long as that is known.", up);
+        let times = named().flat_map(|it| {
+            it.homes.iter().filter_map(move |home| {
+                Some((labels(it, &format!(",home=\"{}\"", home.member)), seconds(home.time_ms?)))
+            })
+        });
+        let help = "How long the last probe from a home took.";
+        self.write_family("monitor_response_seconds", help, times);
+        let ends = named().filter_map(|it| Some((labels(it, ""), it.certificate_ends?.0 / 1000)));
+        let help = "When the certificate of a monitor's target ends.";
+        self.write_family("monitor_certificate_end_timestamp_seconds", help, ends);
     }
 
     fn write_seal_delays(&mut self, service: &ApiState) {

@@ -14,13 +14,14 @@ use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::ApiResult;
 use super::request::ApiRequest;
 use super::{
-    ApiError, chain, figures, invitations, members, metrics, overview, records, spaces, stream,
-    tokens,
+    ApiError, chain, figures, invitations, members, metrics, monitors, overview, records, spaces,
+    stream, tokens,
 };
 use crate::shell::http::page;
-use Handler::{Async, PageFile, Store, Stream, Sync, WriteRecords};
+use Handler::{Async, PageFile, Ping, Store, Stream, Sync, WriteRecords};
 
 pub(crate) const JSON: &str = "application/json";
+const TEXT: &str = "text/plain";
 
 static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     vec![
@@ -77,6 +78,21 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post("/v1/kv/calls", WriteData, Store)
             .summary("The numbered calls of a gateway, in postcard"),
         post("/v1/kv/query", Read, Store).summary("A read of a gateway, in protobuf"),
+        get("/v1/monitors", Read, Sync(monitors::list))
+            .summary("The monitors of all members")
+            .numeric_options(&["history"])
+            .text_options(&["member"]),
+        post("/v1/monitors", Write, Async(|it| Box::pin(monitors::change(it))))
+            .summary("Add, change, pause, resume or remove a monitor"),
+        get("/v1/monitors/{name}", Read, Sync(monitors::show))
+            .summary("A monitor with its incidents")
+            .text_options(&["member"]),
+        get("/overview/monitors", Access::None, Sync(monitors::list_public))
+            .summary("The public monitors"),
+        get("/ping/{secret}", Access::None, Ping).summary("A job's report").media_type(TEXT),
+        post("/ping/{secret}", Access::None, Ping).summary("A job's report").media_type(TEXT),
+        post("/v1/probes", Owner, Async(|it| Box::pin(monitors::exchange_work(it))))
+            .summary("Report probes and alerts, and fetch new ones"),
         get("/v1/fresh", Read, Async(|it| Box::pin(spaces::serve_fresh_read_height(it))))
             .summary("A height above which nothing was final anywhere"),
         get("/v1/spaces", Read, Sync(spaces::serve_key_spaces))
@@ -144,6 +160,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         post("/v1/recovery", Write, Async(|it| Box::pin(members::build_recovery_checkpoint(it))))
             .summary("The checkpoint with which the network goes on without some members"),
         get("/", Access::None, PageFile).summary("The page"),
+        get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
         get("/page/{file}", Access::None, PageFile).summary("A file of the page"),
         get("/overview", Access::None, Sync(overview::serve_overview))
             .summary("Health, members and the round, as the page shows them")
@@ -182,6 +199,9 @@ pub(crate) enum Handler {
     Store,
     /// A file of the page. The query is ignored, since chat programs add options to links.
     PageFile,
+    /// A job's report, whose path may have a further segment. The query and the body are ignored,
+    /// since clients of Healthchecks send both.
+    Ping,
 }
 
 impl Route {
@@ -204,6 +224,7 @@ impl Route {
     fn matches(&self, path: &str) -> bool {
         match self.path.split_once('{') {
             Some(_) if matches!(self.handler, PageFile) => page::file(path).is_some(),
+            Some((prefix, _)) if matches!(self.handler, Ping) => path.starts_with(prefix),
             Some((prefix, _)) => path.strip_prefix(prefix).is_some_and(|rest| !rest.contains('/')),
             None => self.path == path,
         }
@@ -236,7 +257,7 @@ fn access_for_unknown_route(method: &Method, path: &str) -> Access {
     let is_store = path == "/v1/kv" || path.starts_with("/v1/kv/");
     let is_read = method == Method::GET || is_store && !hypernode_etcd::is_write(method, path);
     match path {
-        "/v1/snapshots" | "/v1/spaces" => Owner,
+        "/v1/snapshots" | "/v1/spaces" | "/v1/probes" => Owner,
         _ if path.starts_with("/v1/tokens") => Owner,
         _ if !path.starts_with("/v1") => Access::None,
         _ if is_read && !path.starts_with("/v1/invitations/") => Read,

@@ -1,6 +1,6 @@
 //! What all connections of the API share.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,12 +19,15 @@ use super::port::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::tasks::JobSupervisor;
 use block_cache::BlockCache;
+use monitor_host::MonitorHost;
 use space_watch::{KeySpaceMonitor, KeySpaceReports};
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
+pub(crate) mod monitor_host;
 pub(crate) mod space_watch;
 mod traffic;
+pub(crate) mod worker_link;
 
 /// The most long-lived connections, such as streams and writers that wait for a seal.
 pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
@@ -52,7 +55,13 @@ pub(crate) struct ApiState {
     pub kv_body_permits: Semaphore,
     /// Held while an answer of the store is read. They can be long, so we read one at a time.
     pub kv_response_lock: Mutex<()>,
+    /// `None` until the monitors have been read from the chain.
+    pub monitors: RefCell<Option<MonitorHost>>,
+    /// Held while one of our monitors is changed.
+    pub monitor_change_lock: Mutex<()>,
     pub tasks: JobSupervisor,
+    /// Holds a value while the monitors have an input that no step has seen.
+    monitor_input: (Sender<()>, Receiver<()>),
     tokens: Option<TokenFile>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
     /// never exceeds `LONG_LIVED_CONNECTIONS_MAX` + 1.
@@ -80,7 +89,10 @@ impl ApiState {
             kv_store_start_signal: smol::channel::bounded(1),
             kv_body_permits: Semaphore::new(CONCURRENT_KV_BODIES_MAX),
             kv_response_lock: Mutex::new(()),
+            monitors: RefCell::default(),
+            monitor_change_lock: Mutex::new(()),
             tasks: JobSupervisor::default(),
+            monitor_input: smol::channel::bounded(1),
             tokens: data_dir.map(TokenFile::in_dir),
             long_lived_connections: Rc::new(()),
             sealed_height: Cell::default(),
@@ -145,6 +157,32 @@ impl ApiState {
     /// Lets the key-value store start, unless it has started already.
     pub(crate) fn start_kv_store(&self) {
         self.kv_store_start_signal.0.close();
+    }
+
+    /// The monitors, or an error while they are being read. Do not hold them across an `await`.
+    pub(crate) fn monitor_host(&self) -> Result<RefMut<'_, MonitorHost>, ApiError> {
+        RefMut::filter_map(self.monitors.borrow_mut(), Option::as_mut).map_err(|_| {
+            let action = "try again in a moment, or see `hypernode status`";
+            ApiError::unavailable("unavailable", "the node is still reading its monitors", action)
+        })
+    }
+
+    /// Has the monitors make a step soon.
+    pub(crate) fn wake_monitors(&self) {
+        // If the channel is full, a step is due already.
+        let _ = self.monitor_input.0.try_send(());
+    }
+
+    /// Completes when [`Self::wake_monitors`] has been called.
+    pub(crate) async fn monitor_input(&self) {
+        self.monitor_input.1.recv().await.unwrap_or_default();
+    }
+
+    /// Saves the monitors and drops them.
+    pub(crate) fn close_monitors(&self) {
+        if let Some(mut host) = self.monitors.take() {
+            host.save_all(self.context.clock.now().mono);
+        }
     }
 
     pub(crate) fn tokens(&self) -> Result<&TokenFile, ApiError> {

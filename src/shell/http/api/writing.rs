@@ -157,6 +157,10 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
 }
 
 impl AcceptedRecords {
+    pub(crate) fn first_number(&self) -> u64 {
+        self.record_numbers[0]
+    }
+
     /// Answers at once, and says whether the records are sealed.
     pub(crate) fn answer(self, context: &ApiContext) -> ApiResult {
         match (self.is_list_request, self.is_sealed(context)?) {
@@ -164,7 +168,7 @@ impl AcceptedRecords {
                 ok("hypernode.written/1", WrittenDocument { numbers: self.record_numbers, sealed })
             }
             (false, _) => {
-                ok("hypernode.record/1", records::own_record(context, self.record_numbers[0])?)
+                ok("hypernode.record/1", records::own_record(context, self.first_number())?)
             }
         }
     }

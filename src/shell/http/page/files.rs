@@ -3,6 +3,7 @@
 /// The name and the content of each file that is served.
 pub(crate) const FILES: &[(&str, &str)] = &[
     ("index.html", include_str!("index.html")),
+    ("status.html", include_str!("status.html")),
     ("icon.svg", include_str!("icon.svg")),
     ("base.css", include_str!("base.css")),
     ("cards.css", include_str!("cards.css")),
@@ -17,10 +18,14 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     ("live.js", include_str!("live.js")),
     ("main.js", include_str!("main.js")),
     ("members.js", include_str!("members.js")),
+    ("monitor-form.js", include_str!("monitor-form.js")),
+    ("monitor-list.js", include_str!("monitor-list.js")),
+    ("monitors.js", include_str!("monitors.js")),
     ("picture.js", include_str!("picture.js")),
     ("plot.js", include_str!("plot.js")),
     ("records.js", include_str!("records.js")),
     ("round.js", include_str!("round.js")),
+    ("status.js", include_str!("status.js")),
     ("ui.js", include_str!("ui.js")),
     ("vendor/standalone.module.js", include_str!("vendor/standalone.module.js")),
 ];

@@ -41,6 +41,16 @@ export function duration(ms) {
   return `${Math.round(seconds / 86400)} days`;
 }
 
+/**
+ * A time that somebody has set. Unlike `duration`, this never rounds.
+ * @param {number} seconds
+ */
+export function interval(seconds) {
+  const units = Object.entries({ day: 86400, hour: 3600, minute: 60 });
+  const [unit, length] = units.find((it) => seconds % it[1] === 0) ?? ["second", 1];
+  return count(seconds / length, unit);
+}
+
 /** @param {number} ms */
 export function delay(ms) {
   if (ms < 1000) return `${Math.round(ms)} ms`;

@@ -75,9 +75,17 @@ function summary({ overview, receivedAt, isFresh, error }) {
   return { tone: "good", title: "All is well", lines: lines.length > 0 ? lines : [WELL] };
 }
 
-/** @param {{live: import("./live.js").Live}} props */
-export function Health({ live }) {
-  const { tone, title, lines } = summary(live);
+/**
+ * `onlyTrouble` hides "All is well", which would mislead above a monitor that is down.
+ * @param {{live: import("./live.js").Live, onlyTrouble: boolean}} props
+ */
+export function Health({ live, onlyTrouble }) {
+  const found = summary(live);
+  return onlyTrouble && found.tone === "good" ? null : html`<${Banner} ...${found} />`;
+}
+
+/** @param {Summary} props */
+export function Banner({ tone, title, lines }) {
   // Only the title is announced: the reasons count seconds, and a screen reader would never stop reading them.
   return html`<section id="health" class=${tone} aria-label="Health">
     <svg viewBox="0 0 24 24" aria-hidden="true"><path d=${SIGNS[tone]} /></svg>

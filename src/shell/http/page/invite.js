@@ -3,22 +3,14 @@
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
 import { useAction } from "./live.js";
-import { Card, Problem, html, useRef, useState } from "./ui.js";
+import { Card, Copyable, Problem, html, useState } from "./ui.js";
 
 /** @import { Invitation } from "./types.js" */
 
 /** @param {{made: Invitation}} props */
 function Line({ made }) {
-  const field = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
-  const [copied, setCopied] = useState("");
-  function copy() {
-    field.current?.select();
-    // `navigator.clipboard` exists only with TLS.
-    setCopied(document.execCommand("copy") ? "Copied." : "It is selected: copy it yourself.");
-  }
   return html`
-    <textarea class="line" readonly rows="4" aria-label="The invitation" ref=${field} value=${made.invitation} />
-    <div class="fields"><button onClick=${copy}>Copy</button><span class="soft small" role="status">${copied}</span></div>
+    <${Copyable} label="The invitation" rows=${4} text=${made.invitation} />
     <p class="soft small">
       Send it to your friend, who runs <code>hypernode join</code> with it. It works once, until ${moment(made.until * 1000)}.
     </p>

@@ -10,6 +10,7 @@ import { Invite } from "./invite.js";
 import { Store } from "./keys.js";
 import { useOverview } from "./live.js";
 import { Members } from "./members.js";
+import { Monitors } from "./monitors.js";
 import { Picture } from "./picture.js";
 import { Records } from "./records.js";
 import { Round } from "./round.js";
@@ -19,6 +20,7 @@ import { Card, LogIn, html, render, useEffect, useLayoutEffect, useRef } from ".
 
 const TABS = [
   ["", "Overview"],
+  ["monitors", "Monitors"],
   ["node", "This node"],
   ["chain", "Chain"],
   ["keys", "Keys"],
@@ -60,7 +62,7 @@ function Page({ route, token }) {
       ${token && html`<button id="logout" class="quiet" onClick=${logOut}>Log out</button>`}
     </header>
     <main>
-      <${Health} live=${live} />
+      <${Health} live=${live} onlyTrouble=${tab === "monitors"} />
       ${session.isRevoked &&
       html`<p class="note warn" id="revoked" role="alert">
         You are logged out, because the node does not accept your token. <code>hypernode page</code> prints a new link.
@@ -76,6 +78,7 @@ function Page({ route, token }) {
 /** @param {{tab: string, route: string[], overview: Overview, isFresh: boolean}} props */
 function View({ tab, route, overview, isFresh }) {
   const canRead = overview.access !== "none";
+  if (tab === "monitors") return html`<${Monitors} overview=${overview} route=${route} />`;
   if (tab === "node") return canRead ? html`<${History} overview=${overview} />` : html`<${LogIn} what="the plots" />`;
   if (tab === "keys") return canRead ? html`<${Store} overview=${overview} />` : html`<${LogIn} what="the keys" />`;
   if (tab === "chain") {

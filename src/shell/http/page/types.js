@@ -61,4 +61,20 @@
  *   voters: {address: string, name: string | null, weight: number, signed: boolean | null}[]}} Seal
  */
 
+/**
+ * @typedef {"up" | "down" | "unknown" | "paused"} MonitorState
+ * @typedef {{from: number, up_seconds: number, down_seconds: number}} Period
+ * @typedef {{from: number, to: number | null, reason: string, sealed_by: string[]}} Incident
+ * @typedef {{name: string, member: string, state: MonitorState, down_since: number | null, hours: Period[], days: Period[],
+ *   incidents: Incident[]}} MonitorSummary
+ * @typedef {{kind: "http" | "tcp" | "ping" | "dns" | "job", keyword?: string | null, statuses?: [number, number][],
+ *   server?: [string, number] | null, expect?: string | null}} Check
+ * @typedef {{name: string, check: Check, every_seconds: number, timeout_seconds: number, home: boolean, public: boolean,
+ *   paused: boolean}} Definition
+ * @typedef {{member: string, state: MonitorState, at: number | null, time_ms: number | null, reason: string | null}} Home
+ * @typedef {MonitorSummary & {own: boolean, target: string, definition: Definition, reason: string | null, is_checking: boolean,
+ *   homes: Home[], certificate_ends: number | null, last_report: number | null, deadline: number | null,
+ *   ping_path: string | null, times: [number, number][]}} Monitor
+ */
+
 export {};

@@ -1,6 +1,6 @@
 // Preact with htm, and the small components that all cards share. Preact sets every value as text, never as HTML.
 
-import { html } from "./vendor/standalone.module.js";
+import { html, useRef, useState } from "./vendor/standalone.module.js";
 
 export { html, render, useEffect, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
 
@@ -45,4 +45,22 @@ export function LogIn({ what }) {
       Run <code>hypernode page</code> on the machine of this node. Then open the link that it prints, or scan its QR code.
     </p>
   <//>`;
+}
+
+/**
+ * A text with a button that copies it.
+ * @param {{label: string, rows: number, text: string}} props
+ */
+export function Copyable({ label, rows, text }) {
+  const field = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
+  const [copied, setCopied] = useState("");
+  function copy() {
+    field.current?.select();
+    // `navigator.clipboard` exists only with TLS.
+    setCopied(document.execCommand("copy") ? "Copied." : "It is selected: copy it yourself.");
+  }
+  return html`
+    <textarea class="line" readonly rows=${rows} aria-label=${label} ref=${field} value=${text} />
+    <div class="fields"><button onClick=${copy}>Copy</button><span class="soft small" role="status">${copied}</span></div>
+  `;
 }

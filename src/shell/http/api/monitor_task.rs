@@ -1,0 +1,161 @@
+//! The task that runs the monitors beside the core. It reads their records, steps their machine,
+//! writes incidents into the chain, and starts a worker if the owner runs none.
+
+use std::process::Command;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use hypernode_core::contract::event::PeerId;
+use hypernode_core::types::clock::Monotonic;
+use smol::channel::Sender;
+use smol::future::FutureExt;
+use smol::{LocalExecutor, Task, Timer};
+
+use super::monitors::write_record;
+use super::service::ApiState;
+use super::service::monitor_host::{MonitorHost, ReadProgress};
+use crate::shell::disk::monitor_files::MonitorFiles;
+use crate::shell::host::child;
+use crate::shell::host::tasks::Job;
+
+/// The longest time between two steps.
+const STEP_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest time between two steps. Inputs that come together then share a step and its frames.
+const STEP_GAP: Duration = Duration::from_millis(50);
+/// The pause after the core has refused a record of incidents.
+const WRITE_RETRY_MS: u64 = 10_000;
+
+/// The settings of a node's monitors.
+#[derive(Default)]
+pub(crate) struct MonitorOptions {
+    pub probes_for_others: bool,
+    /// Makes the command of a worker, which runs while there are monitors and the owner runs none.
+    pub fallback_worker: Option<Rc<dyn Fn() -> Command>>,
+}
+
+/// A frame of the monitors, with the peer that it is for.
+pub(crate) type MonitorFrame = (PeerId, Vec<u8>);
+
+/// The state of the task.
+pub(super) struct MonitorTask {
+    service: Rc<ApiState>,
+    executor: Weak<LocalExecutor<'static>>,
+    options: MonitorOptions,
+    frames: Sender<MonitorFrame>,
+    /// Runs the fallback worker. Dropping it kills that process.
+    fallback: Option<Task<()>>,
+    next_write: Monotonic,
+}
+
+impl MonitorTask {
+    /// Starts the task. It sends the frames for other members into `frames`.
+    pub(super) fn spawn(
+        executor: &Rc<LocalExecutor<'static>>,
+        service: Rc<ApiState>,
+        options: MonitorOptions,
+        frames: Sender<MonitorFrame>,
+    ) -> Task<()> {
+        let mut task = MonitorTask {
+            next_write: service.context.clock.now().mono,
+            service,
+            executor: Rc::downgrade(executor),
+            options,
+            frames,
+            fallback: None,
+        };
+        executor.spawn(async move {
+            while let Some(host) = task.load().await {
+                task.service.monitors.replace(Some(host));
+                task.run_until_reload().await;
+                task.service.close_monitors();
+            }
+        })
+    }
+
+    /// Reads the monitors from the chain and the disk. `None` if the API has no data directory.
+    async fn load(&self) -> Option<MonitorHost> {
+        let ApiState { context, data_dir, .. } = &*self.service;
+        let files = MonitorFiles::in_dir(data_dir.as_deref()?);
+        let own_key = context.engine.borrow().public_key();
+        let mut host = MonitorHost::new(own_key, context.clock.now(), files);
+        loop {
+            match self.service.throttle(|| host.read_chain(&context.engine.borrow())).await {
+                ReadProgress::Done => break,
+                ReadProgress::More => {}
+                ReadProgress::Blocked => {
+                    Timer::after(STEP_INTERVAL).await;
+                }
+            }
+        }
+        host.restore(
+            context.clock.now(),
+            context.engine.borrow().node().expect("it was just read"),
+        );
+        Some(host)
+    }
+
+    async fn run_until_reload(&mut self) {
+        let service = Rc::clone(&self.service);
+        let read_slice = || {
+            let mut host = service.monitor_host().ok()?;
+            Some(host.read_chain(&service.context.engine.borrow()))
+        };
+        loop {
+            while service.throttle(read_slice).await == Some(ReadProgress::More) {}
+            let Some(frames) = self.step() else { return };
+            for frame in frames {
+                // Sending fails only when the driver has stopped.
+                let _ = self.frames.send(frame).await;
+            }
+            self.write_incidents().await;
+            Timer::after(STEP_GAP).await;
+            let is_due = async {
+                Timer::after(STEP_INTERVAL - STEP_GAP).await;
+            };
+            is_due.or(service.monitor_input()).await;
+        }
+    }
+
+    /// Steps the machine, and returns its frames. `None` if it has to be loaded anew.
+    fn step(&mut self) -> Option<Vec<MonitorFrame>> {
+        let service = Rc::clone(&self.service);
+        let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+        let (Ok(mut host), Ok(node)) = (service.monitor_host(), engine.node()) else {
+            return Some(Vec::new());
+        };
+        if host.needs_reload(node) {
+            return None;
+        }
+        let frames = host.step(now, node, self.options.probes_for_others);
+        self.keep_fallback(host.machine.needs_worker() && host.worker.needs_fallback(now.mono));
+        Some(frames)
+    }
+
+    /// Starts or stops the fallback worker.
+    fn keep_fallback(&mut self, is_needed: bool) {
+        if is_needed == self.fallback.is_some() {
+            return;
+        }
+        let tasks = &self.service.tasks;
+        if self.fallback.take().is_some() {
+            return tasks.forget(Job::Prober);
+        }
+        if let Some((make, executor)) =
+            self.options.fallback_worker.clone().zip(self.executor.upgrade())
+        {
+            let attempt = async move || child::run_once(&mut make()).await;
+            self.fallback = Some(tasks.spawn(&executor, Job::Prober, attempt));
+        }
+    }
+
+    /// Writes the next record of incidents. If the core refuses it, the reports wait in the state.
+    async fn write_incidents(&mut self) {
+        let (service, now) = (&self.service, self.service.context.clock.now().mono);
+        let next = service.monitor_host().ok().and_then(|it| it.machine.next_incident_record());
+        let Some((text, count)) = next.filter(|_| now >= self.next_write) else { return };
+        match (write_record(&service.context, text).await, service.monitor_host()) {
+            (Ok(_), Ok(mut host)) => host.machine.on_reports_written(count),
+            _ => self.next_write = now.plus(WRITE_RETRY_MS),
+        }
+    }
+}

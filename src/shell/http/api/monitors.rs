@@ -1,0 +1,259 @@
+//! The part of the API that manages monitors, takes the reports of jobs, and hands out probes.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use hypernode_core::contract::event::WriteOrder;
+use hypernode_core::node::Node;
+use hypernode_core::types::endpoint::is_public;
+use hypernode_core::types::hex;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::is_called;
+use hypernode_core::types::record::MONITORS_TOPIC;
+use hypernode_monitors::definition::{Definition, MONITORS_PER_MEMBER_MAX, MonitorId, Secrets};
+use hypernode_monitors::document::{MonitorDocument, MonitorsDocument, PublicMonitorsDocument};
+use hypernode_monitors::probe::{Work, WorkRequest};
+use hypernode_monitors::request::{MonitorAction, MonitorRequest, RequestError};
+use hypernode_monitors::{HistoryDepth, JobSignal, MonitorRecord};
+use smol::Timer;
+use smol::future::FutureExt;
+
+use super::access::Access;
+use super::answer::{ApiResult, ok};
+use super::request::ApiRequest;
+use super::service::ApiState;
+use super::service::monitor_host::member_name;
+use super::service::worker_link::POLL_MS;
+use super::{ApiContext, ApiError, writing};
+use crate::shell::disk::monitor_files::SavedSecrets;
+use crate::shell::host::random;
+use crate::shell::http::document::find_member;
+
+/// How the path begins at which a job reports.
+pub(crate) const PING_PREFIX: &str = "/ping/";
+const MONITOR_SCHEMA: &str = "hypernode.monitor/1";
+/// How long a new target's name is looked up, to learn whether it is in the owner's home.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Lists the monitors of all members, or of one.
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let depth = match request.query.number("history") {
+        Some(0) => HistoryDepth::None,
+        _ => HistoryDepth::ForList,
+    };
+    let monitors = describe(request, depth, owner_filter(request)?)?;
+    let is_probing = request.service.monitor_host()?.worker.is_present(request.now().mono);
+    let has_contact = request.engine().node()?.watchers().contact().is_some();
+    ok("hypernode.monitors/1", MonitorsDocument { monitors, is_probing, has_contact })
+}
+
+/// Lists the monitors that their owners have made public, without their targets.
+pub(crate) fn list_public(request: &ApiRequest<'_>) -> ApiResult {
+    let public = describe(request, HistoryDepth::ForList, |_, it| it.public)?;
+    let monitors = public.into_iter().map(|it| it.summary).collect();
+    let network = request.engine().network().name.to_string();
+    ok("hypernode.public-monitors/1", PublicMonitorsDocument { network, monitors })
+}
+
+/// Answers with the monitor whose name is in the path: ours, or else the only one of that name.
+pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
+    let name = percent_encoding::percent_decode_str(request.path_parameter).decode_utf8_lossy();
+    let (name, is_of_owner) = (name.trim().to_lowercase(), owner_filter(request)?);
+    let is_wanted = |owner: &PublicKey, it: &Definition| {
+        is_of_owner(owner, it) && it.name.to_lowercase() == name
+    };
+    match &describe(request, HistoryDepth::Full, is_wanted)?[..] {
+        [] => Err(no_such_monitor()),
+        [only] => ok(MONITOR_SCHEMA, only),
+        [first, ..] if first.own => ok(MONITOR_SCHEMA, first),
+        several => {
+            let owners: Vec<&str> = several.iter().map(|it| &*it.summary.member).collect();
+            let message = format!("{} each have a monitor of this name", owners.join(" and "));
+            Err(ApiError::bad_query(message).with_advice("name the member, too"))
+        }
+    }
+}
+
+/// Adds, changes, pauses, resumes or removes one of our monitors.
+pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
+    let ApiRequest { service, context, .. } = request;
+    let mut order: MonitorRequest = request.parse_json_body("bad_monitor")?;
+    let id = MonitorId::new(&request.engine().public_key(), order.name.trim());
+    let (draft, _) = apply(request, &id, &order)?;
+    if order.home.is_none() && order.target.is_some() && resolves_to_home(&draft).await {
+        order.home = Some(true);
+    }
+    // Each change builds on the one before, so they must not overlap.
+    let _turn = service.monitor_change_lock.lock().await;
+    let (definition, secrets) = apply(request, &id, &order)?;
+    let describe_it = || {
+        let is_it = |owner: &PublicKey, it: &Definition| MonitorId::new(owner, &it.name) == id;
+        describe(request, HistoryDepth::Full, is_it)?.pop().ok_or_else(no_such_monitor)
+    };
+    let (removed, record) = match order.action {
+        MonitorAction::Remove => (Some(describe_it()?), MonitorRecord::Remove(definition.name)),
+        _ => {
+            let saved = SavedSecrets { id, check: definition.check.clone(), secrets };
+            service.monitor_host()?.save_secrets(Some(saved)).map_err(|error| {
+                let message = format!("the monitor's secrets cannot be saved: {error}");
+                ApiError::storage_failed(message, "see `hypernode check`")
+            })?;
+            (None, MonitorRecord::Set(definition))
+        }
+    };
+    let text = record.to_text();
+    let number = write_record(context, text.clone()).await?;
+    service.monitor_host()?.on_own_record(request.now().wall, number, &text);
+    service.wake_monitors();
+    ok(MONITOR_SCHEMA, removed.map_or_else(describe_it, Ok)?)
+}
+
+/// Takes a job's report. `path` is `/ping/SECRET`, with what the job says behind it.
+pub(crate) fn take_ping(service: &ApiState, path: &str) -> ApiResult {
+    let rest = path.trim_start_matches(PING_PREFIX).trim_end_matches('/');
+    let (secret, word) = rest.split_once('/').unwrap_or((rest, ""));
+    let signal = JobSignal::parse(word).ok_or_else(|| {
+        ApiError::not_found("a job cannot report this")
+            .with_advice("let start, fail, log or an exit code from 0 to 255 follow the secret")
+    })?;
+    let now = service.context.clock.now().wall;
+    if !service.monitor_host()?.machine.on_ping(now, secret, signal) {
+        let advice = "`hypernode monitor show` on its owner's board prints the right address";
+        return Err(ApiError::not_found("no job has this secret").with_advice(advice));
+    }
+    service.wake_monitors();
+    Ok((StatusCode::OK, b"OK\n".to_vec()))
+}
+
+/// Takes a worker's results, and gives it new work if it waits for some.
+pub(crate) async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
+    let (service, now) = (request.service, request.now());
+    let order: WorkRequest = request.parse_json_body("bad_order")?;
+    let signal = {
+        let mut host = service.monitor_host()?;
+        for (ticket, outcome) in order.outcomes {
+            host.machine.on_outcome(now.wall, ticket, outcome);
+        }
+        for (ticket, delivery) in order.deliveries {
+            host.machine.on_delivery(now.wall, ticket, delivery);
+        }
+        if !order.wait || !host.worker.is_present(now.mono) {
+            service.wake_monitors();
+        }
+        (order.wait && host.worker.admit(now.mono, order.is_fallback)).then(|| host.worker.signal())
+    };
+    let next_work = async {
+        let Some(signal) = signal else { return Ok(Work::default()) };
+        service.mark_long_lived(request.connection)?;
+        loop {
+            let work = service.monitor_host()?.worker.take();
+            match work {
+                Some(work) => return Ok(work),
+                None if signal.recv().await.is_err() => return Ok(Work::default()),
+                None => {}
+            }
+        }
+    };
+    let nothing = async {
+        Timer::after(Duration::from_millis(POLL_MS)).await;
+        Ok::<_, ApiError>(Work::default())
+    };
+    ok("hypernode.work/1", next_work.or(nothing).await?)
+}
+
+/// Has the core write a record of the monitors' topic, and returns its number.
+pub(super) async fn write_record(context: &ApiContext, content: String) -> Result<u64, ApiError> {
+    let order = WriteOrder { topic: MONITORS_TOPIC.to_owned(), content, number: None, key: None };
+    Ok(writing::submit(context, vec![order], false).await?.first_number())
+}
+
+/// The documents of the monitors that `is_wanted` accepts, ours first.
+pub(super) fn describe(
+    request: &ApiRequest<'_>,
+    depth: HistoryDepth,
+    is_wanted: impl Fn(&PublicKey, &Definition) -> bool,
+) -> Result<Vec<MonitorDocument>, ApiError> {
+    let (engine, host) = (request.engine(), request.service.monitor_host()?);
+    let node = engine.node()?;
+    let name_of = |key: &PublicKey| member_name(node, key);
+    let view = host.machine.view(request.now().wall, &name_of);
+    let describe_one = |(id, owner): (MonitorId, PublicKey)| {
+        host.machine.definition(&id).filter(|it| is_wanted(&owner, it))?;
+        let secrets = host.secrets_of(&id).filter(|_| request.client.access >= Access::Write);
+        let ping_path = secrets.and_then(|it| Some(format!("{PING_PREFIX}{}", it.ping.as_ref()?)));
+        Some(MonitorDocument { ping_path, ..view.describe(&id, depth)? })
+    };
+    Ok(view.ids().into_iter().filter_map(describe_one).collect())
+}
+
+/// Accepts the monitors of the member that the option `member` names, or all without that option.
+fn owner_filter(
+    request: &ApiRequest<'_>,
+) -> Result<impl Fn(&PublicKey, &Definition) -> bool, ApiError> {
+    let who = request.query.text("member")?;
+    let is_member =
+        |who: &String, node: &Node| find_member(node.sealed_state().registry.iter(), who).is_some();
+    if who.as_ref().is_some_and(|who| request.engine().node().is_ok_and(|it| !is_member(who, it))) {
+        let advice = "see who there is with `hypernode members`";
+        return Err(ApiError::not_found("there is no such member").with_advice(advice));
+    }
+    Ok(move |owner: &PublicKey, _: &Definition| {
+        who.as_ref().is_none_or(|who| {
+            let (address, name) = request.engine().names().of(owner);
+            is_called(name, &address, who)
+        })
+    })
+}
+
+/// The definition and the secrets of our monitor `id` after this order.
+fn apply(
+    request: &ApiRequest<'_>,
+    id: &MonitorId,
+    order: &MonitorRequest,
+) -> Result<(Definition, Secrets), ApiError> {
+    let host = request.service.monitor_host()?;
+    let old = host.machine.definition(id);
+    match (order.action, old) {
+        (MonitorAction::Add, Some(_)) => {
+            let (message, action) =
+                ("you have a monitor of this name", "change it, or choose another name");
+            return Err(ApiError::new(StatusCode::CONFLICT, "exists", message, action));
+        }
+        (MonitorAction::Add, None) if !host.machine.has_room() => {
+            let message = format!("a member can have {MONITORS_PER_MEMBER_MAX} monitors");
+            return Err(ApiError::unprocessable("too_many", message, "remove one first"));
+        }
+        (MonitorAction::Add, None) | (_, Some(_)) => {}
+        (_, None) => {
+            let advice = "check the name in the list; only its owner can change a monitor";
+            return Err(ApiError::not_found("you have no monitor of this name").with_advice(advice));
+        }
+    }
+    let fresh_secret = random::bytes::<16>().map(|it| hex::encode(&it)).map_err(|_| {
+        ApiError::unavailable("no_random", "the system gives no random bytes", "try again")
+    })?;
+    let old_secrets = host.secrets_of(id).cloned().unwrap_or_default();
+    let applied = order.apply(old.map(|it| (it, &old_secrets)), request.now().wall, &fresh_secret);
+    applied.map_err(|RequestError { message, action }| {
+        ApiError::bad_request("bad_monitor", message).with_advice(&action)
+    })
+}
+
+/// Whether a target that looks public has only private addresses here, as a router's names do.
+async fn resolves_to_home(definition: &Definition) -> bool {
+    let Some(host) = definition.check.host().filter(|_| !definition.home) else { return false };
+    let lookup = async {
+        let found = async_net::resolve((host.as_str(), 0)).await.unwrap_or_default();
+        !found.is_empty() && found.iter().all(|it| !is_public(it.ip().to_canonical()))
+    };
+    let late = async {
+        Timer::after(LOOKUP_TIMEOUT).await;
+        false
+    };
+    lookup.or(late).await
+}
+
+fn no_such_monitor() -> ApiError {
+    ApiError::not_found("there is no monitor of this name")
+        .with_advice("check the name in the list")
+}

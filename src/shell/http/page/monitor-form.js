@@ -1,0 +1,138 @@
+// The form that adds or changes a monitor. It sends only what was edited, so the node chooses the
+// defaults, and keeps what the page cannot read, such as headers.
+
+import { ask } from "./api.js";
+import { interval } from "./format.js";
+import { useAction } from "./live.js";
+import { linkTo } from "./monitor-list.js";
+import { Card, Problem, html, useState } from "./ui.js";
+
+/** @import { Monitor } from "./types.js" */
+/** @typedef {Record<string, any>} Values by the keys of `POST /v1/monitors` */
+
+/** @type {Record<string, {title: string, label: string, example: string}>} */
+const KINDS = {
+  http: { title: "Website", label: "Address", example: "cloud.example.org" },
+  tcp: { title: "Port", label: "Host and port", example: "192.168.1.30:445" },
+  ping: { title: "Ping", label: "Host", example: "192.168.1.1" },
+  dns: { title: "DNS", label: "Name to look up", example: "example.org" },
+  job: { title: "Job", label: "", example: "" },
+};
+const DAY = 86400;
+const SECONDS = [30, 60, 300, 900, 3600, 6 * 3600, DAY];
+const DEFAULTS = { every_seconds: 60, timeout_seconds: 10, status: "200-299", certificate_days: 14, record: "A" };
+
+/** @param {Monitor} monitor @returns {Values} */
+function valuesOf({ target, definition }) {
+  const { statuses, server } = definition.check;
+  return {
+    ...definition,
+    ...definition.check,
+    target,
+    grace_seconds: definition.timeout_seconds,
+    status: statuses?.map(([low, high]) => (low === high ? low : `${low}-${high}`)).join(),
+    server: server && `${server[0].includes(":") ? `[${server[0]}]` : server[0]}:${server[1]}`,
+  };
+}
+
+/** @param {Values} values @param {(key: string, value: unknown) => void} set */
+function controls(values, set) {
+  /** @param {string} key @param {(field: HTMLInputElement) => unknown} read */
+  const on = (key, read) => (/** @type {{target: HTMLInputElement}} */ event) => set(key, read(event.target));
+  return {
+    /** @param {string} key @param {string} label */
+    text: (key, label, attributes = {}, tag = "input") => html`<label>${label}
+      <${tag} name=${key} value=${values[key] ?? ""} onInput=${on(key, (it) => it.value)} autocapitalize="none" autocomplete="off"
+        spellcheck=${false} ...${attributes} /></label>`,
+    /** @param {string} key @param {string} label */
+    flag: (key, label) => html`<label class="flag">
+      <input type="checkbox" name=${key} checked=${!!values[key]} onChange=${on(key, (it) => it.checked)} />${label}</label>`,
+    /** @param {string} key @param {string} label @param {any[]} options @param {(option: any) => string} format */
+    choice: (key, label, options, format = interval) => html`<label>${label}
+      <select name=${key} value=${values[key] ?? ""} onChange=${on(key, (it) => options.find((option) => `${option}` === it.value))}>
+        ${[...new Set([...options, values[key] ?? ""])].map((it) => html`<option value=${it}>${it === "" ? "automatic" : format(it)}</option>`)}
+      </select></label>`,
+  };
+}
+
+/** @param {{values: Values, set: (key: string, value: unknown) => void, isNew: boolean}} props */
+function Fields({ values, set, isNew }) {
+  const { text, flag, choice } = controls(values, set);
+  const { kind } = values;
+  const name = isNew && text("name", "Name", { required: true, maxlength: 40 });
+  const isPublic = flag("public", "Show it on the status page, which needs no login");
+  if (kind === "job") {
+    return html`<p class="soft">A job, such as a backup, calls a URL whenever it has run. You are told if it is late.</p>
+      ${name}
+      ${choice("every_seconds", "It runs every", [...SECONDS, 7 * DAY, 31 * DAY])}
+      ${choice("grace_seconds", "It may be late by", SECONDS)}
+      ${isPublic}
+      ${!isNew && flag("new_secret", "Replace its URL; the old one stops working")}`;
+  }
+  return html`${name}
+    ${text("target", KINDS[kind].label, { required: true, inputmode: "url", placeholder: KINDS[kind].example })}
+    ${kind === "http" && text("keyword", "Text that the page must contain (optional)")}
+    ${kind === "dns" && [
+      choice("record", "Record", ["A", "AAAA", "CNAME", "MX", "NS", "TXT"], String),
+      text("expect", "Expected answer (optional)"),
+    ]}
+    ${choice("every_seconds", "Probe every", SECONDS)}
+    ${isPublic}
+    <details>
+      <summary class="opens">More options</summary>
+      ${choice("timeout_seconds", "Wait for an answer for", [2, 5, 10, 25])}
+      ${kind === "dns" && text("server", "Name server (optional)")}
+      ${kind === "http" && [
+        text("status", "Accepted statuses"),
+        choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) => (days ? interval(days * DAY) : "never")),
+        text("headers", "Headers, one a line. They stay on this node, so only it probes.", { placeholder: "Name: value" }, "textarea"),
+        values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
+        flag("insecure", "Accept any certificate"),
+      ]}
+      ${flag("home", "Probe only from this node (automatic for private addresses)")}
+    </details>`;
+}
+
+/**
+ * Changes `monitor`, or adds one. Then it opens the monitor's view, which shows the first result.
+ * @param {{monitor?: Monitor}} props
+ */
+export function MonitorForm({ monitor }) {
+  const [edits, setEdits] = useState(/** @type {Values} */ (monitor ? {} : { kind: "http" }));
+  const { isBusy, error, run } = useAction();
+  /** @type {Values} */
+  const values = { ...(monitor ? valuesOf(monitor) : DEFAULTS), ...edits };
+  /** @param {string} key @param {unknown} value */
+  const set = (key, value) => setEdits((old) => ({ ...old, [key]: value }));
+  // The options of one kind would be refused for another.
+  const choose = (/** @type {string} */ kind) => kind === values.kind ||
+    setEdits({ kind, name: edits.name, public: edits.public, ...(kind === "job" ? { every_seconds: DAY } : { target: edits.target }) });
+  /** @param {Event} event */
+  function submit(event) {
+    event.preventDefault();
+    const { headers = "", drops_headers, ...request } = edits;
+    const lines = headers.match(/\S.*/g);
+    if (lines || drops_headers) request.headers = lines ?? [];
+    if (request.target) request.kind = values.kind;
+    if (!monitor && !request.home) delete request.home;
+    Object.assign(request, { action: monitor ? "change" : "add", name: values.name.trim() });
+    run(async () => location.replace(linkTo(await ask("v1/monitors", request))));
+  }
+  const kinds = Object.entries(KINDS).map(
+    ([kind, { title }]) => html`<button value=${kind} aria-pressed=${kind === values.kind} onClick=${() => choose(kind)}>${title}</button>`,
+  );
+  return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
+    ${!monitor && html`<div class="switch" role="group" aria-label="What to watch">${kinds}</div>`}
+    <form onSubmit=${submit}>
+      <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
+      <p class="soft small">
+        Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.
+      </p>
+      <${Problem} error=${error} />
+      <div class="fields">
+        <button class="primary" aria-disabled=${isBusy}>${monitor ? "Save" : "Add"}</button>
+        <a class="button" href=${monitor ? linkTo(monitor) : "#/monitors"}>Cancel</a>
+      </div>
+    </form>
+  <//>`;
+}

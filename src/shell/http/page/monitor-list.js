@@ -1,0 +1,112 @@
+// The list of monitors and its parts. They ask the node nothing, so any view can show them.
+
+import { byName, count, day, delay, duration, moment, percent } from "./format.js";
+import { html, sentence } from "./ui.js";
+
+/** @import { Incident, Monitor, MonitorSummary, Period } from "./types.js" */
+
+const STATES = ["down", "unknown", "up", "paused"];
+
+/** @param {MonitorSummary} monitor */
+export function linkTo({ member, name }) {
+  return `#/monitors/${encodeURIComponent(member)}/${encodeURIComponent(name)}`;
+}
+
+/**
+ * Such as "1 down · 7 up".
+ * @param {MonitorSummary[]} monitors
+ */
+export function countStates(monitors) {
+  const amounts = STATES.map((state) => monitors.filter((it) => it.state === state).length);
+  return amounts.flatMap((amount, index) => (amount ? `${amount} ${STATES[index]}` : [])).join(" · ");
+}
+
+/** @param {Period[]} periods */
+function uptime(periods) {
+  const up = periods.reduce((sum, it) => sum + it.up_seconds, 0);
+  const known = periods.reduce((sum, it) => sum + it.down_seconds, up);
+  return known ? `${percent(up / known)} up in ${duration(known * 1000)} watched` : "not watched";
+}
+
+/**
+ * A column for each period. It is filled only as far as its time is known.
+ * @param {{periods: Period[], unit: "hour" | "day", now: number}} props
+ */
+export function Bar({ periods, unit, now }) {
+  const columns = periods.map((period) => {
+    const { from, up_seconds: up, down_seconds: down } = period;
+    const elapsed = Math.min((now - from) / 1000, unit === "day" ? 86400 : 3600);
+    /** @param {string} tone @param {number} seconds */
+    const part = (tone, seconds) =>
+      seconds > 0 && html`<i class=${tone} style=${{ height: `${(100 * seconds) / Math.max(elapsed, up + down)}%` }} />`;
+    return html`<span title="${unit === "day" ? day(from, "UTC") : moment(from)}: ${uptime([period])}">
+      ${part("bad", down)}${part("good", up)}
+    </span>`;
+  });
+  return html`<div class="uptime">
+    <div class="bar" aria-hidden="true">${columns}</div>
+    <p class="spread soft small"><span>${uptime(periods)}</span><span>last ${count(periods.length, unit)}</span></p>
+  </div>`;
+}
+
+/** @param {{monitor: Monitor}} props */
+function Sparkline({ monitor: { times, state } }) {
+  const values = times.map(([, ms]) => ms);
+  const top = Math.max(1, ...values);
+  const points = values.map((ms, index) => `${(index + 1) / values.length} ${1 - ms / top}`);
+  const path = `M0 ${1 - values[0] / top}L${points.join("L")}`;
+  return html`<div class="plot sparkline soft small ${state === "up" ? "line-0" : ""}" title="Response times, up to ${delay(top)}">
+    <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true">
+      <path class="area" d="${path}V1H0z" /><path class="curve" d=${path} />
+    </svg>
+    ${state === "up" && delay(values[values.length - 1])}
+  </div>`;
+}
+
+/** @param {{incidents: Incident[], now: number}} props */
+export function Incidents({ incidents, now }) {
+  return html`<ul class="rows">
+    ${incidents.map(
+      ({ from, to, reason, sealed_by }) => html`<li>
+        <p class="spread">
+          <span>${moment(from)} ${sealed_by.length > 0 && html`<span class="final small">sealed</span>`}</span>
+          <span class=${to ? "" : "over"}>${duration((to ?? now) - from)}${!to && " so far"}</span>
+        </p>
+        <p class="content soft small">${sentence(reason)}</p>
+      </li>`,
+    )}
+  </ul>`;
+}
+
+/** @param {{monitor: Monitor | MonitorSummary, now: number}} props */
+function Row({ monitor, now }) {
+  const { name, member, state, down_since, days, incidents } = monitor;
+  const full = "target" in monitor ? monitor : null;
+  const failing = full?.homes.find((home) => home.state === "down");
+  const remark = full?.reason ?? (state === "up" && failing && `seen from ${failing.member}: ${failing.reason}`);
+  return html`<li data-name=${name}>
+    <div class="subject">
+      <p class="spread">
+        <b>${full ? html`<a href=${linkTo(monitor)}>${name}</a>` : name}</b>
+        <span class="state ${state}">${state}${state === "down" && down_since && ` for ${duration(now - down_since)}`}</span>
+      </p>
+      <p class="clipped soft small">
+        ${[!full?.own && member, full?.definition.public && "public", full && (full.target || "job")].filter(Boolean).join(" · ")}
+      </p>
+      ${remark && html`<p class="content small ${state === "down" ? "over" : ""}">${sentence(remark)}</p>`}
+    </div>
+    <${Bar} periods=${days} unit="day" now=${now} />
+    ${full && full.times.length > 0 && html`<${Sparkline} monitor=${full} />`}
+    ${!full && incidents.length > 0 &&
+    html`<details class="small"><summary class="opens">Latest incidents</summary><${Incidents} incidents=${incidents} now=${now} /></details>`}
+  </li>`;
+}
+
+/**
+ * Lists what is down first. A full monitor links to its view; a public summary has its incidents.
+ * @param {{monitors: (Monitor | MonitorSummary)[], now: number}} props
+ */
+export function MonitorList({ monitors, now }) {
+  const sorted = [...monitors].sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state) || byName(a, b));
+  return html`<ul class="rows monitors">${sorted.map((it) => html`<${Row} key=${linkTo(it)} monitor=${it} now=${now} />`)}</ul>`;
+}

@@ -1,0 +1,155 @@
+// The views under `#/monitors`: the list, `/add`, `/MEMBER/NAME` and `/MEMBER/NAME/change`.
+
+import { ask } from "./api.js";
+import { delay, duration, interval, moment, when } from "./format.js";
+import { every, useAction, useAnswer } from "./live.js";
+import { MonitorForm } from "./monitor-form.js";
+import { Bar, Incidents, MonitorList, countStates, linkTo } from "./monitor-list.js";
+import { Plot } from "./plot.js";
+import { Card, Copyable, LogIn, Problem, html, sentence, useState } from "./ui.js";
+
+/** @import { Monitor, Overview } from "./types.js" */
+
+const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
+
+/** @param {{overview: Overview, route: string[]}} props */
+export function Monitors({ overview, route }) {
+  if (overview.access === "none") {
+    return html`<${LogIn} what="the monitors" /><p class="soft">The <a href="status">status page</a> shows the public ones.</p>`;
+  }
+  const [member, name, action] = route;
+  if (name) {
+    const path = `v1/monitors/${name}?member=${member}`;
+    return html`<${Details} key=${route.join()} overview=${overview} path=${path} isChanging=${action === "change"} />`;
+  }
+  return member === "add" && overview.access === "write" ? html`<${MonitorForm} />` : html`<${MonitorCards} overview=${overview} />`;
+}
+
+/**
+ * This member's monitors and those of the others, kept up to date.
+ * @param {{overview: Overview}} props
+ */
+export function MonitorCards({ overview }) {
+  const { answer, error } = useAnswer("v1/monitors", every(overview, 5));
+  /** @type {Monitor[]} */
+  const all = answer?.monitors ?? [];
+  const [own, others] = [all.filter((it) => it.own), all.filter((it) => !it.own)];
+  const aside = (/** @type {Monitor[]} */ some) => html`<span class="soft small">${countStates(some)}</span>`;
+  return html`<${Problem} error=${error} />
+    ${answer &&
+    html`<div class="view ${error ? "old" : ""}">
+      <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
+        ${own.length === 0 &&
+        html`<p class="soft">None yet. The members can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`}
+        <p class="spread">
+          ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
+          ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
+        </p>
+        ${own.length > 0 && !answer.is_probing &&
+        html`<p class="note warn">This node makes no probes at present. <code>hypernode watch --on-change</code> makes them.</p>`}
+        ${own.length > 0 && !answer.has_contact &&
+        html`<p class="note warn">You get no alerts, because you have no contact. <code>hypernode watch --help</code> says how to set one.</p>`}
+        <${MonitorList} monitors=${own} now=${overview.time} />
+      <//>
+      ${others.length > 0 &&
+      html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}><${MonitorList} monitors=${others} now=${overview.time} /><//>`}
+    </div>`}`;
+}
+
+/** @param {{monitor: Monitor, onChange: () => void}} props */
+function Buttons({ monitor, onChange }) {
+  const { name, paused, public: isPublic } = monitor.definition;
+  const { isBusy, error, run } = useAction();
+  const [isRemoving, setRemoving] = useState(false);
+  /** @param {string} action */
+  const send = (action, fields = {}) =>
+    run(async () => {
+      await ask("v1/monitors", { action, name, ...fields });
+      if (action === "remove") location.replace("#/monitors");
+      else onChange();
+    });
+  return html`<div class="fields">
+      <a class="button" href="${linkTo(monitor)}/change">Change</a>
+      <button name="pause" aria-disabled=${isBusy} onClick=${() => send(paused ? "resume" : "pause")}>${paused ? "Resume" : "Pause"}</button>
+      <button name="public" aria-disabled=${isBusy} onClick=${() => send("change", { public: !isPublic })}>
+        ${isPublic ? "Take off the status page" : "Make public"}
+      </button>
+      <button name="remove" class=${isRemoving ? "danger" : "over"} aria-disabled=${isBusy} onBlur=${() => setRemoving(false)}
+        onClick=${() => (isRemoving ? send("remove") : setRemoving(true))}>${isRemoving ? "Really remove" : "Remove"}</button>
+    </div>
+    <${Problem} error=${error} />`;
+}
+
+/** @param {{monitor: Monitor}} props */
+function Facts({ monitor }) {
+  const { definition, state, down_since, reason, certificate_ends, last_report, deadline, ping_path } = monitor;
+  const isJob = definition.check.kind === "job";
+  const facts = {
+    Target: monitor.target,
+    Owner: !monitor.own && monitor.member,
+    Expects: definition.check.keyword ?? definition.check.expect,
+    [isJob ? "Reports" : "Probed"]: `every ${interval(definition.every_seconds).replace(/^1 /, "")}`,
+    Certificate: certificate_ends && `valid until ${moment(certificate_ends)}`,
+    "Last report": last_report && when(last_report),
+    "Late after": deadline && when(deadline),
+    Public: definition.public && html`on the <a href="status">status page</a>`,
+  };
+  const verdict = monitor.is_checking && state === "unknown"
+    ? html`<b>Checking…</b>`
+    : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${reason}.`}`;
+  return html`<p class="verdict content note ${TONES[state]}" role="status">${verdict}</p>
+    <dl class="facts">${Object.entries(facts).map(([term, fact]) => fact && html`<dt>${term}</dt><dd class="content">${fact}</dd>`)}</dl>
+    ${ping_path &&
+    html`<p class="soft small">
+        Let the job call this secret URL when it ends, for example with <code>curl -fsS</code>. Append <code>/fail</code> to report a failure.
+      </p>
+      <${Copyable} label="The ping URL" rows=${2} text=${new URL(`.${ping_path}`, location.href).href} />`}`;
+}
+
+/** @param {{homes: Monitor["homes"], now: number}} props */
+function Homes({ homes, now }) {
+  const rows = homes.map(
+    ({ member, state, at, time_ms, reason }) => html`<li>
+      <p class="spread">
+        <span><b>${member}</b> ${at && html`<span class="soft small">${duration(now - at)} ago</span>`}</span>
+        <span class="state ${state}">${state}${state === "up" && time_ms !== null && ` · ${delay(time_ms)}`}</span>
+      </p>
+      ${reason && html`<p class="content soft small">${sentence(reason)}</p>`}
+    </li>`,
+  );
+  return html`<${Card} id="homes" title="What each home sees"><ul class="rows">${rows}</ul><//>`;
+}
+
+/** @param {{overview: Overview, path: string, isChanging: boolean}} props */
+function Details({ overview, path, isChanging }) {
+  const [changes, setChanges] = useState(0);
+  const { answer, error } = useAnswer(path, `${changes} ${every(overview, 2)}`);
+  const head = html`<p><a href="#/monitors">← All monitors</a></p><${Problem} error=${error} />`;
+  if (!answer || error?.status === 404) return head;
+  /** @type {Monitor} */
+  const monitor = answer;
+  const canChange = monitor.own && overview.access === "write";
+  if (isChanging && canChange) return html`<${MonitorForm} monitor=${monitor} />`;
+  const { homes, incidents } = monitor;
+  const now = overview.time;
+  const samples = monitor.times.map(([at, ms]) => ({ at, values: [ms] }));
+  return html`${head}<div class="view columns ${error ? "old" : ""}">
+    <div>
+      <${Card} id="monitor" title=${monitor.name}>
+        <${Facts} monitor=${monitor} />
+        <${Bar} periods=${monitor.hours} unit="hour" now=${now} />
+        <${Bar} periods=${monitor.days} unit="day" now=${now} />
+        ${canChange && html`<${Buttons} monitor=${monitor} onChange=${() => setChanges(changes + 1)} />`}
+      <//>
+      ${samples.length > 1 &&
+      html`<${Plot} id="times" title="Time of successful probes" lines=${[""]} samples=${samples}
+        step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`}
+    </div>
+    <div>
+      ${homes.length > 0 && html`<${Homes} homes=${homes} now=${now} />`}
+      <${Card} id="incidents" title="Incidents">
+        ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : html`<p class="soft">None so far.</p>`}
+      <//>
+    </div>
+  </div>`;
+}
