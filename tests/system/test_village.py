@@ -9,6 +9,7 @@
 import time
 
 from lib.commands import released_program
+from lib.services import REFUSES
 from lib.truth import CUT_OFF, OFF, STOPPED
 from lib.village import Village
 from lib.waiting import wait, wait_until
@@ -17,8 +18,10 @@ from lib.waiting import wait, wait_until
 def open_port_dies(network):
     village = Village(network, random_ports=False)
     village.found()
+    incident = village.services.fail(village.clouds["ben"], REFUSES)
     village.idle(75)
     village.outage("anna", OFF, with_browser=True)
+    village.services.restore(incident)
     # Longer than it takes to call a member away that has not said goodbye.
     village.restart("ben", STOPPED, 75)
     return village

@@ -214,9 +214,10 @@ class Board:
             process.terminate()
             process.wait(60)
 
-    def start(self):
+    def start(self, *, with_watch=True):
         self._start_node("run", "--config", self.directory)
-        self._start_watch()
+        if with_watch:
+            self._start_watch()
 
     def cut_power(self):
         """The cable goes first, so that no peer hears a connection close."""
@@ -290,8 +291,10 @@ class Board:
         """The bytes that have passed the cable in both directions, and that the card has written, with its journal."""
         [cable] = [it for it in Path(f"/proc/{self.node.pid}/net/dev").read_text().splitlines() if "eth0:" in it]
         counters = cable.split(":")[1].split()
-        sectors = int((self.card / "stat").read_text().split()[6])
-        return int(counters[0]) + int(counters[8]), sectors * 512
+        return int(counters[0]) + int(counters[8]), self.card_bytes()
+
+    def card_bytes(self):
+        return 512 * int((self.card / "stat").read_text().split()[6])
 
     def fetch(self, path):
         """The status code and the text with which the board's HTTP port answers."""

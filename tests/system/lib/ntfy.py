@@ -2,6 +2,7 @@
 
 import ssl
 import subprocess
+import sys
 import threading
 import time
 from dataclasses import dataclass
@@ -11,6 +12,8 @@ from .internet import sh
 
 # Boards write for other members only to a public name at a public address, on the usual port.
 NAME, IP = "ntfy.example.org", "13.0.0.1"
+# The certificate is also valid for the names of `services.py`.
+SERVICES_DOMAIN = "village.example.org"
 
 
 @dataclass(frozen=True)
@@ -21,6 +24,16 @@ class Message:
     text: str
 
 
+class Server(ThreadingHTTPServer):
+    # Hundreds of probes may come at once.
+    request_queue_size = 1024
+
+    def handle_error(self, request, client_address):
+        """Connections break whenever a test cuts a line, so only other errors are printed."""
+        if not isinstance(sys.exception(), OSError):
+            super().handle_error(request, client_address)
+
+
 class Ntfy:
     """Each owner has the page `contact(owner)`. Senders have to trust the file `certificate`."""
 
@@ -29,7 +42,7 @@ class Ntfy:
         key = directory / "ntfy.key"
         subprocess.run(
             ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc"]
-            + ["-subj", f"/CN={NAME}", "-addext", f"subjectAltName=DNS:{NAME}"]
+            + ["-subj", f"/CN={NAME}", "-addext", f"subjectAltName=DNS:{NAME},DNS:*.{SERVICES_DOMAIN}"]
             + ["-keyout", key, "-out", self.certificate],
             check=True,
             capture_output=True,
@@ -55,17 +68,24 @@ class Ntfy:
             def log_message(self, *_):
                 pass
 
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        tls.load_cert_chain(self.certificate, key)
-        self.server = ThreadingHTTPServer((IP, 443), Page)
+        self.tls, self.servers = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+        self.tls.load_cert_chain(self.certificate, key)
+        self.server = self.serve((IP, 443), Page)
+
+    def serve(self, address, handler):
+        """Runs an HTTPS server with our certificate, until `close`."""
+        server = Server(address, handler)
         # The handshake is left to each request's thread: a sender may lose its line in the middle of one.
-        self.server.socket = tls.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        server.socket = self.tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.servers.append(server)
+        return server
 
     @staticmethod
     def contact(owner):
         return f"https://{NAME}/{owner}"
 
     def close(self):
-        self.server.shutdown()
-        self.server.server_close()
+        for server in self.servers:
+            server.shutdown()
+            server.server_close()

@@ -11,6 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from . import messages, views
+from .services import Services, call, statements
 from .truth import CUT_OFF, OFF, STOPPED, Outage, Truth
 from .waiting import wait, wait_until
 
@@ -34,6 +35,8 @@ class Village:
         self.network, self.boards, self.log = network, network.boards, network.log
         self.random_ports, self.truth = random_ports, Truth()
         self.messages, self.faults, self.figures = network.ntfy.messages, [], []
+        # `clouds` has the service that each member monitors.
+        self.services, self.clouds = Services(network), {}
         self.is_over = threading.Event()
         self.witness = threading.Thread(target=self._keep_looking, daemon=True)
         # What the witness has seen that was not true, each with the times at which it did.
@@ -48,8 +51,8 @@ class Village:
 
     # The story
 
-    def found(self):
-        """From nothing to four members with a vote, each with a cold key and with somebody who would tell its owner."""
+    def gather(self):
+        """From nothing to four healthy members with a vote."""
         everybody, friends = list(self.boards.values()), [self.boards[name] for name in FRIENDS]
         self.founder.forward_port()
         founded = time.time()
@@ -63,12 +66,17 @@ class Village:
             return all([it["votes"] for it in board.members().values()] == [True] * 4 for board in everybody)
 
         wait("a vote for all four", 120 + self.network.rounds(12), all_vote)
-        self._figure(f"all four have a vote {time.time() - founded:.0f} s after `network new`")
+        self.figure(f"all four have a vote {time.time() - founded:.0f} s after `network new`")
         for board in everybody:
             wait(f"{board} to be healthy", self.network.rounds(5), lambda it=board: it.fetch("/health")[0] == 200)
         self.truth.members = {board.name: time.time() for board in everybody}
+
+    def found(self):
+        """Gathers four members, each with a monitor, a cold key, and somebody who would tell its owner."""
+        self.gather()
         self.witness.start()
-        side_by_side(self._make_cold_key, everybody)
+        side_by_side(self._add_monitor, views.viewers(self.boards, self.truth))
+        side_by_side(self._make_cold_key, self.boards.values())
         self._use()
         self._hold_views("after the founding", 90)
 
@@ -78,17 +86,19 @@ class Village:
 
     def measure_idle_costs(self, minutes):
         """Begins when the last writes are two rounds old. Only a network with the default slots has cards."""
+        self._switch_monitors("pause")
         self.idle(2 * self.network.round_seconds)
         boards = [self.boards[name] for name in self.truth.members]
         before = [board.costs() for board in boards]
         wait_until(time.time() + 60 * minutes)
         for board, old in zip(boards, before, strict=True):
             wire, card = ((new - old) / minutes for new, old in zip(board.costs(), old, strict=True))
-            self._figure(f"{board}, idle for {minutes} min: {wire:.0f} bytes a minute on the wire, {card:.0f} written")
+            self.figure(f"{board}, idle for {minutes} min: {wire:.0f} bytes a minute on the wire, {card:.0f} written")
+        self._switch_monitors("resume")
 
     def test_message(self, name):
         self.truth.asked_for_test.add(name)
-        with self._checking(f"`watch --test` at {name}"):
+        with self.checking(f"`watch --test` at {name}"):
             self.boards[name].ask("watch", "--test")
             tests = [it for it in self.messages if messages.classify(it) == ("test", name)]
             assert [it.owner for it in tests] == [name]
@@ -101,7 +111,7 @@ class Village:
         self._hold_views(f"during {outage}", max(30, outage.began + 180 - time.time()))
         if with_browser:
             viewer = next(it for it in views.viewers(self.boards, self.truth) if it.name != name)
-            with self._checking(f"the page of {viewer} in a browser during {outage}"):
+            with self.checking(f"the page of {viewer} in a browser during {outage}"):
                 views.page_in_browser(viewer, self.truth)
         if outage.splits:
             self._write_in_vain()
@@ -110,7 +120,7 @@ class Village:
         wait_until(told + SECOND_WATCHER_SECONDS)
         for board in views.viewers(self.boards, self.truth):
             if not outage.isolates(board.name):
-                with self._checking(f"the owner of {board} during {outage}"):
+                with self.checking(f"the owner of {board} during {outage}"):
                     assert messages.find(self.messages, outage, "a member is away", board.name), "was not told"
         self._end(outage)
 
@@ -145,7 +155,7 @@ class Village:
     def finish(self):
         """Prints the figures, and fails if anything was not true."""
         for board in views.viewers(self.boards, self.truth):
-            with self._checking(f"pruning, the archive and the cold keys of {board}"):
+            with self.checking(f"pruning, the archive and the cold keys of {board}"):
                 archive = self.network.directory / f"{board}-archive"
                 board.ask("archive", "push", archive)
                 board.ask("archive", "check", archive)
@@ -156,8 +166,25 @@ class Village:
         for text, times in self.moments.items():
             self._fault(f"{text}, at {len(times)} looks from {clock(times[0])} to {clock(times[-1])}")
         addresses = {name: board.router.ip for name, board in self.boards.items()}
-        for fault in messages.faults(self.messages, self.truth, addresses):
+        for fault in messages.faults([it for it in self.messages if not statements(it)], self.truth, addresses):
             self._fault(fault)
+        self.judge_monitors(views.viewers(self.boards, self.truth))
+        self.report()
+
+    def judge_monitors(self, boards):
+        """Holds the incidents that these boards list, and all messages about monitors, against the truth."""
+        end = time.time() + self.network.rounds(1)
+        for board in boards:
+            with self.checking(f"the incidents at {board}"):
+                wait("the truth", max(0, end - time.time()), lambda it=board: self._lists_incidents(it))
+        figures, faults = self.services.judge()
+        for figure in figures:
+            self.figure(figure)
+        for fault in faults:
+            self._fault(fault)
+
+    def report(self):
+        """Prints the figures, and fails with the faults that were found so far."""
         minutes = (time.time() - self.truth.members[FOUNDER]) / 60
         print(f"\n{minutes:.1f} minutes since all four vote, {len(self.messages)} messages", *self.figures, sep="\n")
         if self.faults:
@@ -170,10 +197,17 @@ class Village:
         board.join(self.founder.invite("--address", self.founder.public_address))
         self._expect_join_state(board, {"join_waiting"}, "you have asked to join")
 
+    def _add_monitor(self, board):
+        self.clouds[board.name] = self.services.add(board, "cloud")
+
+    def _switch_monitors(self, action):
+        for name, service in self.clouds.items():
+            self.boards[name].ask("monitor", action, service.name)
+
     def _make_cold_key(self, board):
         file = self.network.directory / f"{board}-cold-key.toml"
         done = board.run("key", "cold", file, seconds=self.network.rounds(4))
-        with self._checking(f"the cold key of {board}"):
+        with self.checking(f"the cold key of {board}"):
             assert done.returncode == 0, done.stderr
         board.ask("archive", "push", self.network.directory / f"{board}-archive")
 
@@ -194,7 +228,7 @@ class Village:
             self._expect_message(outage, "your board is back", ended, 180)
         self._hold_views(f"after {outage}", max(0, ended + SETTLE_SECONDS + self.network.round_seconds - time.time()))
         # Each board that has told its own owner of the outage takes that back at its next look.
-        with self._checking(f"the end of {outage}"):
+        with self.checking(f"the end of {outage}"):
             wait("each alarm to be taken back", 30, lambda: not messages.open_alarms(self.messages, outage))
         outage.settled = time.time()
         self.log(f"{outage}: settled {outage.settled - ended:.0f} s after its end")
@@ -206,7 +240,7 @@ class Village:
         boards = [it for it in views.viewers(self.boards, self.truth) if not views.is_isolated(it, self.truth)]
         value = None
         for board in [*boards, boards[0]]:
-            with self._checking(f"writing and reading at {board}" + (f" during {outage}" if outage else "")):
+            with self.checking(f"writing and reading at {board}" + (f" during {outage}" if outage else "")):
                 if value:
                     before = self._write(board)
                     assert board.say("kv", "get", "door") == value
@@ -215,9 +249,10 @@ class Village:
                 value = None
                 board.ask("kv", "put", "door", text := f"{board} at {time.time()}")
                 value = text
-        with self._checking("what `read` shows"):
+        with self.checking("what `read` shows"):
             text = boards[0].run("read").stdout
             assert "rain" in text and "cold-key" not in text and "kv1:default" not in text, text[:200]
+            assert "hypernode.monitors" not in text, text[:200]
 
     def _write(self, board):
         """Writes a record that is sealed without any advice, and returns its number."""
@@ -234,7 +269,7 @@ class Village:
 
     def _write_in_vain(self):
         for board in views.viewers(self.boards, self.truth):
-            with self._checking(f"writing at {board} while it reaches nobody"):
+            with self.checking(f"writing at {board} while it reaches nobody"):
                 text = board.say("write", "nobody hears this")
                 assert "waits until rounds are sealed again" in text, text
 
@@ -248,18 +283,32 @@ class Village:
             return True
 
         if board.name not in self.truth.old:
-            with self._checking(f"the status of {board}, who joins"):
+            with self.checking(f"the status of {board}, who joins"):
                 wait(f'"{pattern}"', min(60, self.network.rounds(rounds)), says_so)
 
     def _expect_message(self, outage, kind, since, seconds):
         """Returns when the owner of the board was told, or when that should have happened."""
-        with self._checking(str(outage)):
+        with self.checking(str(outage)):
             limit = since + seconds - time.time()
             first, *_ = wait(f'"{kind}"', limit, lambda: messages.find(self.messages, outage, kind, outage.member))
-            self._figure(f'{outage}: its owner is told "{kind}" after {first.at - since:.0f} s')
+            self.figure(f'{outage}: its owner is told "{kind}" after {first.at - since:.0f} s')
             assert first.at - since <= seconds, f'"{kind}" came late'
             return first.at
         return since + seconds - SECOND_WATCHER_SECONDS
+
+    def _lists_incidents(self, board):
+        shown = {it["name"]: it["incidents"] for it in call(board, "/v1/monitors")["monitors"]}
+        incidents = self.services.incidents
+        assert set(shown) == {it.name for it in self.services.by_ip.values()} | {it.service.name for it in incidents}
+        for name, entries in shown.items():
+            real = [it for it in incidents if it.service.name == name]
+            assert len(entries) == len(real), f"{name}: {entries}"
+            for incident, listed in zip(real, reversed(entries), strict=True):
+                text = f"{incident}: {listed}"
+                assert listed["to"] and listed["sealed_by"] and listed["reason"] == incident.reason, text
+                assert abs(listed["from"] / 1000 - incident.began) <= incident.limit_seconds, text
+                assert abs(listed["to"] / 1000 - incident.ended) <= incident.limit_seconds, text
+        return True
 
     def _hold_views(self, when, seconds):
         """Each view of each board has so many seconds to show the truth."""
@@ -267,7 +316,7 @@ class Village:
 
         def hold(board):
             for view in views.ALL:
-                with self._checking(f"{view.__name__} of {board} {when}"):
+                with self.checking(f"{view.__name__} of {board} {when}"):
                     wait("the truth", max(0, end - time.time()), lambda view=view: view(board, self.truth) or True)
 
         side_by_side(hold, views.viewers(self.boards, self.truth))
@@ -281,7 +330,7 @@ class Village:
                 _, listed = views.listed_outages(board, self.truth)[-1]
                 to = (listed["to"] or math.inf) / 1000
                 errors.append(f"{board} {listed['from'] / 1000 - outage.began:+.0f} and {to - outage.ended:+.0f} s")
-        self._figure(f"{outage}: errors of the listed times: {', '.join(errors) or 'not listed'}")
+        self.figure(f"{outage}: errors of the listed times: {', '.join(errors) or 'not listed'}")
 
     def _keep_looking(self):
         """Looks at each board's page every two seconds, as long as the story lasts."""
@@ -299,7 +348,7 @@ class Village:
                     self.moments.setdefault(text, []).append(time.time())
 
     @contextlib.contextmanager
-    def _checking(self, what):
+    def checking(self, what):
         try:
             yield
         except AssertionError as error:
@@ -309,7 +358,7 @@ class Village:
         self.faults.append(text)
         self.log(f"FAULT {text[:2000]}")
 
-    def _figure(self, text):
+    def figure(self, text):
         self.figures.append(text)
         self.log(text)
 
