@@ -337,7 +337,8 @@ def test_node_alone_probes_and_alerts(network):
     anna.stop()
     anna.start(with_watch=False)
     wait("the node to take monitors", 30, lambda: call(anna, "/v1/monitors"))
-    assert not children(anna.node.pid), "without monitors, the node needs no second process"
+    commands = [Path(f"/proc/{it}/cmdline").read_text() for it in children(anna.node.pid)]
+    assert not [it for it in commands if "watch" in it], "without monitors, the node needs no prober"
     incident = services.fail(services.add(anna, "cloud"), REFUSES)
     [message] = wait("the alarm", incident.limit_seconds, lambda: services.told(incident, "down"))
     assert "Seen only from anna." in message.text

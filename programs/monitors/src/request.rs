@@ -480,6 +480,12 @@ fn parse_answer(record: RecordType, text: &str) -> Result<String, RequestError> 
             (ip.filter(IpAddr::is_ipv6).map(|ip| ip.to_string()), "an IPv6 address")
         }
         RecordType::Txt => return Ok(text.to_owned()),
+        // `dig` prints the preference before the host.
+        RecordType::Mx if text.contains(' ') => {
+            let (preference, host) = text.split_once(' ').unwrap_or_default();
+            let parts = preference.parse::<u16>().ok().zip(parse_host(host.trim()));
+            (parts.map(|(preference, host)| format!("{preference} {host}")), "a host name")
+        }
         _ => (parse_host(text).filter(|_| ip.is_none()), "a host name"),
     };
     answer.ok_or_else(|| {

@@ -29,8 +29,11 @@ mod tables;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often to ask for the first results. That takes 30 s, which is longer than any probe.
 const RESULT_POLLS_MAX: u32 = 150;
-/// How often to ask a node that has just started, and is still reading its monitors.
-const START_POLLS_MAX: u32 = 25;
+/// How often to ask a node that has just started. That takes 15 s, in which a new network for
+/// friends begins.
+const START_POLLS_MAX: u32 = 75;
+/// After so many of those polls the user is told what the command waits for.
+const QUIET_POLLS: u32 = 5;
 const BRIEF_LIST_PATH: &str = "/v1/monitors?history=0";
 
 /// Let the members watch your web sites, ports and jobs, and tell you when one is down. Without a
@@ -232,9 +235,12 @@ fn wait_for_results(api: &ApiClient, mut text: String) -> Result<String, Failure
 }
 
 fn retry_while_starting(ask: impl Fn() -> Result<String, Failure>) -> Result<String, Failure> {
-    for _ in 0..START_POLLS_MAX {
+    for polls in 0..START_POLLS_MAX {
         match ask() {
-            Err(failure) if failure.has_code("unavailable") => {
+            Err(failure) if failure.has_code("unavailable") || failure.has_code("not_ready") => {
+                if polls == QUIET_POLLS {
+                    print_stderr(format_args!("waiting: {}", failure.message()));
+                }
                 smol::block_on(smol::Timer::after(POLL_INTERVAL));
             }
             answer => return answer,

@@ -245,6 +245,9 @@ class ScriptedNode:
         node = self
 
         class Route(BaseHTTPRequestHandler):
+            def do_GET(self):
+                """`watch` also polls for the node's status, and gets no answer."""
+
             def do_POST(self):
                 request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 if self.path != "/v1/probes" or node.is_down:

@@ -135,6 +135,8 @@ fn dns_settings_get_their_normal_form_and_outlast_a_new_name() {
     let (server, expect) = (Some(("10.0.0.2".into(), 53)), Some("mail.example.org".into()));
     let check = Check::Dns { name: "example.com".into(), record: RecordType::Mx, server, expect };
     assert_eq!((new.check, new.home), (check, true));
+    let pasted = change(&old, json!({"expect": "10  Mail.example.org."})).0.check;
+    assert!(matches!(pasted, Check::Dns { expect: Some(it), .. } if it == "10 mail.example.org"));
 }
 
 #[test]
