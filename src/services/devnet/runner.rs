@@ -188,7 +188,7 @@ impl Runner {
         }
         Ok(Runner {
             observed: Observations::new(&files),
-            view: view,
+            view,
             process_states: vec![ProcessState::Running; files.nodes.len()],
             processes,
             files,
