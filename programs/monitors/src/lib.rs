@@ -11,6 +11,7 @@
 #![warn(unreachable_pub)]
 
 mod alerter;
+mod allowance;
 mod announcement;
 mod catalog;
 pub mod definition;

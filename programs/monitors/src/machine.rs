@@ -312,7 +312,8 @@ impl Monitors {
             return u32::try_from((now.0 / 1_000).saturating_sub(before.0 / 1_000)).unwrap_or(0);
         }
         self.homes.restart(now);
-        (self.scheduler, self.alerters) = Default::default();
+        self.scheduler.restart(now < before);
+        self.alerters.clear();
         self.trackers.values_mut().for_each(Tracker::forget_recent_times);
         0
     }
@@ -342,9 +343,24 @@ impl Monitors {
                 log_transition(now, old, &end, &self.homes, &mut self.incidents);
             }
         }
+        self.count_owners_of_hosts();
         // News about a monitor may have come before its definition.
         if has_new {
             self.homes.send(FrameItem::WantAll);
+        }
+    }
+
+    fn count_owners_of_hosts(&mut self) {
+        let mut by_host: BTreeMap<_, Vec<&mut Tracker>> = BTreeMap::new();
+        for tracker in self.trackers.values_mut() {
+            let Tracker { owner, definition, .. } = &*tracker;
+            if *owner != self.homes.own_key && !definition.paused && !definition.is_owner_only() {
+                by_host.entry(definition.check.host()).or_default().push(tracker);
+            }
+        }
+        for trackers in by_host.into_values() {
+            let count = trackers.iter().map(|it| it.owner).collect::<BTreeSet<_>>().len();
+            trackers.into_iter().for_each(|it| it.host_owner_count = count as u64);
         }
     }
 

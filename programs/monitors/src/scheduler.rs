@@ -6,10 +6,12 @@
 //! probes when another's result contradicts the monitor's state.
 
 use std::collections::BTreeMap;
+use std::mem::take;
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 
+use crate::allowance::{HOST_INTERVAL_MS, HostAllowances};
 use crate::definition::{Check, MonitorId, Secrets};
 use crate::homes::Homes;
 use crate::probe::{Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Scope};
@@ -32,20 +34,15 @@ const STAND_IN_SLACK_MS: u64 = 4_000;
 const LOST_PROBE_MS: u64 = 30_000;
 /// For this long after a monitor was added or changed, all its homes probe without waiting.
 pub(crate) const FIRST_CHECK_MS: u64 = 30_000;
-/// For others, this board contacts one host once in this time on average.
-const HOST_INTERVAL_MS: u64 = 30_000;
-/// How many probes of one host may be made ahead of that average: in turns, and for confirming.
-const HOST_BURST_FOR_TURNS: u64 = 2;
-const HOST_BURST_FOR_CONFIRMING: u64 = 60;
-/// The most hosts whose recent probes are counted. A further host must wait.
-const HOSTS_MAX: usize = 2_048;
+/// How often one home can have its results checked ahead of its average, which is once in each
+/// round of turns. An honest home has no more results than that.
+const CHECK_BURST: u64 = 2;
 
 /// The probes that this board is making.
 #[derive(Default)]
 pub(crate) struct Scheduler {
     running: BTreeMap<MonitorId, RunningProbe>,
-    /// For each host that we probe for others: the time until which its allowance is used up.
-    host_used_until: BTreeMap<String, Timestamp>,
+    hosts: HostAllowances,
     /// For each owner: when one of its targets has last gone down or come back, and which of both.
     last_transition: BTreeMap<PublicKey, (Timestamp, bool)>,
     last_ticket: u64,
@@ -63,8 +60,8 @@ struct RunningProbe {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ProbeCause {
     Routine,
-    /// A verdict waits for the result.
-    Confirm,
+    /// A verdict waits for the result, because of what this home has seen.
+    Confirm(PublicKey),
 }
 
 impl Scheduler {
@@ -78,6 +75,13 @@ impl Scheduler {
     /// Gives up the probe of a monitor that was changed or removed.
     pub(crate) fn cancel(&mut self, id: &MonitorId) {
         self.running.remove(id);
+    }
+
+    /// Gives up all probes after a gap between two steps. The hosts' allowances stay unless the
+    /// clock has gone back: a member can cause a gap, by removing the network's only monitors.
+    pub(crate) fn restart(&mut self, has_clock_gone_back: bool) {
+        let hosts = if has_clock_gone_back { Default::default() } else { take(&mut self.hosts) };
+        *self = Scheduler { hosts, ..Scheduler::default() };
     }
 
     pub(crate) fn is_probing(&self, id: &MonitorId) -> bool {
@@ -135,12 +139,18 @@ impl Scheduler {
         if self.running.len() >= running_max || now.since(tracker.probed_at) < PROBE_GAP_MS {
             return None;
         }
-        if !is_own && !self.spend_host_allowance(now, tracker.definition.check.host()?, cause) {
+        let (share, host) =
+            ((tracker.owner, tracker.host_owner_count), tracker.definition.check.host()?);
+        if !is_own && !self.hosts.spend(now, share, host, cause != ProbeCause::Routine) {
             let turn = present_turn(now, tracker).1;
             if tracker.passed.insert(homes.own_key, turn) != Some(turn) {
                 homes.send(tracker.about(MonitorNews::Passed(turn)));
             }
             return None;
+        }
+        if let ProbeCause::Confirm(home) = cause {
+            let cost_ms = round_ms(tracker);
+            tracker.checks.entry(home).or_default().spend(now, cost_ms);
         }
         // Tickets follow the clock, so that a late report from before a restart matches none.
         self.last_ticket = (self.last_ticket + 1).max(now.0.saturating_mul(1_000));
@@ -180,9 +190,12 @@ impl Scheduler {
         }
         let own = findings.0.get(&own_key);
         let answered_at = own.map(|it| it.observation.started_at).unwrap_or_default();
-        let is_contradicted = findings.0.iter().any(|(home, heard)| {
-            let asked_at = if *home == own_key { tracker.changed_at } else { heard.at };
-            heard.is_up() == is_down && asked_at > answered_at
+        let contradiction = findings.0.iter().find(|(home, heard)| {
+            let asked_at = if **home == own_key { tracker.changed_at } else { heard.at };
+            let checks = tracker.checks.get(home).copied().unwrap_or_default();
+            heard.is_up() == is_down
+                && asked_at > answered_at
+                && checks.has_room(now, CHECK_BURST * round_ms(tracker))
         });
         let has_failed = own.is_some_and(|it| !it.is_up() && now.since(it.at) >= LONE_RETRY_MS);
         let is_new = own.is_none() && now.since(tracker.definition.since) < FIRST_CHECK_MS;
@@ -192,38 +205,29 @@ impl Scheduler {
                     findings.0.values().all(|heard| at.since(heard.at) > HOST_INTERVAL_MS / 2);
                 *went_down != is_down && probers[0] == own_key && probed_at < at && is_old
             });
-        if is_contradicted || probers.len() == 1 && has_failed && !is_down {
-            return Some(ProbeCause::Confirm);
+        let is_lone_retry = probers.len() == 1 && has_failed && !is_down;
+        if let Some(home) = contradiction.map(|it| *it.0).or(is_lone_retry.then_some(own_key)) {
+            return Some(ProbeCause::Confirm(home));
         }
         (has_turn || is_new || may_share_fate).then_some(ProbeCause::Routine)
     }
+}
 
-    /// Counts a probe that we make for another member. Returns false if the host has had enough.
-    fn spend_host_allowance(&mut self, now: Timestamp, host: String, cause: ProbeCause) -> bool {
-        self.host_used_until.retain(|_, until| *until > now);
-        if self.host_used_until.len() >= HOSTS_MAX && !self.host_used_until.contains_key(&host) {
-            return false;
-        }
-        let burst = match cause {
-            ProbeCause::Routine => HOST_BURST_FOR_TURNS,
-            ProbeCause::Confirm => HOST_BURST_FOR_CONFIRMING,
-        };
-        let until = self.host_used_until.entry(host).or_insert(now);
-        let is_allowed = until.since(now) <= burst * HOST_INTERVAL_MS;
-        if is_allowed {
-            *until = until.plus(HOST_INTERVAL_MS);
-        }
-        is_allowed
+fn turn_ms(tracker: &Tracker) -> u64 {
+    match tracker.lasting.incident {
+        Some(_) => tracker.definition.every_ms().min(TURN_WHILE_DOWN_MS_MAX),
+        None => tracker.definition.every_ms(),
     }
+}
+
+/// The time in which each of a monitor's homes has one turn.
+fn round_ms(tracker: &Tracker) -> u64 {
+    tracker.probers.len() as u64 * turn_ms(tracker)
 }
 
 /// The number of a monitor's present turn, and its beginning.
 fn present_turn(now: Timestamp, tracker: &Tracker) -> (u64, Timestamp) {
-    let Tracker { definition, owner, .. } = tracker;
-    let length_ms = match tracker.lasting.incident {
-        Some(_) => definition.every_ms().min(TURN_WHILE_DOWN_MS_MAX),
-        None => definition.every_ms(),
-    };
+    let (owner, length_ms) = (tracker.owner, turn_ms(tracker));
     let shifted = now.0 + u64::from(u16::from_be_bytes([owner.0[0], owner.0[1]])) * 1_000;
     (shifted / length_ms, Timestamp(now.0.saturating_sub(shifted % length_ms)))
 }

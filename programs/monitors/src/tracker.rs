@@ -6,6 +6,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
+use crate::allowance::Allowance;
 use crate::definition::{Definition, MonitorId};
 use crate::document::MonitorState;
 use crate::history::Uptime;
@@ -42,6 +43,10 @@ pub(crate) struct Tracker {
     pub findings: Findings,
     /// For each home, the last turn that it has left to the others.
     pub passed: BTreeMap<PublicKey, Timestamp>,
+    /// For each home, how often we have probed to check its results since the state has changed.
+    pub checks: BTreeMap<PublicKey, Allowance>,
+    /// How many members watch the target's host, not counting our own. It is at least one.
+    pub host_owner_count: u64,
     /// When this board has last opened or closed an incident.
     pub changed_at: Timestamp,
     /// When this board has last begun a probe.
@@ -79,6 +84,8 @@ impl Tracker {
             heard: BTreeMap::new(),
             findings: Findings::default(),
             passed: BTreeMap::new(),
+            checks: BTreeMap::new(),
+            host_owner_count: 1,
             changed_at: Timestamp(0),
             probed_at: Timestamp(0),
         }
@@ -123,6 +130,7 @@ impl Tracker {
     /// Forgets all that depends on the clock having run steadily.
     pub(crate) fn forget_recent_times(&mut self) {
         self.heard.clear();
+        self.checks.clear();
         self.uptime.recent_times.clear();
         (self.changed_at, self.probed_at) = Default::default();
     }
@@ -161,6 +169,7 @@ impl Tracker {
         };
         if let Some(Transition { incident, ended_at }) = &transition {
             self.changed_at = now;
+            self.checks.clear();
             self.lasting.incident = ended_at.is_none().then(|| incident.clone());
             if ended_at.is_none() {
                 self.lasting.is_doubtful = homes.is_cut_off() && !self.definition.home;
@@ -189,6 +198,7 @@ impl Tracker {
     fn review_probes(&mut self, now: Timestamp, homes: &Homes) -> Option<Transition> {
         let (owner, helpers) = (self.owner, homes.helpers_of(&self.owner));
         self.heard.retain(|home, _| *home == owner || helpers.contains(home));
+        self.checks.retain(|home, _| *home == owner || helpers.contains(home));
         self.passed.retain(|home, _| helpers.contains(home));
         self.probers = self.choose_probers(now, homes);
         let lifetime_ms = PROBERS_MAX as u64 * self.definition.every_ms() + OBSERVATION_SLACK_MS;
