@@ -49,11 +49,14 @@ fn village_with_cloud(count: usize, seed: u64) -> (Village, Definition) {
     (village, cloud)
 }
 
-/// The target and the boards in `off` die in the same moment. Returns the latest messages' delays.
+/// The target and the boards in `off` die in the same moment. Returns by how much the latest
+/// messages of the outage and of its end came later than the interval.
 fn measure_outages(count: usize, off: &[usize]) -> [u64; 2] {
     let mut latest = [0; 2];
     for_seeds(6, |seed| {
-        let (mut village, _) = village_with_cloud(count, seed);
+        let mut village = Village::new(count, seed);
+        village.set(ANNA, &village.port("cloud", if seed % 3 == 0 { 60 } else { 30 }));
+        village.run_between(MINUTE, 4 * MINUTE);
         off.iter().for_each(|board| village.power_off(*board));
         let problem = if seed % 2 == 0 { Problem::Timeout } else { Problem::Refused };
         let [down_ms, up_ms] = village.expect_outage_is_told("cloud", problem);

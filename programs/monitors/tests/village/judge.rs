@@ -2,6 +2,7 @@
 
 use hypernode_monitors::probe::Problem;
 
+use crate::ANNA;
 use crate::world::{MINUTE, Message, SECOND, Village, host};
 
 /// What a message says about one monitor.
@@ -39,15 +40,18 @@ impl Village {
         delay_ms
     }
 
-    /// Lets a target with an interval of a minute die and return. Each must bring one message in
-    /// time. Returns how long the two took.
+    /// Lets one of anna's targets die and return. Each must bring one message within the monitor's
+    /// interval and 30 s. Returns by how much the two came later than the interval.
     #[track_caller]
     pub fn expect_outage_is_told(&mut self, name: &str, problem: Problem) -> [u64; 2] {
+        let shown = (0..self.boards.len()).find_map(|board| self.show(board, ANNA, name));
+        let every_ms = u64::from(shown.expect("a board runs").definition.every_seconds) * SECOND;
         self.dead_hosts.insert(host(name), problem);
-        let down_ms = self.expect_message(name, News::Down, 90 * SECOND);
+        let down_ms = self.expect_message(name, News::Down, every_ms + 30 * SECOND);
         self.run_between(0, MINUTE);
         self.dead_hosts.remove(&host(name));
-        [down_ms, self.expect_message(name, News::Up, 90 * SECOND)]
+        let up_ms = self.expect_message(name, News::Up, every_ms + 30 * SECOND);
+        [down_ms, up_ms].map(|it| it.saturating_sub(every_ms))
     }
 
     #[track_caller]
