@@ -160,6 +160,57 @@ fn home_that_loses_its_route_twenty_times_alarms_nobody() {
 }
 
 #[test]
+fn homes_that_lose_their_routes_one_after_another_alarm_nobody() {
+    for_seeds(3, |seed| {
+        let (mut village, _) = village_with_cloud(3, seed);
+        for board in [ANNA, BEN, CLEO].repeat(7) {
+            village.boards[board].is_route_dead = true;
+            village.run_between(SECOND, 2 * MINUTE);
+            village.boards[board].is_route_dead = false;
+            village.run(30 * SECOND);
+        }
+        village.expect_no_message();
+    });
+}
+
+#[test]
+fn failure_on_a_dead_line_does_not_confirm_another_homes_bad_route() {
+    for_seeds(3, |seed| {
+        let (mut village, _) = village_with_cloud(3, seed);
+        village.boards[ANNA].is_route_dead = true;
+        for _ in 0..20 {
+            village.cut_line(BEN);
+            village.run(10 * SECOND);
+            // A line that returns within seconds of a failure passes for a bad route.
+            while village.probe_count("cloud", Some(BEN), village.now - 6 * SECOND) > 0 {
+                village.run(SECOND);
+            }
+            village.boards[BEN].is_line_dead = false;
+            village.run_between(20 * SECOND, MINUTE);
+        }
+        village.expect_no_message();
+    });
+}
+
+#[test]
+fn boards_that_were_off_during_a_ping_do_not_call_the_job_late() {
+    for_seeds(6, |seed| {
+        let mut village = Village::new(3, seed);
+        village.set(ANNA, &village.job("backup", 3_600));
+        village.run(MINUTE);
+        village.ping(BEN, "backup", JobSignal::Succeeded);
+        village.run(MINUTE);
+        [ANNA, CLEO].into_iter().for_each(|board| village.power_off(board));
+        village.run(59 * MINUTE);
+        village.ping(BEN, "backup", JobSignal::Succeeded);
+        village.run(5 * MINUTE);
+        [ANNA, CLEO].into_iter().for_each(|board| village.power_on(board));
+        village.run(5 * MINUTE);
+        village.expect_no_message();
+    });
+}
+
+#[test]
 fn targets_that_fail_together_come_in_one_message() {
     for_seeds(6, |seed| {
         let (mut village, _) = village_with_cloud(4, seed);
