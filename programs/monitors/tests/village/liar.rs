@@ -77,9 +77,8 @@ fn false_successes_neither_suppress_nor_end_an_alarm() {
         let (mut village, cloud) = village_with_liar(seed);
         village.boards[LIAR].lie = Some(UP);
         flood(&mut village, &cloud, DOWN, 10 * MINUTE);
-        village
-            .dead_hosts
-            .insert(host("cloud"), [Problem::Refused, Problem::Timeout][seed as usize % 2]);
+        let problem = if seed % 2 == 0 { Problem::Refused } else { Problem::Timeout };
+        village.dead_hosts.insert(host("cloud"), problem);
         // The liar can waste its own turn.
         flood(&mut village, &cloud, UP, 2 * MINUTE + 30 * SECOND);
         assert_eq!(news(&village), [News::Down]);
