@@ -142,10 +142,12 @@ def test_power_fails_with_the_target(network, names):
     story.finish()
 
 
-def failed_probes(board, since):
-    """For how many monitors the board's own last probe is newer than `since`, and has failed."""
-    homes = [home for it in monitors(board).values() for home in it["homes"] if home["member"] == board.name]
-    return len([it for it in homes if it["state"] == "down" and it["at"] / 1000 >= since])
+def has_failed_probe(board, since):
+    """Whether a probe of the board has failed after `since`. If its line is dead, it says only that it has no say."""
+    shown = monitors(board).values()
+    homes = [home for it in shown for home in it["homes"] if home["member"] == board.name]
+    has_no_say = any(it["reason"] == "this board reaches no other member" for it in shown)
+    return has_no_say or any(it["state"] == "down" and it["at"] / 1000 >= since for it in homes)
 
 
 @pytest.mark.parametrize("what", ["line", "route"], ids=["lost_line", "lost_route"])
@@ -164,7 +166,7 @@ def test_one_home_alarms_nobody(network, size, what):
         story.log(f"{board} loses its {what}")
         cut(board)
         with story.checking(f"loss {number + 1}, at {board}"):
-            failures.append(wait("a probe to fail", 60, lambda it=board, since=began: failed_probes(it, since)))
+            failures.append(wait("a probe to fail", 60, lambda it=board, since=began: has_failed_probe(it, since)))
         # One loss lasts until the board has given up its peers, and has had a turn at each monitor. Another ends at
         # about the time at which it gives them up.
         wait_until(began + {0: 100, 2: 40}.get(number, 0))
@@ -175,7 +177,7 @@ def test_one_home_alarms_nobody(network, size, what):
         story.wait_for_connections()
     story.figure(
         f"a home lost its {what} {len(lengths)} times for {min(lengths):.0f} to {max(lengths):.0f} s, "
-        f"and its probes failed in {len(failures)} of them"
+        f"and noticed {len(failures)} of them"
     )
     # A false alarm about the last loss may still be on its way.
     wait_until(time.time() + 30)

@@ -79,11 +79,13 @@ impl Findings {
         };
         let confirmed: Vec<_> = self.failures().filter(is_confirmed).collect();
         let first = confirmed.iter().map(|(_, heard)| heard).min_by_key(|heard| heard.at)?;
+        // The first probe may have met the target while it was dying, and have seen something else.
+        let last = confirmed.iter().map(|(_, heard)| heard).max_by_key(|heard| heard.at)?;
         let known = confirmed.iter().filter_map(|(_, heard)| heard.observation.down_since).max();
         let last_up_at = confirmed.iter().map(|(_, heard)| heard.last_up_at).max()?;
         Some(OpenIncident {
             since: known.filter(|it| (last_up_at..first.at).contains(it)).unwrap_or(first.at),
-            problem: first.problem()?,
+            problem: last.problem()?,
             seen_from: confirmed.iter().map(|(home, _)| **home).collect(),
         })
     }
