@@ -1,43 +1,101 @@
-// The button that makes an invitation.
+// Inviting a friend: the line to share, the steps for the router, and the open invitations.
 
 import { ask } from "./api.js";
 import { list, moment } from "./format.js";
-import { useAction } from "./live.js";
+import { every, useAction, useAnswer } from "./live.js";
+import { QrCode } from "./qr.js";
+import { Confirm, Field, IfWriting, Outcome, submitting } from "./tools.js";
 import { Card, Copyable, Problem, html, useState } from "./ui.js";
 
-/** @import { Invitation } from "./types.js" */
+/** @import { Invitation, Overview } from "./types.js" */
+/** @typedef {{state: string | null, number: number, local_ip: string | null, router_ip: string | null, is_mapped: boolean}} Port */
+/** @typedef {{key: string, until: number, until_hour: number, used_by: string | null}} Open */
 
 /** @param {{made: Invitation}} props */
-function Line({ made }) {
+function Line({ made: { invitation: text, until, is_private, endpoints } }) {
+  const body = encodeURIComponent(text);
+  // Browsers offer `share` only with TLS. It fails when the user cancels.
+  const share = "share" in navigator ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
+    : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
   return html`
-    <${Copyable} label="The invitation" rows=${4} text=${made.invitation} />
-    <p class="soft small">
-      Send it to your friend, who runs <code>hypernode join</code> with it. It works once, until ${moment(made.until * 1000)}.
-    </p>
-    ${made.is_private &&
-    html`<p class="note warn">
-      It leads to ${list(made.endpoints)}, so it works only in your own network. For a friend elsewhere, enter your public
-      address above and invite again.
+    <p>Send this line to one friend, who pastes it into the page of a new board. It works once, until ${moment(until * 1000)}.</p>
+    ${is_private && html`<p class="note warn">
+      It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open your router, enter your public address below, and invite again.
     </p>`}
+    <${Copyable} label="The invitation" rows=${4} text=${text} />
+    <div class="fields">${share}</div>
+    <details id="line-code"><summary class="opens">Show it as a QR code</summary><${QrCode} text=${text} label="QR code of the invitation" /></details>
   `;
 }
 
-export function Invite() {
-  const [made, setMade] = useState(/** @type {Invitation | null} */ (null));
+/** @param {{port: Port}} props */
+function Router({ port: { state, number, local_ip, router_ip, is_mapped } }) {
+  if (state === "open") return html`<p class="soft small">Friends can reach this board: its port is open.</p>`;
+  const why = state === "other_node" ? `Your router leads port ${number} to another board.` : state ? "Your router lets nobody through to this board."
+    : is_mapped ? "Your router has agreed to let friends in, but nobody has tried it yet." : "Your router may keep friends from reaching this board.";
+  return html`<p class=${state ? "note warn" : "soft"}>${why} One member with an open port is enough.</p>
+    <details id="router" open=${!!state}>
+      <summary class="opens">Open the port in your router</summary>
+      <ol class="todo">
+        <li>Log in to your router${router_ip && html` at <a href="http://${router_ip}" target="_blank" rel="noreferrer">${router_ip}</a>`}. Its password is often on its label.</li>
+        <li>Find <i>port forwarding</i>, also called <i>port sharing</i> or <i>virtual server</i>.</li>
+        <li>Forward <b>TCP</b> port <b>${number}</b> to the same port of ${local_ip ? html`<b>${local_ip}</b>, which is ` : ""}this board.</li>
+        <li>Let the router always give this board the same address.</li>
+      </ol>
+    </details>`;
+}
+
+/** @param {{open: Open, revoke: ((open: Open) => void) | null}} props */
+function Row({ open, revoke }) {
+  const until = moment(open.until * 1000);
+  return html`<li class="item">
+    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br /><span class="soft small">No. ${open.key.slice(0, 4)}, until ${until}</span></p>
+    ${revoke && html`<${Confirm} text="Revoke" label="Revoke no. ${open.key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
+      <p>${open.used_by ? `This ends the request of ${open.used_by}.` : "Nobody can join with it then."}</p>
+    <//>`}
+  </li>`;
+}
+
+/** @param {{overview: Overview}} props */
+export function Invite({ overview }) {
+  const [made, setMade] = useState(/** @type {Invitation & {key: string} | null} */ (null));
+  const [isRevoked, setRevoked] = useState(false);
   const { isBusy, error, run } = useAction();
-  /** @param {Event & {target: HTMLFormElement}} event */
-  function submit(event) {
-    event.preventDefault();
-    const address = String(new FormData(event.target).get("address")).trim();
-    run(async () => setMade(await ask("v1/invitations", { action: "line", ...(address && { address }) })));
+  const revoking = useAction();
+  const listed = useAnswer("v1/invitations", `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`);
+  /** @type {{invitations: Open[], port?: Port}} */
+  const { invitations, port } = listed.answer ?? { invitations: [] };
+  /** @param {Record<string, string>} values */
+  async function invite(values) {
+    // People paste their address as the browser shows it.
+    const address = values.address.trim().replace(/^\w+:\/\/|\/.*/g, "");
+    setRevoked(false);
+    setMade(await ask("v1/invitations", { action: "line", ...(address && { address }) }));
   }
+  const revoke = (/** @type {Open} */ { key, until_hour }) => revoking.run(async () => {
+    setRevoked(false);
+    await ask("v1/invitations", { action: "revoke", key, until_hour });
+    setRevoked(true);
+    if (made?.key === key) setMade(null);
+  });
   return html`<${Card} id="invite" title="Invite a friend">
-    <form class="fields" onSubmit=${submit}>
-      <input name="address" aria-label="Public address of this node as HOST:PORT, optional" placeholder="Your HOST:PORT (optional)"
-        autocapitalize="none" spellcheck=${false} />
-      <button aria-disabled=${isBusy}>Invite</button>
-    </form>
-    <${Problem} error=${error} />
-    ${made && html`<${Line} key=${made.invitation} made=${made} />`}
+    <div class="stack" aria-live="polite">
+      ${made ? html`<${Line} key=${made.invitation} made=${made} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
+    </div>
+    <${IfWriting} overview=${overview}>
+      <form class="stack" onSubmit=${submitting(run, invite)}>
+        <button class=${made ? "" : "primary"} aria-disabled=${isBusy}>${made ? "Make another invitation" : "Make an invitation"}</button>
+        <${Problem} error=${error} />
+        <details open=${made?.is_private || !!error}>
+          <summary class="opens">Name your public address</summary>
+          <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
+        </details>
+      </form>
+    <//>
+    ${port && html`<${Router} port=${port} />`}
+    ${invitations.length > 0 && html`<h3>Open invitations</h3>`}
+    <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${overview.access === "write" ? revoke : null} />`)}</ul>
+    <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
+    <${Problem} error=${revoking.error ?? listed.error} />
   <//>`;
 }

@@ -1,8 +1,9 @@
-// The key-value store: its keys, a box to write one, and how each key space of this node is.
+// The key-value store: its keys, writing and deleting one, and how each key space of this node is.
 
 import { ask } from "./api.js";
-import { count, number } from "./format.js";
+import { count, number, shorten } from "./format.js";
 import { every, useAction, useAnswer, withChain } from "./live.js";
+import { Confirm, Outcome } from "./tools.js";
 import { Card, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Key, Overview, Space } from "./types.js" */
@@ -15,6 +16,11 @@ const PHASES = { starting: "is starting", running: "runs", stopped: "has stopped
 /** @param {(text: string) => void} set */
 function typed(set) {
   return (/** @type {{target: HTMLInputElement}} */ event) => set(event.target.value);
+}
+
+/** @param {Key} key */
+function nameOf({ key, key_base64 }) {
+  return key ?? `base64: ${key_base64}`;
 }
 
 /** @param {Key} key */
@@ -50,8 +56,16 @@ function Put() {
 /** @param {{overview: Overview}} props */
 function Keys({ overview }) {
   const [prefix, setPrefix] = useState("");
+  const [deleted, setDeleted] = useState("");
+  const action = useAction();
   const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
-  const { answer, error } = useAnswer(`v1/kv?${query}`, `${withChain(overview)} ${every(overview, 3)}`);
+  const { answer, error } = useAnswer(`v1/kv?${query}`, `${withChain(overview)} ${every(overview, 3)} ${action.isBusy}`);
+  // With `if_revision`, a value that somebody has written meanwhile is not deleted unseen.
+  const remove = (/** @type {Key} */ it) => action.run(async () => {
+    setDeleted("");
+    await ask("v1/kv/delete", { key: it.key, key_base64: it.key_base64, if_revision: it.revision });
+    setDeleted(nameOf(it));
+  });
   /** @type {Key[]} */
   const keys = answer?.keys ?? [];
   const aside = answer && html`<span class="soft small">${count(answer.count, "key")}, revision ${number(answer.revision)}</span>`;
@@ -61,15 +75,18 @@ function Keys({ overview }) {
       <input name="prefix" type="search" aria-label="Show the keys that begin with" placeholder="Show the keys that begin with…"
         autocapitalize="none" value=${prefix} onInput=${typed(setPrefix)} />
     </div>
-    <${Problem} error=${error} />
+    <${Outcome} text=${action.isBusy ? "Deleting…" : deleted && `Deleted ${shorten(deleted, 60)}.`} />
+    <${Problem} error=${action.error ?? error} />
+    ${answer?.count === 0 && html`<p class="soft">${prefix ? "No key begins with this." : "There are no keys."}</p>`}
     <ul class="rows">
       ${keys.map(
-        (key) => html`<li key=${key.key ?? key.key_base64}>
-          <p class="spread small">
-            <b class="content" dir="auto">${key.key ?? `base64: ${key.key_base64}`}</b>
-            <span class="soft">revision ${number(key.revision)}</span>
-          </p>
-          <p class="content" dir="auto">${valueOf(key)}</p>
+        (key) => html`<li class="item" key="${nameOf(key)} ${key.revision}">
+          <div>
+            <p class="content small" dir="auto"><b>${nameOf(key)}</b> <span class="soft">revision\u00a0${number(key.revision)}</span></p>
+            <p class="content" dir="auto">${valueOf(key)}</p>
+          </div>
+          ${overview.access === "write" &&
+          html`<${Confirm} text="Delete" label="Delete ${nameOf(key)}" yes="Delete it" onYes=${() => remove(key)}><p>Delete this key for all members?</p><//>`}
         </li>`,
       )}
     </ul>

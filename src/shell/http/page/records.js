@@ -1,17 +1,26 @@
-// The newest records, and the box to write one.
+// The newest records, the search among all, and the box to write one.
 
 import { ask } from "./api.js";
-import { number, shorten, when } from "./format.js";
+import { count, number, shorten, when } from "./format.js";
 import { useAction, useAnswer, withChain } from "./live.js";
+import { Field, submitting } from "./tools.js";
 import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Overview, Written } from "./types.js" */
+/** @typedef {{query: string, words: string[], records: Written[], place: string | null}} Found `place` is null at the oldest record */
 
 const [FEW, MANY] = [6, 50];
+/** One press reads at most so many answers, since a text may be nowhere among millions of records. */
+const SEARCH_PAGES_MAX = 20;
 
 /** `crypto.randomUUID` exists only with TLS. */
 function randomKey() {
   return Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(16)).join("-");
+}
+
+/** @param {string} text */
+function fold(text) {
+  return text.normalize().toLowerCase();
 }
 
 /** @param {Written} record */
@@ -62,9 +71,74 @@ function Write({ overview }) {
   </form>`;
 }
 
+/** @param {{records: Written[]}} props */
+function Rows({ records }) {
+  return html`<ul class="rows">
+    ${records.map(
+      (record) => html`<li key="${record.sender} ${record.number}">
+        <p class="spread small">
+          <span>
+            <b>${record.sender_name ?? shorten(record.sender_address, 12)}</b>
+            ${record.topic && html` <span class="tag">${record.topic}</span>`}
+          </span>
+          <span class="soft">
+            ${record.timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(record.timestamp)}</a> · `}
+            <span class=${record.sealed ? "final" : ""}>${record.sealed ? "sealed" : "not sealed yet"}</span>
+          </span>
+        </p>
+        <p class="content" dir="auto">${record.content}</p>
+      </li>`,
+    )}
+  </ul>`;
+}
+
+/**
+ * Reads on into the past. The node selects by topic and sender, and the text is looked for here.
+ * @param {Found} found @returns {Promise<Found>}
+ */
+async function searchOlder({ query, words, records, place }) {
+  const more = [];
+  for (let page = 0; place !== null && more.length < MANY && page < SEARCH_PAGES_MAX; page++) {
+    /** @type {{records: Written[], older: number | null, skip: number}} */
+    const answer = await ask(`v1/records?last=${words.length > 0 ? 500 : MANY}&${query}${place}`);
+    more.push(...answer.records.reverse().filter((it) => words.every((word) => fold(it.content).includes(word))));
+    place = answer.older === null ? null : `&before=${answer.older}&skip=${answer.skip}`;
+  }
+  return { query, words, records: [...records, ...more], place };
+}
+
+/** @param {{overview: Overview, found: Found | null, setFound: (found: Found | null) => void}} props */
+function Search({ overview, found, setFound }) {
+  const { isBusy, error, run } = useAction();
+  /** @param {Record<string, string>} values */
+  async function search({ words, prefix, sender }) {
+    const given = Object.entries({ prefix: prefix.trim(), sender: sender.trim(), programs: prefix.trim() ? "" : "0" });
+    const query = `${new URLSearchParams(given.filter(([, value]) => value))}`;
+    setFound(await searchOlder({ query, words: fold(words).match(/\S+/g) ?? [], records: [], place: "" }));
+  }
+  const summary = found && `${count(found.records.length, "record")} found${found.place ? " so far" : ""}.`;
+  return html`
+    <details id="search" onToggle=${() => setFound(null)}>
+      <summary class="opens">${found ? "Close the search" : "Search"}</summary>
+      <form class="stack" role="search" onSubmit=${submitting(run, search)}>
+        <${Field} type="search" name="words" label="Words in the text" />
+        <div class="fields"><${Field} name="prefix" label="Topic begins with" /><${Field} name="sender" label="Written by" list="senders" /></div>
+        <datalist id="senders">${overview.members.map(({ name }) => html`<option value=${name} />`)}</datalist>
+        <div class="fields">
+          <button aria-disabled=${isBusy}>Search</button><span class="soft small" role="status">${isBusy ? "Searching…" : !error && summary}</span>
+        </div>
+        <${Problem} error=${error} />
+      </form>
+    </details>
+    ${found && html`<${Rows} records=${found.records} />`}
+    ${found?.place && html`<button id="older" aria-disabled=${isBusy} onClick=${() => run(() => searchOlder(found).then(setFound))}>Search older records</button>`}
+  `;
+}
+
 /** @param {{overview: Overview}} props */
 export function Records({ overview }) {
   const [shown, setShown] = useState(FEW);
+  const [found, setFound] = useState(/** @type {Found | null} */ (null));
   // Records of programs are shown only for the topic that the reader has chosen.
   const [topic, setTopic] = useState(/** @type {string | null} */ (null));
   const which = topic === null ? "programs=0" : `topic=${encodeURIComponent(topic)}`;
@@ -77,34 +151,19 @@ export function Records({ overview }) {
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
     ${shown === FEW ? "Show more" : "Show fewer"}
   </button>`;
-  return html`<${Card} id="records" title="Records" aside=${(shown === MANY || records.length >= FEW) && more}>
+  return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
     ${overview.access === "write" && html`<${Write} overview=${overview} />`}
+    <${Search} overview=${overview} found=${found} setFound=${setFound} />
     <${Problem} error=${error} />
-    ${hidden.length > 0 &&
+    ${!found && hidden.length > 0 &&
     html`<p class="soft small" id="hidden">
       Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
     </p>`}
-    ${topic !== null &&
+    ${!found && topic !== null &&
     html`<p class="soft small" id="hidden">
       Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
     </p>`}
-    ${answer && records.length === 0 && html`<p class="soft">${none}</p>`}
-    <ul class="rows">
-      ${records.map(
-        (record) => html`<li key="${record.sender} ${record.number}">
-          <p class="spread small">
-            <span>
-              <b>${record.sender_name ?? shorten(record.sender_address, 12)}</b>
-              ${record.topic && html` <span class="tag">${record.topic}</span>`}
-            </span>
-            <span class="soft">
-              ${record.timestamp !== null && html`<a href="#/chain/message/${record.height}/${record.id}">${when(record.timestamp)}</a> · `}
-              <span class=${record.sealed ? "final" : ""}>${record.sealed ? "sealed" : "not sealed yet"}</span>
-            </span>
-          </p>
-          <p class="content" dir="auto">${record.content}</p>
-        </li>`,
-      )}
-    </ul>
+    ${!found && answer && records.length === 0 && html`<p class="soft">${none}</p>`}
+    ${!found && html`<${Rows} records=${records} />`}
   <//>`;
 }

@@ -1,0 +1,130 @@
+// Where the owner is told about trouble: setting the contact, testing it, and muting it.
+
+import { ask } from "./api.js";
+import { interval, list, moment } from "./format.js";
+import { every, useAction, useAnswer } from "./live.js";
+import { QrCode } from "./qr.js";
+import { Field, IfWriting, Outcome, submitting } from "./tools.js";
+import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
+
+/** @import { Overview } from "./types.js" */
+/** @typedef {{watchers: string[], cannot_send: string[], is_sending: boolean, error: string | null}} Senders */
+
+const NTFY = /^https:\/\/(ntfy\.[^/]+)\/([\w-]+)$/;
+/** If one board cannot send a test, the next of three tries a minute later. */
+const TEST_WAIT_MS = 200_000;
+
+/** The name is the topic's only secret, so it has 100 random bits. */
+function newTopic() {
+  const letters = Array.from(crypto.getRandomValues(new Uint8Array(20)), (byte) => "abcdefghijkmnpqrstuvwxyz23456789"[byte % 32]);
+  return `https://ntfy.sh/hypernode-${letters.join("")}`;
+}
+
+/** @param {{contact: string, isNew: boolean}} props */
+function Subscribe({ contact, isNew }) {
+  const [, server, topic] = contact.match(NTFY) ?? [];
+  return topic && html`<details id="subscribe" open=${isNew}>
+    <summary class="opens">Set up a phone</summary>
+    <ol class="todo">
+      <li>Install the free app <b>ntfy</b> from your phone's app store.</li>
+      <li>
+        Copy this topic. Keep it secret: whoever knows it can read your alerts.
+        <${Copyable} label="Your topic" rows=${1} text=${topic} />
+      </li>
+      <li>
+        In the app, press <b>+</b>, paste it${server !== "ntfy.sh" && `, choose the server ${server}`} and subscribe.
+        On Android, <a href="ntfy://${server}/${topic}">this link</a> does that.
+      </li>
+    </ol>
+    <p class="soft small">For another phone, scan this:</p>
+    <${QrCode} text=${contact} label="QR code of your topic" />
+  </details>`;
+}
+
+/** @param {{senders: Senders, isAlone: boolean}} props */
+function WhoTells({ senders: { watchers, cannot_send, is_sending, error }, isAlone }) {
+  const nobody = isAlone ? "Nobody, until a friend has joined."
+    : cannot_send.length > 0 ? `Nobody: ${list(cannot_send)} cannot send there.` : "No other board yet.";
+  return html`
+    <dt>If a monitor or a friend is down</dt><dd>${is_sending ? "This board tells you." : "Nobody tells you: this board's sender is not running."}</dd>
+    <dt>If this board vanishes</dt><dd>${watchers.length > 0 ? `You hear from ${list(watchers)}.` : nobody}</dd>
+    ${error && html`<dt>The last message has failed</dt><dd class="over">${sentence(error)}</dd>`}
+  `;
+}
+
+/** @param {{overview: Overview}} props */
+function TestAndMute({ overview }) {
+  const { isBusy, error, run } = useAction();
+  const [test, setTest] = useState(/** @type {{before: number, at: number} | null} */ (null));
+  const { answer } = useAnswer("v1/watch", `${every(overview, 2)} ${isBusy}`);
+  const isSent = test && answer?.last_test?.at > test.before;
+  const [tone, text] = !test ? [] : isSent ? ["good", `The test was sent by ${answer.last_test.by}. Look whether it has arrived.`]
+    : overview.time < test.at + TEST_WAIT_MS ? ["idle", "Sending a test. If a board cannot, the next one tries a minute later."]
+    : ["bad", "No board could send the test. Check the address, and try again."];
+  const send = () => run(async () => setTest({ before: (await ask("v1/watch", { test: true })).last_test?.at ?? 0, at: overview.time }));
+  const mute = (/** @type {number} */ mute_until) => ask("v1/watch", { mute_until });
+  const until = answer?.muted_until;
+  return html`
+    <${IfWriting} overview=${overview}>
+      <button id="test" class="primary" aria-disabled=${isBusy} onClick=${send}>Send a test</button>
+      <${Outcome} tone=${tone} text=${text} />
+      <form id="mute" class="fields" onSubmit=${submitting(run, ({ hours }) => mute(until ? 0 : overview.time + hours * 3600_000))}>
+        <button aria-disabled=${isBusy}>${until ? "Unmute" : "Mute for"}</button>
+        ${!until && html`<select name="hours" aria-label="How long to mute">
+          ${[1, 4, 24, 168].map((hours) => html`<option value=${hours}>${interval(hours * 3600)}</option>`)}
+        </select>`}
+      </form>
+    <//>
+    <${Outcome} tone="warn" text=${until && `Muted until ${moment(until)}. What is still wrong then is sent to you.`} />
+    <${Problem} error=${error} />
+  `;
+}
+
+/** @param {{contact: string | null, save: (contact: string) => Promise<void>}} props */
+function Choose({ contact, save }) {
+  const { isBusy, error, run } = useAction();
+  return html`
+    <button id="new-topic" class=${contact ? "" : "primary"} aria-disabled=${isBusy} onClick=${() => run(() => save(newTopic()))}>
+      ${contact ? "Make a new ntfy topic" : "Get alerts on my phone"}
+    </button>
+    <form id="contact" class="stack" onSubmit=${submitting(run, (values) => save(values.contact))}>
+      <${Field} name="contact" required inputmode="url" label="Or paste a mail address, or an address of ntfy, Discord, Slack, Telegram or Gotify" />
+      <${Problem} error=${error} />
+      <button aria-disabled=${isBusy}>Save</button>
+    </form>
+    <p class="soft small">Up to three members learn the address, so that their boards can write to you. Mail needs a board with a mail account.</p>
+    ${contact && html`<button id="no-alerts" onClick=${() => run(() => save(""))}>Switch alerts off</button>`}
+  `;
+}
+
+/** @param {{overview: Overview}} props */
+export function Alerts({ overview }) {
+  const [saves, setSaves] = useState(0);
+  const version = `${every(overview, 3)} ${saves}`;
+  const { answer: settings, error } = useAnswer("v1/settings", version);
+  const senders = useAnswer("v1/status", version).answer?.alerts;
+  /** @param {string} contact */
+  async function save(contact) {
+    await ask("v1/settings", { contact });
+    setSaves(saves + 1);
+  }
+  const contact = settings?.contact;
+  const choose = html`<${IfWriting} overview=${overview}><${Choose} contact=${contact} save=${save} /><//>`;
+  // Only the server of a web address is shown, since its path is a secret.
+  return html`<${Card} id="alerts" title="Alerts">
+    <${Problem} error=${error} />
+    <div role="status">
+      ${settings && (contact ? html`Alerts go to <b>${contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1")}</b>.`
+        : "Nobody tells you yet when a monitor, a friend's board or this one is down.")}
+    </div>
+    ${contact && html`<div class="stack" key=${contact}>
+      ${settings.contact_note && html`<p class="note warn">${sentence(settings.contact_note)}</p>`}
+      ${overview.access === "write" && html`<${Subscribe} contact=${contact} isNew=${saves > 0} />`}
+      <${TestAndMute} overview=${overview} />
+      ${senders && html`<dl class="cases"><${WhoTells} senders=${senders} isAlone=${overview.member_count < 2} /></dl>`}
+    </div>`}
+    ${settings?.configured.includes("contact") ? html`<p class="soft small">This is fixed in the board's configuration, so the page cannot change it.</p>`
+      : contact ? overview.access === "write" && html`<details id="change" key="change ${contact}"><summary class="opens">Change where alerts go</summary><div class="stack">${choose}</div></details>`
+      : settings && choose}
+  <//>`;
+}

@@ -1,0 +1,38 @@
+// Leaving the network, which is a vote to drop this node.
+
+import { ask } from "./api.js";
+import { every, useAction, useAnswer } from "./live.js";
+import { Confirm, IfWriting, Outcome } from "./tools.js";
+import { Card, Problem, html, sentence } from "./ui.js";
+
+/** @import { Overview } from "./types.js" */
+
+/** @type {Record<string, string[]>} */
+const STAGES = {
+  asked: ["idle", "You have asked to leave. Ask the others to agree on their pages, and keep this board running until then."],
+  still_needed: ["warn", "The others have agreed, but cannot seal without this board yet. Keep it running."],
+  left: ["good", "This board has left the network. You can switch it off."],
+};
+
+/** @param {{overview: Overview}} props */
+export function Leave({ overview }) {
+  const { isBusy, error, run } = useAction();
+  const { answer, error: unread } = useAnswer("v1/members", every(overview, 3));
+  const { leaving, network } = overview;
+  const isMember = answer?.members.some((/** @type {{address: string}} */ it) => it.address === answer.own);
+  const [tone, text] = leaving ? STAGES[leaving] : ["idle", answer && !isMember && "This board is not a member."];
+  const vote = (/** @type {boolean} */ isFor) => run(() => ask("v1/votes", { decision: { drop: { member: answer.own } }, for: isFor }));
+  const warning = answer?.leave_warning && html`<p class="note warn">${sentence(answer.leave_warning)}</p>`;
+  return html`<${Card} id="leave" title="Leave the network">
+    <p>Your monitors and alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
+    <${Outcome} tone=${tone} text=${text} />
+    ${leaving === "asked" && warning}
+    ${isMember && html`<${IfWriting} overview=${overview}>
+      ${leaving === "asked" ? html`<button id="stay" aria-disabled=${isBusy} onClick=${() => vote(false)}>Stay after all</button>`
+        : !leaving && html`<${Confirm} text="Leave…" yes="Yes, leave for good" onYes=${() => vote(true)}>
+          <p><b>Leave ${network}?</b> Once the others have agreed, you cannot undo it.</p>${warning}
+        <//>`}
+    <//>`}
+    <${Problem} error=${error ?? unread} />
+  <//>`;
+}

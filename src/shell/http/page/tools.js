@@ -1,0 +1,62 @@
+// The parts that the cards for a member's tasks share.
+
+import { html, useRef, useState } from "./ui.js";
+
+/** @import { Overview } from "./types.js" */
+
+/** @param {{label: string}} props the others are attributes of the input */
+export function Field({ label, ...attributes }) {
+  return html`<label>${label}<input autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
+}
+
+/**
+ * An `onSubmit` that runs an action with the values of the form's fields.
+ * @param {(action: () => Promise<void>) => void} run @param {(values: Record<string, any>) => Promise<void>} action
+ */
+export function submitting(run, action) {
+  return (/** @type {Event & {target: HTMLFormElement}} */ event) => {
+    event.preventDefault();
+    const values = Object.fromEntries(new FormData(event.target));
+    run(() => action(values));
+  };
+}
+
+/**
+ * How a task stands. It is there also while empty, since screen readers announce only changes.
+ * @param {{tone?: string, text: unknown}} props
+ */
+export function Outcome({ tone = "idle", text }) {
+  return html`<div class="outcome" role="status">${text && html`<p class="note ${tone}">${text}</p>`}</div>`;
+}
+
+/** @param {{overview: Overview, children: unknown}} props */
+export function IfWriting({ overview, children }) {
+  return overview.access === "write" ? children : html`<p class="soft small">Your login can only look, and cannot do this.</p>`;
+}
+
+/**
+ * A button that asks first. It turns into Cancel, so that a double tap confirms nothing.
+ * @param {{text: string, label?: string, yes: string, onYes: () => void, children: unknown}} props
+ */
+export function Confirm({ text, label = text, yes, onYes, children }) {
+  const [isOpen, setOpen] = useState(false);
+  const first = useRef(/** @type {HTMLElement | null} */ (null));
+  function confirm() {
+    setOpen(false);
+    first.current?.focus();
+    onYes();
+  }
+  return html`
+    <button class="asks" ref=${first} aria-label=${isOpen ? null : label} aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+      ${isOpen ? "Cancel" : text}
+    </button>
+    ${isOpen && html`<div class="confirm">${children}<button class="danger" onClick=${confirm}>${yes}</button></div>`}
+  `;
+}
+
+/** @param {string} name @param {string} text */
+export function download(name, text) {
+  // With a type of text, phones would add .txt to the name.
+  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+}
