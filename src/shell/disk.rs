@@ -6,8 +6,10 @@
 pub mod directory;
 pub(crate) mod draft;
 pub mod file_permissions;
+mod json_file;
 pub mod key_file;
 pub mod ledger;
+pub(crate) mod login_file;
 pub(crate) mod monitor_files;
 pub mod mount;
 pub(super) mod path;

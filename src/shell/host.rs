@@ -11,3 +11,4 @@ pub mod process;
 pub(crate) mod random;
 pub mod service_manager;
 pub(crate) mod tasks;
+pub(crate) mod worker;

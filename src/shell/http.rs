@@ -7,4 +7,5 @@ pub mod api;
 pub mod client;
 pub(crate) mod contact;
 pub mod document;
+pub(crate) mod login;
 mod page;

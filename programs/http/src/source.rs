@@ -12,8 +12,22 @@ use hyper::Method;
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN, USER_AGENT};
 use hyper::http::request::Parts;
 
-/// Endings of names that nobody on the internet can point at a board.
-const LOCAL_DOMAIN_SUFFIXES: [&str; 4] = [".local", ".localhost", ".home.arpa", ".internal"];
+/// Endings of names that no stranger can point at a board: the reserved ones, and those that
+/// routers give. `.box` and `.arpa` as a whole are missing, since strangers own names there.
+const LOCAL_DOMAIN_SUFFIXES: [&str; 12] = [
+    ".local",
+    ".localhost",
+    ".localdomain",
+    ".home.arpa",
+    ".internal",
+    ".intranet",
+    ".private",
+    ".corp",
+    ".lan",
+    ".home",
+    ".fritz.box",
+    ".speedport.ip",
+];
 /// Headers that proxies add, beside those that begin with `x-forwarded-`.
 const PROXY_HEADERS: [&str; 5] =
     ["forwarded", "via", "x-real-ip", "cf-connecting-ip", "true-client-ip"];
@@ -37,7 +51,7 @@ impl<'a> RequestSender<'a> {
     }
 
     /// Whether a proxy has passed the request on.
-    fn is_forwarded(self) -> bool {
+    pub fn is_forwarded(self) -> bool {
         let names = &mut self.0.headers.keys().map(HeaderName::as_str);
         names.any(|name| name.starts_with("x-forwarded-") || PROXY_HEADERS.contains(&name))
     }
@@ -215,6 +229,12 @@ mod tests {
             |host| RequestSender::new(&head("/", &[("host", host)])).has_trusted_host(&names);
         for host in ["Anna.Local.:80", "anna", "10.0.0.2:80", "[::1]:80", "[::1]", &names[0]] {
             assert!(is_own(host), "{host}");
+        }
+        for host in ["anna.fritz.box", "Anna.lan:8080", "anna.home", "anna.speedport.ip"] {
+            assert!(is_own(host), "{host}");
+        }
+        for host in ["evil.box", "anna.notfritz.box", "anna.lan.example", "a.8.b.d.0.ip6.arpa"] {
+            assert!(!is_own(host), "{host}");
         }
         for host in
             ["", "evil.example", "anna.local.evil.example", "10.0.0.2.evil.example", "a.b/.local"]

@@ -1,8 +1,8 @@
 //! The tokens with which programs and browsers use the HTTP port. The file has their hashes only.
 
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::fs::File;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::clock::Timestamp;
@@ -11,7 +11,7 @@ use hypernode_core::types::hex;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-use super::directory;
+use super::{directory, json_file};
 use crate::shell::host::random;
 
 /// The file's name in the data directory.
@@ -21,6 +21,10 @@ const TOKENS_MAX: usize = 256;
 const NAME_LENGTH_MAX: usize = 32;
 /// What every token begins with, so that people and scanners for secrets know one.
 const PREFIX: &str = "hnt_";
+/// The prefix of the names of the tokens that logins get. A number follows it.
+const LOGIN_NAME_PREFIX: &str = "login-";
+/// The most logins that work at once. A further one revokes the oldest.
+const LOGINS_MAX: usize = 16;
 
 /// The file of a node's tokens.
 #[derive(Debug, Clone)]
@@ -93,18 +97,27 @@ impl TokenFile {
         if !(1..=NAME_LENGTH_MAX).contains(&token.name.len()) || !token.name.bytes().all(is_plain) {
             return Err(TokenError::BadName);
         }
-        let bytes = random::bytes::<20>()
-            .map_err(|error| self.io_error(io::Error::other(error.to_string())))?;
-        let secret = format!("{PREFIX}{}", hex::encode(&bytes));
+        self.change(|all| self.push(all, token))
+    }
+
+    /// Makes a token that may write for somebody who knows the password, and returns its secret.
+    pub(crate) fn add_login(&self, created: Timestamp) -> Result<String, TokenError> {
         self.change(|all| {
-            if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(&token.name)) {
-                return Err(TokenError::Taken(token.name));
+            let numbers: Vec<u32> = all.iter().filter_map(Stored::login_number).collect();
+            if numbers.len() >= LOGINS_MAX {
+                all.retain(|it| it.login_number() != Some(numbers[0]));
             }
-            if all.len() >= TOKENS_MAX {
-                return Err(TokenError::TooMany);
-            }
-            all.push(Stored { token, hash: TokenFile::digest(&secret) });
-            Ok(secret)
+            let next = numbers.iter().max().map_or(1, |last| u64::from(*last) + 1);
+            let name = format!("{LOGIN_NAME_PREFIX}{next}");
+            self.push(all, Token { name, write: true, write_data: false, created })
+        })
+    }
+
+    /// Deletes the tokens of all logins.
+    pub(crate) fn revoke_logins(&self) -> Result<(), TokenError> {
+        self.change(|all| {
+            all.retain(|it| it.login_number().is_none());
+            Ok(())
         })
     }
 
@@ -116,14 +129,22 @@ impl TokenFile {
         })
     }
 
-    fn read(&self) -> Result<Vec<Stored>, TokenError> {
-        match fs::read(self.dir.join(FILE)) {
-            Ok(bytes) => {
-                serde_json::from_slice(&bytes).map_err(|error| self.io_error(error.into()))
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(self.io_error(error)),
+    fn push(&self, all: &mut Vec<Stored>, token: Token) -> Result<String, TokenError> {
+        if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(&token.name)) {
+            return Err(TokenError::Taken(token.name));
         }
+        if all.len() >= TOKENS_MAX {
+            return Err(TokenError::TooMany);
+        }
+        let bytes = random::bytes::<20>()
+            .map_err(|error| self.io_error(io::Error::other(error.to_string())))?;
+        let secret = format!("{PREFIX}{}", hex::encode(&bytes));
+        all.push(Stored { token, hash: TokenFile::digest(&secret) });
+        Ok(secret)
+    }
+
+    fn read(&self) -> Result<Vec<Stored>, TokenError> {
+        json_file::read(&self.dir.join(FILE)).map_err(|error| self.io_error(error))
     }
 
     fn change<T>(
@@ -140,15 +161,18 @@ impl TokenFile {
         let _lock = lock().map_err(|error| self.io_error(error))?;
         let mut all = self.read()?;
         let result = edit(&mut all)?;
-        let mut text = serde_json::to_vec_pretty(&all).expect("they are plain data");
-        text.push(b'\n');
-        directory::replace(&self.dir.join(FILE), |file| file.write_all(&text))
-            .map_err(|error| self.io_error(error))?;
+        json_file::write(&self.dir.join(FILE), &all).map_err(|error| self.io_error(error))?;
         Ok(result)
     }
 
     fn io_error(&self, error: io::Error) -> TokenError {
         TokenError::Io(self.dir.join(FILE), error)
+    }
+}
+
+impl Stored {
+    fn login_number(&self) -> Option<u32> {
+        self.token.name.strip_prefix(LOGIN_NAME_PREFIX)?.parse().ok()
     }
 }
 

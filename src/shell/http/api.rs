@@ -39,10 +39,11 @@ mod access;
 mod answer;
 mod chain;
 mod error;
-mod exchange;
+pub(crate) mod exchange;
 mod figures;
 mod history;
 mod invitations;
+mod logins;
 mod members;
 mod metrics;
 mod monitor_task;
@@ -68,7 +69,7 @@ use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
 use monitor_task::MonitorTask;
 pub(crate) use monitor_task::{MonitorFrame, MonitorOptions};
-pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig};
+pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig, is_in_home_network};
 use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
 pub(crate) use store::DEFAULT_KEY_SPACE;
@@ -82,7 +83,8 @@ pub const MEMORY_BYTES: usize = 2
     + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
     + store::BUFFER_MEMORY_BYTES_MAX
-    + service::monitor_host::MEMORY_BYTES;
+    + service::monitor_host::MEMORY_BYTES
+    + super::login::MEMORY_BYTES;
 /// The most connections of one listener, not counting long-lived ones. An answer takes
 /// milliseconds, so a connection that is evicted is one whose client does not send or read.
 const CONNECTIONS_MAX: usize = 32;
@@ -195,9 +197,8 @@ impl Api {
             // megabytes.
             let _ = stream.set_nodelay(true);
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
-            let is_client_allowed =
-                stream.local_addr().is_ok_and(|own| port.allows_client(client.ip(), own.ip()));
-            let via = Listener::Port { port: Rc::clone(&port), is_client_allowed };
+            let own = stream.local_addr().map_or(port.at.ip, |own| own.ip());
+            let via = Listener::Port { port: Rc::clone(&port), client: client.ip(), own };
             Ok(((stream, via), client_id(client.ip())))
         };
         self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
@@ -319,7 +320,7 @@ impl Drop for Api {
 
 /// The id under which a client's connections are counted. All addresses of an IPv6 /64 share one
 /// id, since a single client can use any of them.
-fn client_id(ip: IpAddr) -> u32 {
+pub(super) fn client_id(ip: IpAddr) -> u32 {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_bits(),
         IpAddr::V6(ip) => u32::from_be_bytes(

@@ -1,10 +1,11 @@
 //! Who may ask what. On the Unix socket the file's permissions have decided; on the port, tokens
 //! do.
 
+use std::net::IpAddr;
 use std::rc::Rc;
 
-use hyper::StatusCode;
 use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
 use hypernode_core::contract::snapshot;
 use hypernode_core::types::cold_key;
 use hypernode_core::types::hash::Hash;
@@ -14,18 +15,20 @@ use hypernode_runner::access::is_runner_only_record;
 use serde::Serialize;
 
 use super::error::ApiError;
-use super::port::HttpPortConfig;
+use super::port::{HttpPortConfig, outside_home_network_error};
 use super::service::ApiState;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::document::NewRecord;
+use crate::shell::http::login::{self, Visitor};
 
 /// The listener on which a client has connected.
 pub(crate) enum Listener {
     Socket,
     Port {
         port: Rc<HttpPortConfig>,
-        /// Whether the port answers clients with this IP address.
-        is_client_allowed: bool,
+        client: IpAddr,
+        /// Our address to which the client has connected.
+        own: IpAddr,
     },
 }
 
@@ -53,6 +56,7 @@ pub(crate) struct AuthorizedClient {
     pub access: Access,
     /// The digest of the token that the client has sent.
     pub token: Option<Hash>,
+    pub visitor: Visitor,
 }
 
 impl Listener {
@@ -64,25 +68,12 @@ impl Listener {
         request: &Parts,
         needed: Access,
     ) -> Result<AuthorizedClient, ApiError> {
-        let Listener::Port { port, is_client_allowed } = self else {
-            return Ok(AuthorizedClient { access: Access::Owner, token: None });
+        let Listener::Port { port, client, own } = self else {
+            let visitor = Visitor::ON_SOCKET;
+            return Ok(AuthorizedClient { access: Access::Owner, token: None, visitor });
         };
+        port.check_sender(request, *client, *own)?;
         let source = RequestSender::new(request);
-        if !is_client_allowed {
-            return Err(outside_home_network_error());
-        }
-        if !source.has_trusted_host(&port.names) {
-            let action = "use its IP address, or add the name to http_names in its configuration";
-            return Err(forbidden("foreign_host", "this node does not know that name", action));
-        }
-        if !source.is_same_origin(&port.names) {
-            let action = "open the node's own page; behind a proxy, add its name to http_names";
-            return Err(forbidden(
-                "foreign_origin",
-                "other web sites may not ask this node",
-                action,
-            ));
-        }
         let path = request.uri.path();
         let token = source.bearer_token().map(TokenFile::digest);
         let access = token.map_or(Ok(Access::None), |token| token_access(service, token));
@@ -97,20 +88,29 @@ impl Listener {
         if is_from_outside && access == Access::None && port.names.is_empty() {
             return Err(outside_home_network_error());
         }
+        if request.method == Method::POST && ["/login", "/claim"].contains(&path) {
+            login::require_json(request)?;
+        }
         match access {
-            _ if is_open || access >= needed.max(Access::Read) => {
-                Ok(AuthorizedClient { access, token })
-            }
+            _ if is_open || access >= needed.max(Access::Read) => Ok(AuthorizedClient {
+                access,
+                token,
+                visitor: Visitor::new(request, *client, *own),
+            }),
             Access::None => Err(unauthorized(token.is_some())),
             _ if needed == Access::Owner => {
                 let action = "give the command on the node's own machine";
-                Err(forbidden("socket_only", "this is answered on the node's socket only", action))
+                Err(ApiError::forbidden(
+                    "socket_only",
+                    "this is answered on the node's socket only",
+                    action,
+                ))
             }
             Access::WriteData => Err(data_only_token_error()),
             Access::Read | Access::Write | Access::Owner => {
                 let flag = if needed == Access::WriteData { "--write-data" } else { "--write" };
                 let action = format!("make one with `hypernode token new NAME {flag}`");
-                Err(forbidden("read_only", "this needs a token that may write", &action))
+                Err(ApiError::forbidden("read_only", "this needs a token that may write", &action))
             }
         }
     }
@@ -127,7 +127,11 @@ impl Access {
             || snapshot::is_topic_of_calls(topic) && is_runner_only_record(content);
         if is_about_state && self < Access::Owner {
             let message = "no token may write snapshots, marks or roots of programs";
-            return Err(forbidden("socket_only", message, "run the program on the node's machine"));
+            return Err(ApiError::forbidden(
+                "socket_only",
+                message,
+                "run the program on the node's machine",
+            ));
         }
         // An order of a cold key makes the members vote, and a monitor makes their boards probe.
         if [cold_key::TOPIC, MONITORS_TOPIC].contains(&topic.as_str()) && self < Access::Write {
@@ -156,16 +160,11 @@ pub(crate) fn token_access(service: &ApiState, token: Hash) -> Result<Access, Ap
 
 fn data_only_token_error() -> ApiError {
     let action = "to act in the member's name, make one with `hypernode token new NAME --write`";
-    forbidden("data_only", "this token may write only records and the key-value store", action)
-}
-
-fn outside_home_network_error() -> ApiError {
-    let action = "connect to the same wifi or router as the node; behind a proxy, add its name to http_names";
-    forbidden("foreign_client", "this node answers its home network only", action)
-}
-
-fn forbidden(code: &'static str, message: &str, action: &str) -> ApiError {
-    ApiError::new(StatusCode::FORBIDDEN, code, message, action)
+    ApiError::forbidden(
+        "data_only",
+        "this token may write only records and the key-value store",
+        action,
+    )
 }
 
 fn unauthorized(has_token: bool) -> ApiError {

@@ -10,6 +10,7 @@ use hypernode_core::types::record::{
 use serde_json::json;
 
 use crate::shell::disk::store::StoreError;
+use crate::shell::disk::tokens::TokenError;
 use crate::shell::engine::Failure;
 use crate::shell::http::document::{NewRecord, VoteError};
 
@@ -27,7 +28,7 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    pub(super) fn new(
+    pub(crate) fn new(
         status: StatusCode,
         code: &'static str,
         message: impl Into<String>,
@@ -37,17 +38,27 @@ impl ApiError {
         ApiError { status, code, message, action, allowed: None, retry_after: None }
     }
 
-    pub(super) fn with_advice(self, action: &str) -> ApiError {
+    pub(crate) fn with_advice(self, action: &str) -> ApiError {
         ApiError { action: action.to_owned(), ..self }
     }
 
     /// A 400 error: the request is malformed.
-    pub(super) fn bad_request(code: &'static str, message: impl Into<String>) -> ApiError {
+    pub(crate) fn bad_request(code: &'static str, message: impl Into<String>) -> ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, code, message, "correct the request")
     }
 
     pub(super) fn bad_query(message: impl Into<String>) -> ApiError {
         ApiError::bad_request("bad_query", message)
+    }
+
+    /// A 403 error: this client may not do that.
+    pub(crate) fn forbidden(code: &'static str, message: &str, action: &str) -> ApiError {
+        ApiError::new(StatusCode::FORBIDDEN, code, message, action)
+    }
+
+    /// A 409 error: the request contradicts what is there.
+    pub(crate) fn conflict(code: &'static str, message: &str, action: &str) -> ApiError {
+        ApiError::new(StatusCode::CONFLICT, code, message, action)
     }
 
     /// A 503 error: the same request may succeed later.
@@ -82,7 +93,7 @@ impl ApiError {
     }
 
     /// A 503 error: the node's storage has failed.
-    pub(super) fn storage_failed(cause: impl Into<String>, action: &str) -> ApiError {
+    pub(crate) fn storage_failed(cause: impl Into<String>, action: &str) -> ApiError {
         ApiError::unavailable("storage_failed", cause, action)
     }
 
@@ -238,5 +249,25 @@ impl From<&Failure> for ApiError {
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> ApiError {
         ApiError::storage_failed(error.to_string(), error.action())
+    }
+}
+
+impl From<TokenError> for ApiError {
+    fn from(error: TokenError) -> ApiError {
+        match error {
+            TokenError::Io(..) => ApiError::storage_failed(error.to_string(), error.advice()),
+            TokenError::BadName => {
+                ApiError::bad_request(error.code(), error.to_string()).with_advice(error.advice())
+            }
+            TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => {
+                ApiError::unprocessable(error.code(), error.to_string(), error.advice())
+            }
+        }
+    }
+}
+
+impl From<getrandom::Error> for ApiError {
+    fn from(error: getrandom::Error) -> ApiError {
+        ApiError::storage_failed(error.to_string(), "try again")
     }
 }

@@ -293,7 +293,7 @@ pub(crate) fn error_response(error: &ApiError) -> FullResponse {
     response
 }
 
-fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> FullResponse {
+pub(crate) fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> FullResponse {
     let mut response = server::response(status, media_type, body);
     for (name, value) in SECURITY_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
@@ -301,7 +301,7 @@ fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> FullRe
     response
 }
 
-async fn read_body(body: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> {
+pub(crate) async fn read_body(body: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> {
     hypernode_http::read_body(body, bytes_max).await.map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => {
             let message = format!("the body is longer than {} KiB", bytes_max / 1024);

@@ -55,8 +55,7 @@ async fn sign_and_remember(
 async fn create_full_invitation(context: &ApiContext, address: &str) -> ApiResult {
     let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
     let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
-    let secret = random::bytes()
-        .map_err(|error| ApiError::storage_failed(error.to_string(), "try again"))?;
+    let secret = random::bytes()?;
     let line = sign_and_remember(context, one_time_key(&secret).public())
         .await?
         .complete_with_secret(secret, address);

@@ -2,7 +2,11 @@
 
 use std::net::IpAddr;
 
+use hyper::http::request::Parts;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_http::RequestSender;
+
+use super::error::ApiError;
 
 /// The default port, used if the configuration gives only an address.
 pub(crate) const DEFAULT_PORT: u16 = 8080;
@@ -20,20 +24,51 @@ pub(crate) struct HttpPortConfig {
 impl HttpPortConfig {
     /// Whether the port answers this client, which has connected to our address `own`.
     pub(crate) fn allows_client(&self, client: IpAddr, own: IpAddr) -> bool {
-        let is_home = match (client.to_canonical(), own) {
-            (IpAddr::V4(ip), _) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
-            // Devices in a home network have public IPv6 addresses in the same /64.
-            (IpAddr::V6(ip), own) => {
-                let is_neighbour =
-                    matches!(own, IpAddr::V6(own) if own.segments()[..4] == ip.segments()[..4]);
-                is_neighbour
-                    || ip.is_loopback()
-                    || ip.is_unique_local()
-                    || ip.is_unicast_link_local()
-            }
-        };
-        is_home || !self.is_home_network_only
+        !self.is_home_network_only || is_in_home_network(client, own)
     }
+
+    /// Refuses a request from outside the home network, if the port answers only that, and one that
+    /// a browser sends for another web site.
+    pub(crate) fn check_sender(
+        &self,
+        request: &Parts,
+        client: IpAddr,
+        own: IpAddr,
+    ) -> Result<(), ApiError> {
+        let source = RequestSender::new(request);
+        if !self.allows_client(client, own) {
+            return Err(outside_home_network_error());
+        }
+        if !source.has_trusted_host(&self.names) {
+            let message = "this node does not know that name";
+            let action = "use its IP address, or add the name to http_names in its configuration";
+            return Err(ApiError::forbidden("foreign_host", message, action));
+        }
+        if !source.is_same_origin(&self.names) {
+            let message = "other web sites may not ask this node";
+            let action = "open the node's own page; behind a proxy, add its name to http_names";
+            return Err(ApiError::forbidden("foreign_origin", message, action));
+        }
+        Ok(())
+    }
+}
+
+/// Whether a client that has connected to our address `own` is in the home network.
+pub(crate) fn is_in_home_network(client: IpAddr, own: IpAddr) -> bool {
+    match (client.to_canonical(), own) {
+        (IpAddr::V4(ip), _) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
+        // Devices in a home network have public IPv6 addresses in the same /64.
+        (IpAddr::V6(ip), own) => {
+            let is_neighbour =
+                matches!(own, IpAddr::V6(own) if own.segments()[..4] == ip.segments()[..4]);
+            is_neighbour || ip.is_loopback() || ip.is_unique_local() || ip.is_unicast_link_local()
+        }
+    }
+}
+
+pub(super) fn outside_home_network_error() -> ApiError {
+    let action = "connect to the same wifi or router as the node; behind a proxy, add its name to http_names";
+    ApiError::forbidden("foreign_client", "this node answers its home network only", action)
 }
 
 #[cfg(test)]

@@ -14,8 +14,8 @@ use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::ApiResult;
 use super::request::ApiRequest;
 use super::{
-    ApiError, chain, figures, invitations, members, metrics, monitors, overview, records, spaces,
-    stream, tokens,
+    ApiError, chain, figures, invitations, logins, members, metrics, monitors, overview, records,
+    spaces, stream, tokens,
 };
 use crate::shell::http::page;
 use Handler::{Async, PageFile, Ping, Store, Stream, Sync, WriteRecords};
@@ -58,6 +58,14 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Why the node has halted, if it has"),
         get("/v1/tokens", Owner, Sync(tokens::list)).summary("The tokens, without their secrets"),
         post("/v1/tokens", Owner, Sync(tokens::create_or_revoke)).summary("Make or revoke a token"),
+        get("/login", Access::None, Sync(logins::serve_state))
+            .summary("Whether the node has a password, or can be claimed"),
+        post("/login", Access::None, Async(|it| Box::pin(logins::log_in(it))))
+            .summary("Exchange the password for a token"),
+        post("/claim", Access::None, Async(|it| Box::pin(logins::claim(it))))
+            .summary("Set the password while a claim is open, from the home network"),
+        post("/v1/password", Write, Async(|it| Box::pin(logins::change_password(it))))
+            .summary("Change the password"),
         get("/v1/kv", Read, Store)
             .summary("Keys with their values")
             .numeric_options(&["limit", "stale", "revision"])

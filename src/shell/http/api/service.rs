@@ -18,6 +18,7 @@ use super::history::StatusHistory;
 use super::port::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::host::tasks::JobSupervisor;
+use crate::shell::http::login::Login;
 use block_cache::BlockCache;
 use monitor_host::MonitorHost;
 use space_watch::{KeySpaceMonitor, KeySpaceReports};
@@ -63,6 +64,7 @@ pub(crate) struct ApiState {
     /// Holds a value while the monitors have an input that no step has seen.
     monitor_input: (Sender<()>, Receiver<()>),
     tokens: Option<TokenFile>,
+    login: Option<Login>,
     /// Each long-lived connection holds a clone, so the reference count gives their number. It
     /// never exceeds `LONG_LIVED_CONNECTIONS_MAX` + 1.
     long_lived_connections: Rc<()>,
@@ -94,6 +96,7 @@ impl ApiState {
             tasks: JobSupervisor::default(),
             monitor_input: smol::channel::bounded(1),
             tokens: data_dir.map(TokenFile::in_dir),
+            login: data_dir.map(|dir| Login::new(dir, context.clock.now().mono)),
             long_lived_connections: Rc::new(()),
             sealed_height: Cell::default(),
             last_round_seal_index: Cell::default(),
@@ -115,6 +118,7 @@ impl ApiState {
             self.history.borrow_mut().record_seal_delay(&self.context);
         }
         self.history.borrow_mut().tick(&self.context, now);
+        self.login.iter().for_each(|login| login.tick(now));
     }
 
     /// A future that completes at the first seal after this call.
@@ -183,6 +187,10 @@ impl ApiState {
         if let Some(mut host) = self.monitors.take() {
             host.save_all(self.context.clock.now().mono);
         }
+    }
+
+    pub(crate) fn login(&self) -> Result<&Login, ApiError> {
+        self.login.as_ref().ok_or_else(|| ApiError::not_found("this API has no password"))
     }
 
     pub(crate) fn tokens(&self) -> Result<&TokenFile, ApiError> {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::answer::{ApiResult, ok};
 use super::error::ApiError;
 use super::request::ApiRequest;
-use crate::shell::disk::tokens::{Token, TokenError};
+use crate::shell::disk::tokens::Token;
 
 /// The body of `POST /v1/tokens`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ pub(crate) struct NewToken {
 
 /// Lists all tokens, without their secrets.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
-    let tokens = request.service.tokens()?.list().map_err(to_api_error)?;
+    let tokens = request.service.tokens()?.list()?;
     let http = request.service.port.borrow().as_ref().map(|port| port.at);
     ok("hypernode.tokens/1", TokensDocument { tokens, http })
 }
@@ -57,24 +57,12 @@ pub(crate) fn create_or_revoke(request: &ApiRequest<'_>) -> ApiResult {
         }
         TokenOrder::New { name, write, write_data } => {
             let known = Token { name, write, write_data, created: request.now().wall };
-            let token = request.service.tokens()?.add(known.clone()).map_err(to_api_error)?;
+            let token = request.service.tokens()?.add(known.clone())?;
             ok("hypernode.token/1", NewToken { known, token })
         }
         TokenOrder::Revoke { name } => {
-            request.service.tokens()?.revoke(&name).map_err(to_api_error)?;
+            request.service.tokens()?.revoke(&name)?;
             list(request)
-        }
-    }
-}
-
-fn to_api_error(error: TokenError) -> ApiError {
-    match error {
-        TokenError::Io(..) => ApiError::storage_failed(error.to_string(), error.advice()),
-        TokenError::BadName => {
-            ApiError::bad_request(error.code(), error.to_string()).with_advice(error.advice())
-        }
-        TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => {
-            ApiError::unprocessable(error.code(), error.to_string(), error.advice())
         }
     }
 }

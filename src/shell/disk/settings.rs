@@ -1,0 +1,46 @@
+//! What the owner has chosen through the API. The node cannot write its configuration, so it keeps
+//! these in its data directory.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use hypernode_core::types::contact::Contact;
+use serde::{Deserialize, Serialize};
+
+use super::json_file;
+
+/// The file's name in the data directory.
+const FILE: &str = "settings.json";
+
+/// The file with a node's [`Settings`].
+#[derive(Debug, Clone)]
+pub(crate) struct SettingsFile {
+    path: PathBuf,
+}
+
+/// The contents of `settings.json`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Settings {
+    /// Where alerts go, unless the configuration names a contact.
+    pub contact: Option<Contact>,
+    /// The version that the updater may install without waiting.
+    pub allowed_update: Option<String>,
+    /// Whether the owner has voted to drop this node. The chain does not keep who wanted a drop.
+    pub has_asked_to_leave: bool,
+}
+
+impl SettingsFile {
+    /// The settings file in a node's data directory.
+    pub(crate) fn in_dir(data_dir: &Path) -> SettingsFile {
+        SettingsFile { path: data_dir.join(FILE) }
+    }
+
+    pub(crate) fn read(&self) -> io::Result<Settings> {
+        json_file::read(&self.path)
+    }
+
+    pub(crate) fn write(&self, settings: &Settings) -> io::Result<()> {
+        json_file::write(&self.path, settings)
+    }
+}

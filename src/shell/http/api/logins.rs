@@ -1,0 +1,42 @@
+//! The routes that take the page's password.
+
+use serde::Deserialize;
+
+use super::answer::{ApiResult, ok};
+use super::request::ApiRequest;
+use crate::shell::http::login::PasswordOrder;
+
+const SESSION_SCHEMA: &str = "hypernode.session/1";
+
+/// The body of `POST /v1/password`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PasswordChange {
+    /// A token is not enough, or its holder could keep access after it is revoked.
+    old_password: String,
+    password: String,
+}
+
+pub(crate) fn serve_state(request: &ApiRequest<'_>) -> ApiResult {
+    let login = request.service.login()?;
+    ok("hypernode.login/1", login.state(request.client.visitor, request.now().mono)?)
+}
+
+pub(crate) async fn log_in(request: &ApiRequest<'_>) -> ApiResult {
+    let PasswordOrder { password } = request.parse_json_body("bad_password")?;
+    let (login, clock) = (request.service.login()?, &request.context.clock);
+    ok(SESSION_SCHEMA, login.log_in(request.client.visitor, &password, clock).await?)
+}
+
+pub(crate) async fn claim(request: &ApiRequest<'_>) -> ApiResult {
+    let PasswordOrder { password } = request.parse_json_body("bad_password")?;
+    let (login, clock) = (request.service.login()?, &request.context.clock);
+    ok(SESSION_SCHEMA, login.claim(request.client.visitor, &password, clock).await?)
+}
+
+pub(crate) async fn change_password(request: &ApiRequest<'_>) -> ApiResult {
+    let PasswordChange { old_password, password } = request.parse_json_body("bad_password")?;
+    let (login, clock) = (request.service.login()?, &request.context.clock);
+    let changed = login.change_password(request.client.visitor, (&old_password, &password), clock);
+    ok(SESSION_SCHEMA, changed.await?)
+}

@@ -1,0 +1,267 @@
+//! Logging in to the page with a password, and claiming a node by setting one. It needs only a data
+//! directory, so it also works on a board that has no node yet.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::net::IpAddr;
+use std::path::Path;
+
+use hyper::StatusCode;
+use hyper::header::CONTENT_TYPE;
+use hyper::http::request::Parts;
+use hypernode_core::types::clock::{Monotonic, words};
+use hypernode_http::RequestSender;
+use serde::{Deserialize, Serialize};
+
+use super::api::{ApiError, client_id, is_in_home_network};
+pub(crate) use crate::shell::disk::login_file::LoginFile;
+use crate::shell::disk::login_file::LoginRecord;
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::host::random;
+use attempts::AttemptLimiter;
+use password::Hasher;
+pub(crate) use password::MEMORY_BYTES;
+
+mod attempts;
+mod password;
+
+/// The least and the most characters of a password.
+const PASSWORD_CHARS_MIN: usize = 8;
+const PASSWORD_CHARS_MAX: usize = 256;
+/// How often the time of an open claim is saved. A restart adds this much to it at most.
+const SAVE_INTERVAL_MS: u64 = 30_000;
+
+/// The password of a node, and the attempts to guess it.
+pub(crate) struct Login {
+    file: LoginFile,
+    tokens: TokenFile,
+    attempts: RefCell<AttemptLimiter>,
+    hasher: Hasher,
+    /// The time up to which the file's `claim_ms_left` is counted down.
+    counted_until: Cell<Monotonic>,
+    next_save: Cell<Monotonic>,
+}
+
+/// Who sends a password.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Visitor {
+    id: u32,
+    is_at_home: bool,
+}
+
+/// The body of `POST /login` and `POST /claim`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PasswordOrder {
+    pub password: String,
+}
+
+/// How a visitor can log in (`hypernode.login/1`).
+#[derive(Debug, Serialize)]
+pub(crate) struct LoginDocument {
+    pub has_password: bool,
+    /// Null if this visitor cannot claim the node.
+    pub claim_seconds_left: Option<u64>,
+}
+
+/// The token of a visitor who has logged in (`hypernode.session/1`).
+#[derive(Debug, Serialize)]
+pub(crate) struct SessionDocument {
+    pub token: String,
+}
+
+impl Visitor {
+    /// A client of the Unix socket. It is not at home, so it cannot claim: the socket's group must
+    /// not get the password, which guards the cold key.
+    pub(crate) const ON_SOCKET: Visitor = Visitor { id: 0, is_at_home: false };
+
+    /// The sender of a request from the address `client` to our address `own`.
+    pub(crate) fn new(request: &Parts, client: IpAddr, own: IpAddr) -> Visitor {
+        // A proxy in the home network connects for the whole world.
+        let is_direct = !RequestSender::new(request).is_forwarded();
+        Visitor { id: client_id(client), is_at_home: is_direct && is_in_home_network(client, own) }
+    }
+}
+
+impl Login {
+    pub(crate) fn new(data_dir: &Path, now: Monotonic) -> Login {
+        Login {
+            file: LoginFile::in_dir(data_dir),
+            tokens: TokenFile::in_dir(data_dir),
+            attempts: RefCell::default(),
+            hasher: Hasher::default(),
+            counted_until: Cell::new(now),
+            next_save: Cell::new(now.plus(SAVE_INTERVAL_MS)),
+        }
+    }
+
+    /// Counts down the time of an open claim. Call this every few seconds.
+    pub(crate) fn tick(&self, now: Monotonic) {
+        if now < self.next_save.get() {
+            return;
+        }
+        self.next_save.set(now.plus(SAVE_INTERVAL_MS));
+        let Ok(record) = self.file.read() else { return };
+        let left =
+            LoginRecord { claim_ms_left: self.claim_ms_left(&record, now), ..record.clone() };
+        // Time that cannot be saved keeps counting in memory, so a full disk ends the claim too.
+        if left == record || self.file.write(&left).is_ok() {
+            self.counted_until.set(now);
+        }
+    }
+
+    pub(crate) fn state(
+        &self,
+        visitor: Visitor,
+        now: Monotonic,
+    ) -> Result<LoginDocument, ApiError> {
+        let record = self.file.read().map_err(file_error)?;
+        let seconds = self.claim_ms_left(&record, now).div_ceil(1_000);
+        Ok(LoginDocument {
+            has_password: record.password_hash.is_some(),
+            claim_seconds_left: Some(seconds).filter(|it| *it > 0 && visitor.is_at_home),
+        })
+    }
+
+    /// Sets the password for the first visitor from the home network, while a claim is open.
+    pub(crate) async fn claim(
+        &self,
+        visitor: Visitor,
+        password: &str,
+        clock: &SystemClock,
+    ) -> Result<SessionDocument, ApiError> {
+        if !visitor.is_at_home {
+            let message = "only a visitor from the home network can set the password";
+            let action = "connect to the same wifi or router as the board, without a proxy";
+            return Err(ApiError::forbidden("foreign_client", message, action));
+        }
+        let require_open = || match self.state(visitor, clock.now().mono)?.claim_seconds_left {
+            Some(_) => Ok(()),
+            None => {
+                let message = "somebody has set the password already, or the hour for that is over";
+                Err(ApiError::forbidden("claim_closed", message, NEW_CLAIM_ADVICE))
+            }
+        };
+        require_open()?;
+        check_new_password(password)?;
+        self.count_attempt(visitor, clock)?;
+        let hash = self.hash(password).await?;
+        self.attempts.borrow_mut().refund(visitor.id);
+        // Another visitor may have been faster.
+        require_open()?;
+        log::info!("a visitor has claimed this node, and set the page's password");
+        self.replace_password(hash, clock)
+    }
+
+    pub(crate) async fn log_in(
+        &self,
+        visitor: Visitor,
+        password: &str,
+        clock: &SystemClock,
+    ) -> Result<SessionDocument, ApiError> {
+        self.check_password(visitor, password, clock).await?;
+        Ok(SessionDocument { token: self.tokens.add_login(clock.now().wall)? })
+    }
+
+    /// Replaces the password `old`, and ends all logins.
+    pub(crate) async fn change_password(
+        &self,
+        visitor: Visitor,
+        (old, new): (&str, &str),
+        clock: &SystemClock,
+    ) -> Result<SessionDocument, ApiError> {
+        check_new_password(new)?;
+        let checked = self.check_password(visitor, old, clock).await?;
+        let hash = self.hash(new).await?;
+        if self.stored_hash()? != checked {
+            return Err(wrong_password_error());
+        }
+        self.replace_password(hash, clock)
+    }
+
+    /// Fails unless this is the node's password. Returns its hash.
+    pub(crate) async fn check_password(
+        &self,
+        visitor: Visitor,
+        password: &str,
+        clock: &SystemClock,
+    ) -> Result<String, ApiError> {
+        let hash = self.stored_hash()?;
+        self.count_attempt(visitor, clock)?;
+        // The password may be replaced while we compute.
+        if !self.hasher.matches(password, &hash).await || self.stored_hash()? != hash {
+            return Err(wrong_password_error());
+        }
+        self.attempts.borrow_mut().refund(visitor.id);
+        Ok(hash)
+    }
+
+    fn claim_ms_left(&self, record: &LoginRecord, now: Monotonic) -> u64 {
+        record.claim_ms_left.saturating_sub(now.since(self.counted_until.get()))
+    }
+
+    fn stored_hash(&self) -> Result<String, ApiError> {
+        self.file.read().map_err(file_error)?.password_hash.ok_or_else(|| {
+            ApiError::conflict("no_password", "this node has no password", NEW_CLAIM_ADVICE)
+        })
+    }
+
+    fn count_attempt(&self, visitor: Visitor, clock: &SystemClock) -> Result<(), ApiError> {
+        self.attempts.borrow_mut().count(visitor.id, clock.now().mono).map_err(|wait_ms| {
+            let seconds = wait_ms.div_ceil(1_000);
+            let action = format!("try again in {}", words(seconds * 1_000));
+            let (status, message) = (StatusCode::TOO_MANY_REQUESTS, "too many wrong passwords");
+            let error = ApiError::new(status, "too_many_attempts", message, action);
+            ApiError { retry_after: Some(seconds), ..error }
+        })
+    }
+
+    async fn hash(&self, password: &str) -> Result<String, ApiError> {
+        Ok(self.hasher.hash(password, random::bytes()?).await)
+    }
+
+    fn replace_password(
+        &self,
+        hash: String,
+        clock: &SystemClock,
+    ) -> Result<SessionDocument, ApiError> {
+        // The logins end first, so that none outlives its password after a crash.
+        self.tokens.revoke_logins()?;
+        let record = LoginRecord { password_hash: Some(hash), claim_ms_left: 0 };
+        self.file.write(&record).map_err(file_error)?;
+        Ok(SessionDocument { token: self.tokens.add_login(clock.now().wall)? })
+    }
+}
+
+const NEW_CLAIM_ADVICE: &str = "to set one, see \"Log in\" in the manual";
+
+/// Refuses a body that a form of another site could have sent. Old browsers name no `Origin` for
+/// forms, but no form can send JSON's media type.
+pub(crate) fn require_json(request: &Parts) -> Result<(), ApiError> {
+    let named = request.headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    let media_type = named.and_then(|it| it.split(';').next()).unwrap_or_default();
+    if media_type.trim().eq_ignore_ascii_case("application/json") {
+        return Ok(());
+    }
+    let action = "send the header `Content-Type: application/json`";
+    Err(ApiError::forbidden("foreign_origin", "a form may not send a password", action))
+}
+
+fn check_new_password(password: &str) -> Result<(), ApiError> {
+    if (PASSWORD_CHARS_MIN..=PASSWORD_CHARS_MAX).contains(&password.chars().count()) {
+        return Ok(());
+    }
+    let message = format!("a password has {PASSWORD_CHARS_MIN} to {PASSWORD_CHARS_MAX} characters");
+    Err(ApiError::bad_request("bad_password", message).with_advice("choose another"))
+}
+
+fn wrong_password_error() -> ApiError {
+    ApiError::forbidden("wrong_password", "the password is wrong", "try again")
+}
+
+/// The error names no path, since clients without a token see it.
+fn file_error(error: io::Error) -> ApiError {
+    let message = format!("the node cannot use its file login.json: {}", error.kind());
+    ApiError::storage_failed(message, "make room on its disk; if the file is damaged, delete it")
+}
