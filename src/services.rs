@@ -8,5 +8,6 @@
 pub(crate) mod devnet;
 pub(crate) mod first_boot;
 pub(crate) mod migrate;
+pub(crate) mod setup;
 pub(crate) mod update;
 pub(crate) mod watch;

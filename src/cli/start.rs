@@ -10,3 +10,4 @@ pub(super) mod launch;
 pub(super) mod network;
 pub(super) mod new_node;
 pub(super) mod run;
+pub(super) mod setup;

@@ -17,7 +17,8 @@
 //!    corrected, and `hypernode-board.txt` beside the file says what is wrong.
 //!
 //! The board is not online yet. So the section `[hypernode]` is saved, and `first-boot --join` uses
-//! it later (`join`).
+//! it later (`join`). Without that section the board waits on its setup page, whose `wish` comes to
+//! the same command through the `mailbox`.
 //!
 //! May import: `update`.
 
@@ -29,20 +30,26 @@ use toml::{Table, Value};
 
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
-use crate::base::input::{file, toml_text};
+use crate::base::input::{config, file, toml_text};
+use crate::base::text::output::print_stderr;
+use crate::shell::http::login::LoginFile;
 use section::{Accounts, ParsedSection, SSHD_CONFIG_FILE};
 
 mod change;
 pub(crate) mod join;
+pub(crate) mod mailbox;
 mod section;
 mod ssh_key;
 #[cfg(test)]
 mod tests;
+pub(crate) mod wish;
 mod wlan;
 
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The report for the owner, which is written beside the preseed file.
 const REPORT_FILE: &str = "hypernode-board.txt";
+/// The unit of the setup page. Only a card image has it: no package brings it to an older card.
+const SETUP_UNIT: &str = "/etc/systemd/system/hypernode-setup.service";
 /// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS.
 /// Nothing on our card reads them. The script `light` has this list too.
 const OLD_IMAGER_FILES: [&str; 3] = ["user-data", "network-config", "firstrun.sh"];
@@ -59,6 +66,43 @@ struct SectionResults {
     failed_sections: Table,
 }
 
+/// Whether a card can be set up on its page, and still has to be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PageState {
+    /// This is an older card, or no card.
+    Absent,
+    WithoutNode,
+    WithNode,
+}
+
+impl PageState {
+    /// Looks at the system under `root`. On a new card this opens the hour in which the first
+    /// visitor sets the password. That happens here, before a wish on the card can make the node.
+    fn open(root: &Path) -> Result<PageState, Failure> {
+        let place = |path: &str| root.join(path.trim_start_matches('/'));
+        if !file::exists(&place(SETUP_UNIT))? {
+            return Ok(PageState::Absent);
+        }
+        if file::exists(&place(config::FILE))? {
+            return Ok(PageState::WithNode);
+        }
+        // The owner's settings matter more, since they may be needed to repair this.
+        if let Err(failure) = open_first_claim(&place(config::DATA_DIR)) {
+            print_stderr(failure.line());
+        }
+        Ok(PageState::WithoutNode)
+    }
+}
+
+/// Lets the first visitor set the page's password, unless this data directory has had its hour.
+pub(crate) fn open_first_claim(data_dir: &Path) -> Result<(), Failure> {
+    let logins = LoginFile::in_dir(data_dir);
+    if logins.exists() {
+        return Ok(());
+    }
+    logins.open_claim().map_err(|error| file::write_failure(data_dir, &error))
+}
+
 /// The file with the owner's settings for a new board.
 pub(crate) struct Preseed {
     pub file: PathBuf,
@@ -71,21 +115,22 @@ impl Preseed {
     /// `None` if the board is already set up and there is nothing to do.
     pub(crate) fn run(&self) -> Result<Option<Vec<String>>, Failure> {
         let report = self.file.with_file_name(REPORT_FILE);
-        // A card without a report is new, and its owner has to be told that the file is missing.
+        let page =
+            if self.is_dry_run { PageState::Absent } else { PageState::open(Path::new("/"))? };
+        // A card without a report is new, and its owner has to be told what to do.
         let is_set_up = !self.is_dry_run && file::exists(&report)?;
-        let is_done = is_set_up && !file::exists(&self.file)?;
-        let unread = self.ignored_file_warnings();
-        if is_done && unread.is_empty() {
+        let (has_file, unread) = (file::exists(&self.file)?, self.ignored_file_warnings());
+        if is_set_up && !has_file && unread.is_empty() {
             return Ok(None);
         }
-        let mut results = if is_done { SectionResults::default() } else { self.apply_file() };
+        // A missing file is a mistake only on a new card that cannot ask on a page.
+        let is_needed = has_file || !is_set_up && page == PageState::Absent;
+        let mut results = if is_needed { self.apply_file() } else { SectionResults::default() };
         results.mistakes.extend(unread);
         if !self.is_dry_run {
-            let reported = file::replace(&report, self.report(&results).as_bytes(), 0o644);
-            if results.mistakes.is_empty()
-                || !results.applied.is_empty()
-                || !results.ignored.is_empty()
-            {
+            let reported = file::replace(&report, self.report(&results, page).as_bytes(), 0o644);
+            let has_taken_some = !results.applied.is_empty() || !results.ignored.is_empty();
+            if has_file && (results.mistakes.is_empty() || has_taken_some) {
                 // The file is needed to redo the setup after a power cut, so it may be deleted only
                 // when all changes are on disk.
                 rustix::fs::sync();
@@ -144,17 +189,34 @@ impl Preseed {
     }
 
     /// The text of the report, which the owner reads when he puts the card into his computer.
-    fn report(&self, results: &SectionResults) -> String {
+    fn report(&self, results: &SectionResults, page: PageState) -> String {
         let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let file = self.file.file_name().unwrap_or_default().to_string_lossy();
         let accounts = Accounts::new(&Table::new(), true);
         let login_user = accounts.login_user().filter(|_| Path::new(SSHD_CONFIG_FILE).exists());
-        let mut text = match login_user {
-            Some(login_user) => format!(
-                "This board is called {name}. From a computer in the same home: ssh {login_user}@{name}.local\n"
-            ),
+        let mut text = format!("This board is called {name}.\n");
+        if page != PageState::Absent {
+            text += &format!(
+                "\nIts page is at http://{name}.local, from a phone or computer in the same home.\n"
+            );
+            if page == PageState::WithoutNode {
+                text += "Open it within an hour of the board's first start, and set a password.\n";
+                if !Path::new(join::PENDING_JOIN_FILE).exists() {
+                    text +=
+                        "The board waits there until you paste an invitation or start a network.\n";
+                }
+            }
+            text += &format!(
+                "For a new password, or after that hour, write this into {file}, and start the board again:\n\n\
+                 [hypernode]\nreset_password = true\n"
+            );
+        }
+        text += &match login_user {
+            Some(login_user) => {
+                format!("\nFrom a computer in the same home: ssh {login_user}@{name}.local\n")
+            }
             None => format!(
-                "This board is called {name}. Nobody can log in yet. Write this into {file}, and start the board again:\n\n\
+                "\nNobody can log in with SSH yet. For that, write this into {file}, and start the board again:\n\n\
                  [user]\nname = \"anna\"\n\n[ssh]\nauthorized_keys = [\"the line in ~/.ssh/id_ed25519.pub on your computer\"]\n"
             ),
         };

@@ -1,17 +1,24 @@
 //! `page`: a link that logs a browser in to the node's page.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::endpoint::{Endpoint, Family};
+use hypernode_core::types::endpoint::Endpoint;
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde::Serialize;
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::text::output::{Output, print_stderr};
+use crate::base::input::config::raw::{Key, Raw};
+use crate::base::input::config::{self, Layers};
+use crate::base::input::file;
+use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::cli::maintain::token::{NO_HTTP_PORT_ADVICE, TokenStore};
-use crate::shell::net::discovery::route;
+use crate::services::setup;
+pub(super) use crate::services::setup::port_url;
+use crate::shell::disk::directory::folder_of;
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::http::login::LoginFile;
 
 /// The prefix of the names of the tokens in links. A number follows it.
 const TOKEN_PREFIX: &str = "page-";
@@ -37,6 +44,11 @@ pub(crate) struct Page {
     #[argh(switch)]
     pub read_only: bool,
 
+    /// print no login link, but let the first visitor from the home network set a new password
+    /// within an hour
+    #[argh(switch)]
+    pub reset_password: bool,
+
     /// where the browser finds the page, such as https://node.example.org behind a proxy; that name
     /// must be in http_names
     #[argh(option)]
@@ -55,10 +67,19 @@ struct Report {
     write: bool,
 }
 
+#[derive(Serialize)]
+struct ResetReport {
+    /// Where the new password is set.
+    link: String,
+}
+
 impl Page {
     /// Makes a token, and prints the link with it.
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let store = TokenStore::via_api_or_file(self.api.as_deref(), self.config.as_deref())?;
+        let store = match self.waiting_setup()? {
+            Some(layers) => TokenStore::File(TokenFile::in_dir(&layers.data_dir()), layers.into()),
+            None => TokenStore::via_api_or_file(self.api.as_deref(), self.config.as_deref())?,
+        };
         let is_url =
             |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
         if !self.url.as_deref().is_none_or(is_url) {
@@ -73,6 +94,9 @@ impl Page {
             )
             .action(NO_HTTP_PORT_ADVICE)
         })?;
+        if self.reset_password {
+            return self.open_claim(at, out);
+        }
         let number = |name: &str| name.strip_prefix(TOKEN_PREFIX)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
         let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
@@ -87,14 +111,10 @@ impl Page {
         if self.json {
             return out.json("page", &report).map(|()| Exit::Done);
         }
-        if matches!(store, TokenStore::File(..)) {
+        if matches!(store, TokenStore::File(..)) && self.waiting_setup()?.is_none() {
             print_stderr("the node is not running: the link works once it is");
         }
-        if at.ip.is_loopback() && self.url.is_none() {
-            print_stderr(
-                "the link works on this machine only; for a phone, set http = \"home:8080\"",
-            );
-        }
+        self.say_how_to_open_to_home(at);
         if at.ip.is_unspecified() && report.link.starts_with("http://127.") {
             print_stderr("this machine has no route: for a phone, give its address with --url");
         }
@@ -107,22 +127,79 @@ impl Page {
         out.line(report.link).map(|()| Exit::Done)
     }
 
+    /// If there is no node yet and `hypernode setup` has waited for it: the page's address and the
+    /// data directory, as a configuration would give them.
+    fn waiting_setup(&self) -> Result<Option<Layers>, Failure> {
+        let installed = Path::new(config::FILE);
+        let here = Path::new(config::CONFIG_FILE_NAME);
+        let files = match &self.config {
+            _ if self.api.is_some() => Vec::new(),
+            Some(dir) if dir.is_dir() => vec![dir.join(here)],
+            Some(file) => vec![file.clone()],
+            None => vec![installed.to_owned(), here.to_owned()],
+        };
+        if files.iter().any(|file| file.exists()) {
+            return Ok(None);
+        }
+        let mut waiting = files.iter().filter_map(|file| {
+            let data_dir = match file == installed {
+                true => config::DATA_DIR.into(),
+                false => std::path::absolute(folder_of(file).join(setup::DATA_DIR_NAME)).ok()?,
+            };
+            Some((file, setup::address(&data_dir)?, data_dir))
+        });
+        let Some((file, at, data_dir)) = waiting.next() else { return Ok(None) };
+        let mut raw = Raw::default();
+        raw.flag("setup", Key::Http, Some(at.to_string()));
+        raw.flag("setup", Key::DataDir, Some(data_dir.to_string_lossy().into_owned()));
+        Layers::of(raw, Some(file)).map(Some)
+    }
+
+    /// Lets the next visitor set the password. No route does that: only whoever can write the data
+    /// directory may, since the password guards the cold key.
+    fn open_claim(&self, at: Endpoint, out: &mut Output) -> CommandResult {
+        if self.api.is_some() || self.read_only {
+            return Err(Failure::usage("--reset-password goes with neither --api nor --read-only"));
+        }
+        let waiting = self.waiting_setup()?;
+        let data_dir = waiting.map_or_else(|| Layers::read(self.config.as_deref()), Ok)?.data_dir();
+        let opened = LoginFile::in_dir(&data_dir).open_claim();
+        opened.map_err(|error| file::write_failure(&data_dir, &error))?;
+        let link = format!("{}/", self.base_url(at));
+        if self.json {
+            return out.json("page.reset", &ResetReport { link }).map(|()| Exit::Done);
+        }
+        self.say_how_to_open_to_home(at);
+        print_stderr(
+            "for one hour, the first visitor from the home network can set a new password:",
+        );
+        out.line(link).map(|()| Exit::Done)
+    }
+
+    fn say_how_to_open_to_home(&self, at: Endpoint) {
+        if !at.ip.is_loopback() || self.url.is_some() {
+            return;
+        }
+        // A file in `conf.d` would override the main one.
+        let layers = Layers::read(self.config.as_deref()).ok().filter(|_| self.api.is_none());
+        let files = layers.as_ref().map(|it| it.raw.files()).unwrap_or_default();
+        let place = match files {
+            [only] => escape_path(only).to_string(),
+            _ => "the configuration".to_owned(),
+        };
+        let is_installed = files.first().is_some_and(|it| it == Path::new(config::FILE));
+        let how = if is_installed { ": sudo systemctl restart hypernode" } else { "" };
+        print_stderr(format_args!(
+            "the link works on this machine only. For phones and computers at home, set http = \"home:8080\" in {place}, and restart the node{how}"
+        ));
+    }
+
     fn base_url(&self, at: Endpoint) -> String {
         match self.url.as_deref().map(|url| url.trim().trim_end_matches('/')) {
             Some(url) => url.to_owned(),
             None => port_url(at),
         }
     }
-}
-
-/// The URL by which other machines reach the HTTP port that listens at `at`.
-pub(super) fn port_url(at: Endpoint) -> String {
-    // Use an IP address, since some phones cannot resolve NAME.local.
-    let own =
-        || [Family::V4, Family::V6].into_iter().find_map(|family| route::local_ip(at, family));
-    let ip = if at.ip.is_unspecified() { own().unwrap_or([127, 0, 0, 1].into()) } else { at.ip };
-    let base_url = format!("http://{}", Endpoint { ip, ..at });
-    base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
 }
 
 /// A QR code as text, two squares in each character. The ink is the light part, as most terminals

@@ -21,7 +21,7 @@ use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
 use super::launch;
-use super::new_node::{NewNode, wildcard_endpoint};
+use super::new_node::{NewNode, PagePort, parse_http_option, wildcard_endpoint};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::value::parse_listen;
@@ -57,6 +57,10 @@ pub(crate) struct Join {
     /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
     #[argh(option, from_str_fn(parse_listen))]
     pub listen: Option<Endpoint>,
+
+    /// where the page is, such as home:8080, or off; on this machine only by default
+    #[argh(option, from_str_fn(parse_http_option))]
+    pub http: Option<String>,
 
     /// instead of an invitation: the file that `hypernode key cold` has made. This board takes the
     /// place of your old one
@@ -94,6 +98,8 @@ struct Report<'a> {
     name: Option<Name>,
     /// Whether this key was a member already, so that nobody has to admit it.
     member: bool,
+    /// Whether a member has this name already, whose place this key would take.
+    name_is_taken: bool,
 }
 
 /// A member's verified answer to our request to join.
@@ -114,6 +120,7 @@ impl Join {
         };
         if !self.json {
             node.warn_about_contact(self.contact.as_ref(), out)?;
+            node.point_to_page(out)?;
         }
         if self.no_start {
             if !self.json {
@@ -138,8 +145,9 @@ impl Join {
             ask_members(&invitation, node.public_key, name)?;
         self.write_node_files(&node, &network, &invitation.endpoints, standing.is_none())?;
         if self.json {
-            let name = standing.map_or(name, |(name, _)| name);
-            out.json("join", &Report::new(&network, &node, Some(name), standing.is_none()))?;
+            let (name, name_is_taken) = standing.unwrap_or((name, false));
+            let report = Report::new(&network, &node, Some(name), standing.is_none());
+            out.json("join", &Report { name_is_taken, ..report })?;
         } else {
             print(standing, &network, &node, out)?;
         }
@@ -194,7 +202,8 @@ impl Join {
     }
 
     fn prepare(&self, network_id: Hash) -> Result<NewNode, Failure> {
-        let node = NewNode::prepare(self.dir.as_deref())?;
+        let mut node = NewNode::prepare(self.dir.as_deref())?;
+        node.page = PagePort::from_option(self.http.as_deref());
         if node.config_existed {
             let layers = Layers::read(Some(&node.config))?;
             if layers.network()?.id() != network_id {
@@ -235,7 +244,15 @@ impl Join {
 impl<'a> Report<'a> {
     fn new(network: &'a Network, node: &NewNode, name: Option<Name>, member: bool) -> Report<'a> {
         let (id, config) = (network.id().to_string(), node.config.clone());
-        Report { network: &network.name, id, config, public_key: node.public_key, name, member }
+        Report {
+            network: &network.name,
+            id,
+            config,
+            public_key: node.public_key,
+            name,
+            member,
+            name_is_taken: false,
+        }
     }
 }
 

@@ -20,7 +20,8 @@ use crate::shell::http::document::ListingDocument;
 use new::New;
 use review::Finding;
 
-mod new;
+mod clock_check;
+pub(super) mod new;
 mod review;
 
 /// Make a network, show one, or check the file of one.

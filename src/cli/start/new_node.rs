@@ -16,8 +16,10 @@ use hypernode_core::types::network::Network;
 use super::launch;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
+use crate::base::input::config::value::parse_http_port;
 use crate::base::input::{config, file, secret, sign_state};
-use crate::base::text::output::{Output, escape_path, print_stderr};
+use crate::base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use crate::services::setup::DATA_DIR_NAME;
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::contact::why_not_public;
@@ -39,36 +41,60 @@ pub(crate) struct NewNode {
     pub key_existed: bool,
     /// Whether the configuration was there before: the node is complete.
     pub config_existed: bool,
+    /// Where the configuration puts the page.
+    pub page: PagePort,
+}
+
+/// Where a new node serves its page.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum PagePort {
+    Off,
+    /// On loopback, unless the port is taken or the owner sets `http`.
+    Local,
+    /// At this value of `http`.
+    Http(String),
+}
+
+impl PagePort {
+    /// The page of a command whose option `--http` has this value.
+    pub(crate) fn from_option(http: Option<&str>) -> PagePort {
+        http.map_or(PagePort::Local, |http| PagePort::Http(http.to_owned()))
+    }
 }
 
 impl NewNode {
     /// Like `prepare`, but fails if the node already has a configuration.
     pub(crate) fn prepare_unconfigured(dir: Option<&Path>) -> Result<NewNode, Failure> {
-        let node = NewNode::prepare(dir)?;
-        if node.config_existed {
-            let message = format!("{} exists already", node.config.display());
-            let start = launch::start_command_text(&node.config);
-            return Err(Failure::new(Exit::Failed, "exists", message)
-                .action(format!("this node has been made already; to start it: {start}")));
+        NewNode::refuse_if_configured(dir)?;
+        NewNode::prepare(dir)
+    }
+
+    /// Fails if the node has a configuration. Makes no file.
+    pub(crate) fn refuse_if_configured(dir: Option<&Path>) -> Result<(), Failure> {
+        let (config, _) = config_and_data_dir(dir)?;
+        // If we may not look, `prepare` says what to do about that.
+        if !config.exists() {
+            return Ok(());
         }
-        Ok(node)
+        let start = launch::start_command_text(&config);
+        Err(Failure::new(Exit::Failed, "exists", format!("{} exists already", config.display()))
+            .action(format!("this node has been made already; to start it: {start}")))
     }
 
     /// Makes key and directories, all in `dir`, or where an installed node has them.
     pub(crate) fn prepare(dir: Option<&Path>) -> Result<NewNode, Failure> {
-        let place = |name: &str, installed: &str| match dir {
-            Some(dir) => absolute(&dir.join(name)),
-            None => Ok(PathBuf::from(installed)),
-        };
+        let place = |name, installed| place(dir, name, installed);
+        let (config, data_dir) = config_and_data_dir(dir)?;
         let mut node = NewNode {
-            config: place(config::CONFIG_FILE_NAME, config::FILE)?,
+            config,
             key: place("key.pem", config::KEY_FILE)?,
-            data_dir: place("data", config::DATA_DIR)?,
+            data_dir,
             sign_state_dir: place("sign", config::SIGN_DIR)?,
             api_socket: place("api.sock", config::API_SOCKET)?,
             public_key: PublicKey([0; 32]),
             key_existed: false,
             config_existed: false,
+            page: PagePort::Off,
         };
         let with_advice = |failure: Failure| {
             match dir {
@@ -89,16 +115,29 @@ impl NewNode {
         for folder in folders.chain([node.data_dir.as_path(), &node.sign_state_dir]) {
             make_folder(folder).map_err(with_advice)?;
         }
+        node.remove_unfinished_key();
         node.key_existed = file::exists(&node.key).map_err(with_advice)?;
         if !node.key_existed {
-            secret::create(&node.key, &secret::generate()?).map_err(with_advice)?;
+            let key = secret::generate()?;
+            if !node.config_existed {
+                let mark = node.sign_state_dir.join(UNUSED_KEY_MARKER_FILE);
+                let text = key.public().to_string();
+                file::replace(&mark, text.as_bytes(), 0o644).map_err(with_advice)?;
+            }
+            secret::create(&node.key, &key).map_err(with_advice)?;
         }
         node.public_key = secret::read(&node.key)?.public();
-        if !node.key_existed && !node.config_existed {
-            let mark = node.sign_state_dir.join(UNUSED_KEY_MARKER_FILE);
-            file::replace(&mark, node.public_key.to_string().as_bytes(), 0o644)?;
-        }
         Ok(node)
+    }
+
+    /// A power cut while the key was written can leave an empty file, which would stop every
+    /// further attempt.
+    fn remove_unfinished_key(&self) {
+        let is_empty = std::fs::symlink_metadata(&self.key).is_ok_and(|it| it.len() == 0);
+        if is_empty && self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE).exists() {
+            // If this fails, reading the key says what is wrong.
+            let _ = std::fs::remove_file(&self.key);
+        }
     }
 
     /// Writes the file of a network beside the configuration. Without a configuration no node uses
@@ -132,12 +171,10 @@ impl NewNode {
             sign_state::begin(&self.sign_state_dir, network, self.public_key)?;
         }
         self.mark_key_as_used()?;
-        file::create(
-            &self.config,
-            &self.config_text(choice, listen, peers, contact),
-            0o644,
-            "configuration",
-        )
+        // Half a configuration would count as a complete node, so it appears all at once.
+        file::check_creatable(&self.config, "configuration")?;
+        let text = self.config_text(choice, listen, peers, contact);
+        file::replace(&self.config, text.as_bytes(), 0o644)
     }
 
     /// From now on the key counts as one that may have signed.
@@ -164,8 +201,21 @@ impl NewNode {
         }
         let config = escape_path(&self.config);
         out.line(format_args!(
-            "Nobody will tell you when this node fails until you set `contact` in {config}."
+            "Nobody will tell you when this node fails until you set up alerts on its page, or `contact` in {config}."
         ))
+    }
+
+    /// Tells the owner of a new node how to open its page.
+    pub(crate) fn point_to_page(&self, out: &mut Output) -> Result<(), Failure> {
+        let is_off = matches!(&self.page, PagePort::Http(it) if parse_http_port(it) == Ok(None));
+        if self.config_existed || is_off {
+            return Ok(());
+        }
+        let config = match self.config == Path::new(config::FILE) {
+            true => String::new(),
+            false => format!(" --config {}", shell_quote(&self.config)),
+        };
+        out.line(format_args!("To open the node's page in a browser: hypernode page{config}"))
     }
 
     /// The configuration. Paths beside it are relative, so that the directory can be moved.
@@ -192,6 +242,12 @@ impl NewNode {
             values.push(("peers", peers.join(", ")));
         }
         values.extend(contact.map(|contact| ("contact", contact.to_string())));
+        match &self.page {
+            PagePort::Off => {}
+            // Not `http`: scripts append that key to this file, and TOML allows each key once.
+            PagePort::Local => values.push(("local_page", local_page(listen).to_string())),
+            PagePort::Http(http) => values.push(("http", http.clone())),
+        }
         let mut text = "# A hypernode (`hypernode run --config` this file).\n".to_owned();
         for (name, value) in values {
             let value = toml::Value::String(value);
@@ -199,6 +255,30 @@ impl NewNode {
         }
         text
     }
+}
+
+/// The configuration and the data directory of the node in `dir`, or of the installed one.
+pub(crate) fn config_and_data_dir(dir: Option<&Path>) -> Result<(PathBuf, PathBuf), Failure> {
+    let config = place(dir, config::CONFIG_FILE_NAME, config::FILE)?;
+    Ok((config, place(dir, DATA_DIR_NAME, config::DATA_DIR)?))
+}
+
+fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, Failure> {
+    dir.map_or_else(|| Ok(installed.into()), |dir| absolute(&dir.join(name)))
+}
+
+/// Checks the value of an option `--http`.
+pub(crate) fn parse_http_option(text: &str) -> Result<String, String> {
+    parse_http_port(text.trim()).map(|_| text.trim().to_owned())
+}
+
+/// The address of the page of a node that listens at `listen`: 16969 for 6969. So nodes on one
+/// machine get different ports, which are neither the popular 8080 nor those of outgoing
+/// connections.
+fn local_page(listen: Endpoint) -> Endpoint {
+    let port = 10_000 + listen.port % 10_000;
+    let port = if port == listen.port { port + 10_000 } else { port };
+    Endpoint { ip: [127, 0, 0, 1].into(), port }
 }
 
 /// Warns an owner whose contact gets messages from the own board only.

@@ -17,6 +17,7 @@ pub(crate) const GROUPS: [CommandGroup; 7] = [
             ("network", "start a network, show one, or check its file"),
             ("invite", "print an invitation for a friend"),
             ("join", "join a network with an invitation"),
+            ("setup", "start or join a network on a web page"),
             ("init", "make a node for a network file"),
             ("run", "run the node"),
         ],

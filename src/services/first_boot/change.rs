@@ -2,11 +2,12 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Seek, Write};
-use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
-use crate::base::input::file;
+use crate::base::input::{config, file};
 use crate::shell::disk::directory;
+use crate::shell::http::login::LoginFile;
 
 /// A file to write or a command to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +17,8 @@ pub(crate) enum SystemChange {
     /// A command and its standard input. Secrets belong in the input, since all users can see
     /// arguments.
     Command { words: Vec<String>, input: String },
+    /// Lets the next visitor of the page set its password, for an hour.
+    OpenClaim,
 }
 
 impl SystemChange {
@@ -48,13 +51,17 @@ impl SystemChange {
                 written.map_err(|failure| failure.message().to_owned())
             }
             SystemChange::Command { words, input } => run(words, input),
+            SystemChange::OpenClaim => LoginFile::in_dir(Path::new(config::DATA_DIR))
+                .open_claim()
+                .map_err(|error| format!("the page's password cannot be reset: {error}")),
         }
     }
 }
 
 fn run(words: &[String], input: &str) -> Result<(), String> {
     let (program, arguments) = words.split_first().expect("a command has a name");
-    let output = output_of(program, arguments, input)
+    let output = spawn_with_input(program, arguments, input)
+        .and_then(Child::wait_with_output)
         .map_err(|error| format!("{program} cannot be run: {error}"))?;
     if output.status.success() {
         return Ok(());
@@ -63,14 +70,19 @@ fn run(words: &[String], input: &str) -> Result<(), String> {
     Err(format!("{program} failed: {}", said.lines().next().unwrap_or("it does not say why")))
 }
 
-/// Runs a program that reads `input`, and waits for its end.
-pub(crate) fn output_of(
+/// Starts a program that reads `input`, and whose output goes into pipes.
+pub(crate) fn spawn_with_input(
     program: impl AsRef<OsStr>,
     arguments: &[String],
     input: &str,
-) -> io::Result<Output> {
+) -> io::Result<Child> {
     let mut file = tempfile::tempfile()?;
     file.write_all(input.as_bytes())?;
     file.rewind()?;
-    Command::new(program).args(arguments).stdin(file).output()
+    Command::new(program)
+        .args(arguments)
+        .stdin(file)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
 }

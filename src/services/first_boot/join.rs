@@ -1,131 +1,102 @@
-//! `first-boot --join`: joins or makes the network that the owner of the board has named, as soon
-//! as the board is online.
+//! `first-boot --join`: joins or makes the network that the owner of the board has named, on the
+//! card or on the setup page, as soon as the board is online.
 //!
 //! Members may be offline, and a board without a clock battery learns the time only once it is
 //! online. On such temporary errors the command exits with 75, and systemd restarts it. Any other
-//! result is final. The latest result is written to a file on the card.
+//! result is final. The latest result is written to a file on the card, and to the [`Mailbox`].
+//!
+//! The wish stays in a file until its result is final, and `join` and `network new` may be given
+//! again wherever they were interrupted. So the work goes on after a power cut.
 
-use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Output};
 
-use hypernode_core::types::contact::Contact;
-use hypernode_core::types::name::Name;
-use hypernode_core::types::network::is_name;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::change::{SystemChange, output_of};
+use super::change::{SystemChange, spawn_with_input};
+use super::mailbox::{self, Mailbox, Progress};
+use super::wish::Wish;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
-use crate::base::input::invitation::Invitation;
-use crate::base::input::{config, file, host_name};
+use crate::base::input::{config, file};
+use crate::shell::disk::settings::{Settings, SettingsFile};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::contact::parse_contact;
+use crate::shell::http::contact::why_not_public;
 
-/// A copy of the section, kept until the board is online.
-const PENDING_JOIN_FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
+/// Where a card keeps the wish until the board is online. Only root can write there.
+pub(super) const PENDING_JOIN_FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The file on the boot partition in which the owner can read the result.
 const REPORT_FILE: &str = "hypernode-network.txt";
 /// The last line of a successful report, which the owner may read months later.
-const REPORT_FOOTER: &str = "This file is not updated. To see how the board is now, log in.";
+const REPORT_FOOTER: &str =
+    "This file is not updated. To see how the board is now, open its page or log in.";
 
-/// The section `[hypernode]`.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Wish {
-    /// An invitation to a network that exists.
-    join: Option<String>,
-    /// The name of a network to make.
-    network: Option<String>,
-    /// The board's name as a member.
-    name: Option<String>,
-    /// Where alerts for the owner are sent.
-    contact: Option<String>,
+/// Makes a node as its owner wishes, by running `join` or `network new`.
+pub(crate) struct NodeMaker {
+    /// The configuration of the node. The node is complete when this exists.
+    pub config: PathBuf,
+    pub data_dir: PathBuf,
+    pub mailbox: Mailbox,
+    /// The file that holds the wish until its result is final.
+    pub pending: PathBuf,
+    /// Further arguments for both commands.
+    pub arguments: Vec<String>,
+    /// Further arguments for `network new` alone.
+    pub network_arguments: Vec<String>,
 }
 
-impl Wish {
-    /// Validates the section, and returns the change that saves it until the board is online.
-    pub(crate) fn changes(self) -> Result<Vec<SystemChange>, String> {
-        match (&self.join, &self.network) {
-            (Some(_), Some(_)) => return Err("has either join or network, not both".to_owned()),
-            (None, None) => return Err("needs join = \"INVITATION\"".to_owned()),
-            (Some(invitation), None) => {
-                Invitation::parse(invitation).map_err(|why| format!("join: {}", why.message()))?;
-            }
-            (None, Some(network)) if !is_name(network) => {
-                // The value is not shown, because it may be an invitation.
-                return Err("network: has to be a short name of letters, digits and dashes; an \
-                            invitation belongs after join ="
-                    .to_owned());
-            }
-            (None, Some(_)) => {}
-        }
-        let text = toml::to_string(&self).expect("it is plain data");
-        self.name()?;
-        self.contact()?;
-        Ok(vec![SystemChange::File { path: PENDING_JOIN_FILE.into(), text, mode: 0o600 }])
-    }
-
-    fn name(&self) -> Result<Option<Name>, String> {
-        let name = self.name.as_deref().map(host_name::parse_name).transpose();
-        name.map_err(|error| format!("name: {error}"))
-    }
-
-    fn contact(&self) -> Result<Option<Contact>, String> {
-        let text = self.contact.as_deref().unwrap_or_default().trim();
-        let contact = (!text.is_empty()).then(|| parse_contact(text)).transpose();
-        contact.map_err(|error| format!("contact: {error}"))
-    }
-
-    /// The arguments and standard input of the command that joins or creates the network. The
-    /// invitation goes into the input, since all users can see arguments.
-    fn command_args_and_stdin(&self) -> (Vec<String>, &str) {
-        let (words, as_whom, input) = match (&self.join, &self.network) {
-            (Some(invitation), _) => (vec!["join"], "--name", invitation.as_str()),
-            (None, network) => {
-                let name = network.as_deref().unwrap_or_default();
-                (vec!["network", "new", "--for", "friends", "--name", name], "--as", "")
-            }
-        };
-        let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
-        if let Ok(Some(name)) = self.name() {
-            words.extend([as_whom.to_owned(), name.to_string()]);
-        }
-        if let Ok(Some(contact)) = self.contact() {
-            words.extend(["--contact".to_owned(), contact.to_string()]);
-        }
-        (words, input)
-    }
+/// One try to fulfil the wish.
+pub(crate) enum Attempt {
+    Running(Wish, Child),
+    /// The result is known without a command.
+    Ended(Result<String, Failure>),
 }
 
-/// Joins or creates the network of the saved section. The result goes to `print`, and into a file
+/// What `join` or `network new` prints last with `--json`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Answer {
+    Failed { error: ErrorAnswer },
+    Joined { network: String, name: String, public_key: String, member: bool, name_is_taken: bool },
+    Made { network: String, name: String },
+}
+
+#[derive(Deserialize)]
+struct ErrorAnswer {
+    code: String,
+    message: String,
+    action: Option<String>,
+}
+
+/// The change that saves a wish until the board is online.
+pub(super) fn save(wish: &Wish) -> SystemChange {
+    SystemChange::File { path: PENDING_JOIN_FILE.into(), text: wish.to_toml(), mode: 0o600 }
+}
+
+/// Joins or creates the network of the saved wish. The result goes to `print`, and into a file
 /// beside `preseed`.
 pub(crate) fn run(
     preseed: &Path,
     print: impl FnOnce(&str) -> Result<(), Failure>,
 ) -> CommandResult {
-    if !file::exists(Path::new(PENDING_JOIN_FILE))? {
-        return Ok(Exit::Done);
-    }
-    let outcome =
-        file::read(Path::new(PENDING_JOIN_FILE), FILE_BYTES_MAX, "file").and_then(|text| {
-            let wish: Wish = toml::from_str(&text).map_err(|error| {
-                Failure::new(
-                    Exit::Configuration,
-                    "first_boot",
-                    format!("{PENDING_JOIN_FILE} is damaged"),
-                )
-                .with_cause(&error)
-            })?;
-            join_or_create(&wish)
-        });
+    let maker = NodeMaker {
+        config: config::FILE.into(),
+        data_dir: config::DATA_DIR.into(),
+        mailbox: Mailbox::in_dir(Path::new(config::DATA_DIR)),
+        pending: PENDING_JOIN_FILE.into(),
+        arguments: Vec::new(),
+        network_arguments: Vec::new(),
+    };
+    let Some(attempt) = maker.begin()? else { return Ok(Exit::Done) };
+    let outcome = attempt.wait();
     let again = "To try again, write [hypernode] and join = \"INVITATION\" into rpi-preseed.toml.";
     let text = match &outcome {
         Ok(told) => format!("{told}\n{REPORT_FOOTER}\n"),
         Err(failure) if failure.exit() == Exit::Later => {
-            format!("{}\nThis board tries it again and again.\n", failure.message())
+            format!("{}\nThis board tries it again and again.\n", failure.line())
         }
-        Err(failure) => format!("{}\n{again}\n", failure.message()),
+        Err(failure) => format!("{}\n{again}\n", failure.line()),
     };
     print(&text)?;
     let report = preseed.with_file_name(REPORT_FILE);
@@ -133,43 +104,211 @@ pub(crate) fn run(
         file::replace(&report, text.as_bytes(), 0o644)?;
         rustix::fs::sync();
     }
-    if outcome.as_ref().is_err_and(|failure| failure.exit() == Exit::Later) {
-        return outcome.map(|_| Exit::Later);
-    }
-    match std::fs::remove_file(PENDING_JOIN_FILE) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(file::io_failure("file", format!("{PENDING_JOIN_FILE} cannot be deleted"), &error))
+    maker.conclude(&outcome)?;
+    outcome.map(|_| Exit::Done)
+}
+
+impl NodeMaker {
+    /// Starts an attempt at the newest wish, if there is a wish.
+    pub(crate) fn begin(&self) -> Result<Option<Attempt>, Failure> {
+        let has_node = file::exists(&self.config)?;
+        if has_node {
+            // The node owns the mailbox from now on, and it must not give orders to root.
+            self.mailbox.clear()?;
+        } else {
+            self.mailbox.move_wish(&self.pending)?;
         }
-        _ => outcome.map(|_| Exit::Done),
+        if !file::exists(&self.pending)? {
+            return Ok(None);
+        }
+        if !has_node && !matches!(self.mailbox.progress(), Progress::Waiting { .. }) {
+            self.mailbox.report(&Progress::Working)?;
+        }
+        Ok(Some(self.start(has_node).unwrap_or_else(|failure| Attempt::Ended(Err(failure)))))
+    }
+
+    fn start(&self, has_node: bool) -> Result<Attempt, Failure> {
+        let text = file::read(&self.pending, FILE_BYTES_MAX, "file")?;
+        let wish = Wish::from_toml(&text).ok_or_else(|| {
+            let message = format!("{} is damaged", self.pending.display());
+            Failure::new(Exit::Configuration, "first_boot", message)
+        })?;
+        if let (Ok(contact @ Some(_)), false) = (wish.contact(), has_node) {
+            // In the configuration the page could not change it, and its owner may have no SSH.
+            let settings = Settings { contact, ..Settings::default() };
+            let written = SettingsFile::in_dir(&self.data_dir).write(&settings);
+            written.map_err(|error| file::write_failure(&self.data_dir, &error))?;
+        }
+        let (mut words, input) = wish.command_args_and_stdin();
+        if wish.network.is_some() {
+            // The power may have failed after the network was created, but before the wish was
+            // deleted.
+            if has_node {
+                let told = "This board has a network already, so no other one was made.\n";
+                return Ok(Attempt::Ended(Ok(told.to_owned())));
+            }
+            // The network's start time is taken from our clock, and can never be changed.
+            if !wish.local_clock && !SystemClock::start().now().synchronised {
+                let message =
+                    "the clock of this board is not set yet: it needs the internet for that";
+                return Err(Failure::new(Exit::Later, "clock", message));
+            }
+            words.extend_from_slice(&self.network_arguments);
+        }
+        words.push("--json".to_owned());
+        words.extend_from_slice(&self.arguments);
+        let child =
+            spawn_with_input("/proc/self/exe", &words, input).map_err(|it| no_start(&it))?;
+        Ok(Attempt::Running(wish, child))
+    }
+
+    /// Tells the page how an attempt has ended, and forgets the wish unless another attempt follows.
+    pub(crate) fn conclude(&self, outcome: &Result<String, Failure>) -> Result<(), Failure> {
+        let is_final = !outcome.as_ref().is_err_and(|failure| failure.exit() == Exit::Later);
+        match outcome {
+            Err(failure) if !file::exists(&self.config)? => {
+                let ErrorAnswer { code, message, .. } = serde_json::to_value(failure)
+                    .and_then(serde_json::from_value)
+                    .expect("a failure has a code and a message");
+                self.mailbox.report(&match is_final {
+                    true => Progress::Failed { code, message },
+                    false => Progress::Waiting { code, message },
+                })?;
+            }
+            _ => self.mailbox.clear()?,
+        }
+        if is_final { mailbox::remove(&self.pending) } else { Ok(()) }
+    }
+
+    /// Deletes the wish and its progress, when the node exists.
+    pub(crate) fn clean_up(&self) -> Result<(), Failure> {
+        self.mailbox.clear().and_then(|()| mailbox::remove(&self.pending))
     }
 }
 
-/// Runs the command and gives what it printed.
-fn join_or_create(wish: &Wish) -> Result<String, Failure> {
-    if wish.network.is_some() {
-        // The power may have failed after the network was created, but before the saved section was
-        // deleted.
-        if file::exists(Path::new(config::FILE))? {
-            return Ok("This board has a network already, so no other one was made.\n".to_owned());
-        }
-        // The network's start time is taken from our clock, and can never be changed.
-        if !SystemClock::start().now().synchronised {
-            let message = "The clock of this board is not set yet: it needs the internet for that.";
-            return Err(Failure::new(Exit::Later, "clock", message));
+impl Attempt {
+    /// Whether [`Attempt::wait`] would return at once.
+    pub(crate) fn has_ended(&mut self) -> bool {
+        match self {
+            Attempt::Running(_, child) => !matches!(child.try_wait(), Ok(None)),
+            Attempt::Ended(_) => true,
         }
     }
-    let (words, input) = wish.command_args_and_stdin();
-    let output = std::env::current_exe()
-        .and_then(|program| output_of(program, &words, input))
-        .map_err(|error| Failure::new(Exit::Later, "first_boot", "no start").with_cause(&error))?;
-    let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let code = output.status.code().and_then(|code| u8::try_from(code).ok());
-    match code.map(Exit::from_code) {
-        Some(Exit::Done) => Ok(said(&output.stdout)),
-        // There is no exit code if a signal killed the command.
-        None | Some(Exit::Unreachable | Exit::Later) => {
-            Err(Failure::new(Exit::Later, "first_boot", said(&output.stderr)))
+
+    /// Waits for the end, and says for the owner what was done. A failure that is worth another
+    /// attempt has the exit code [`Exit::Later`].
+    pub(crate) fn wait(self) -> Result<String, Failure> {
+        match self {
+            Attempt::Running(wish, child) => {
+                let told = interpret(&child.wait_with_output().map_err(|it| no_start(&it))?)?;
+                let why = wish.contact().ok().flatten().as_ref().and_then(why_not_public);
+                let warn = |why| format!("Nobody will tell you when this board vanishes: {why}.\n");
+                Ok(told + &why.map(warn).unwrap_or_default())
+            }
+            Attempt::Ended(outcome) => outcome,
         }
-        Some(_) => Err(Failure::new(Exit::Failed, "first_boot", said(&output.stderr))),
+    }
+}
+
+fn no_start(error: &std::io::Error) -> Failure {
+    Failure::new(Exit::Later, "first_boot", "hypernode cannot be run").with_cause(error)
+}
+
+/// Turns the output of `join` or `network new` into words for the owner.
+fn interpret(output: &Output) -> Result<String, Failure> {
+    let code = output.status.code().and_then(|code| u8::try_from(code).ok());
+    let exit = match code.map(Exit::from_code) {
+        // There is no exit code if a signal killed the command.
+        None | Some(Exit::Unreachable | Exit::Later) => Exit::Later,
+        Some(_) => Exit::Failed,
+    };
+    let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    match answers.map_while(Result::ok).last() {
+        Some(Answer::Failed { error }) => {
+            let failure = Failure::new(exit, error.code, error.message);
+            Err(error.action.into_iter().fold(failure, Failure::action))
+        }
+        Some(Answer::Made { network, name }) => {
+            Ok(format!("This board has started the network {network}, with you as {name}.\n"))
+        }
+        Some(Answer::Joined { network, member: true, .. }) => {
+            Ok(format!("This board is a member of {network} already.\n"))
+        }
+        Some(Answer::Joined { network, name, public_key, name_is_taken, .. }) => {
+            let how = match name_is_taken {
+                true => format!(
+                    "{name} {public_key}\nThere is a member called {name}, and your key takes its place. If that is not you, tell them another name."
+                ),
+                false => format!(
+                    "{name}\nThey see your public key then, and can compare it: {public_key}"
+                ),
+            };
+            Ok(format!(
+                "The members of {network} see your request now.\nThey admit you on their page, or with: hypernode members admit {how}\n"
+            ))
+        }
+        None => Err(Failure::new(exit, "first_boot", String::from_utf8_lossy(&output.stderr))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::ExitStatus;
+
+    use super::*;
+
+    fn maker(dir: &Path) -> NodeMaker {
+        NodeMaker {
+            config: dir.join("hypernode.toml"),
+            data_dir: dir.to_owned(),
+            mailbox: Mailbox::in_dir(dir),
+            pending: dir.join("pending.toml"),
+            arguments: Vec::new(),
+            network_arguments: Vec::new(),
+        }
+    }
+
+    fn outcome(status: i32, stdout: &str) -> Result<String, Failure> {
+        let status = ExitStatus::from_raw(status);
+        interpret(&Output { status, stdout: stdout.into(), stderr: Vec::new() })
+    }
+
+    #[test]
+    fn wish_is_kept_after_a_passing_failure_and_forgotten_after_a_final_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let maker = maker(dir.path());
+        std::fs::write(&maker.pending, "").unwrap();
+        let error = |code| format!(r#"{{"error": {{"code": "{code}", "message": "no"}}}}"#);
+        let message = "no".to_owned();
+        maker.conclude(&outcome(69 << 8, &error("unreachable"))).unwrap();
+        let waiting = Progress::Waiting { code: "unreachable".into(), message: message.clone() };
+        assert_eq!(maker.mailbox.progress(), waiting);
+        maker.conclude(&outcome(9, "")).unwrap();
+        assert!(maker.pending.exists(), "a command that was killed is run again");
+        maker.conclude(&outcome(1 << 8, &error("expired"))).unwrap();
+        assert_eq!(maker.mailbox.progress(), Progress::Failed { code: "expired".into(), message });
+        assert!(!maker.pending.exists());
+    }
+
+    #[test]
+    fn wish_in_the_mailbox_of_an_existing_node_is_deleted_and_not_fulfilled() {
+        let dir = tempfile::tempdir().unwrap();
+        let maker = maker(dir.path());
+        std::fs::write(&maker.config, "").unwrap();
+        maker.mailbox.leave(&Wish { network: Some("other".into()), ..Wish::default() }).unwrap();
+        assert!(maker.begin().unwrap().is_none());
+        assert!(!maker.mailbox.has_wish());
+    }
+
+    #[test]
+    fn report_names_the_key_in_the_command_only_if_the_name_is_taken() {
+        for (is_taken, command) in [(false, "admit anna\n"), (true, "admit anna KEY\n")] {
+            let json = format!(
+                r#"{{"network": "village", "name": "anna", "public_key": "KEY", "member": false, "name_is_taken": {is_taken}}}"#
+            );
+            let told = outcome(0, &json).unwrap();
+            assert!(told.contains("village see your request") && told.contains(command), "{told}");
+        }
     }
 }

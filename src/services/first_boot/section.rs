@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
 use super::change::SystemChange;
-use super::join::Wish;
-use super::ssh_key;
+use super::wish::Wish;
 use super::wlan::Wlan;
+use super::{join, ssh_key};
 use crate::base::input::toml_text;
 use crate::services::update::settings::{self, Settings};
 
@@ -133,7 +133,7 @@ pub(crate) fn parse(
         "user" => read::<UserSection>(section)?.changes(accounts),
         "ssh" => read::<SshSection>(section)?.changes(accounts),
         "wlan" => read::<Wlan>(section)?.changes(),
-        "hypernode" => read::<Wish>(section)?.changes(),
+        "hypernode" => hypernode_section_changes(section),
         "update" => update_section_changes(&read(section)?),
         _ if IGNORED_SECTIONS.contains(&name) => return Ok(ParsedSection::Ignored),
         _ => Err(format!("is no section: there are {}", KNOWN_SECTIONS.join(", "))),
@@ -165,6 +165,26 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
         Some((key, _)) => format!("{key}: a text has to be in quotes: {key} = \"…\""),
         None => "is the name of a section: write it in brackets, on a line of its own".to_owned(),
     })
+}
+
+/// The section `[hypernode]` has a wish, or the line that lets the owner set a new password, or both.
+fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, String> {
+    let mut changes = Vec::new();
+    if let Some(table) = section.as_table_mut() {
+        match table.remove("reset_password") {
+            None => {}
+            Some(Value::Boolean(is_wanted)) => {
+                changes.extend(is_wanted.then_some(SystemChange::OpenClaim));
+                if table.is_empty() {
+                    return Ok(changes);
+                }
+            }
+            Some(_) => return Err("reset_password: has to be true or false, without quotes".into()),
+        }
+    }
+    let wish = read::<Wish>(section)?.validated().map_err(|mistake| mistake.to_string())?;
+    changes.push(join::save(&wish));
+    Ok(changes)
 }
 
 /// The section `[update]` becomes the settings of `hypernode update`, word for word.

@@ -71,6 +71,7 @@ fn secrets_are_in_no_arguments_and_in_no_file_that_others_may_read() {
                 SystemChange::File { text, mode, .. } if mode & 0o077 > 0 => (text, String::new()),
                 SystemChange::File { text, .. } => (String::new(), text),
                 SystemChange::Command { words, input } => (words.join(" "), input),
+                SystemChange::OpenClaim => continue,
             };
             for secret in ["$y$", "0f0f0f"] {
                 assert!(!open.contains(secret), "{open}");
@@ -121,6 +122,8 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ("[hypernode]\nnetwork = \"a b\"", "[hypernode] network: has to be a short name"),
         ("[hypernode]\nnetwork = \"a\"\nname = \"a b\"", "[hypernode] name: "),
         ("[hypernode]\njoin = \"hn1abc\"", "[hypernode] join: this is no invitation: a character"),
+        ("[hypernode]\nreset_password = \"yes\"", "[hypernode] reset_password: has to be true or"),
+        ("[hypernode]\nreset_password = true\nname = \"a\"", "[hypernode] needs join"),
         ("[update]\nsource = \"/stick\"", "[update] missing key \"keys\""),
         ("[update]\nsource = \"/stick\"\nkeys = [\"a\"]", "[update] keys: \"a\" is no public key"),
         ("[hypernod]\njoin = \"hn1abc\"", "[hypernod] is no section: there are system, locale"),
@@ -212,12 +215,54 @@ fn only_what_is_wrong_stays_in_the_file() {
     assert!(deleted.len() == text.len() && deleted.bytes().all(|byte| byte == 0), "{deleted}");
     let left = std::fs::read_to_string(&file).expect("it is there");
     assert!(left.contains("password = \"short\"") && !left.contains("token"), "{left}");
-    let report = preseed.report(&results);
+    let report = preseed.report(&results, PageState::Absent);
     assert!(
         report.contains("Correct this in rpi-preseed.toml, and start the board again:\n  [wlan]")
     );
     preseed.retain_sections(&Table::new()).expect("it is deleted");
     assert!(!file.exists());
+}
+
+#[test]
+fn line_in_the_file_opens_a_claim_only_if_it_is_true() {
+    let changes = |text: &str| {
+        let parsed = section::parse("hypernode", sections(text).into(), &Accounts::default());
+        let Ok(ParsedSection::Changes(changes)) = parsed else { panic!("{parsed:?}") };
+        changes.iter().map(|it| *it == SystemChange::OpenClaim).collect::<Vec<_>>()
+    };
+    assert_eq!(changes("reset_password = true"), [true]);
+    assert_eq!(changes("reset_password = false"), [false; 0]);
+    assert_eq!(changes("network = 'a'"), [false]);
+    assert_eq!(changes("network = 'a'\nreset_password = true"), [true, false]);
+}
+
+#[test]
+fn only_a_new_card_with_the_setup_page_becomes_claimable_and_only_once() {
+    let root = tempfile::tempdir().expect("a folder");
+    let place = |path: &str| root.path().join(&path[1..]);
+    let make = |path| {
+        SystemChange::File { path: place(path), text: String::new(), mode: 0o644 }.apply().unwrap();
+    };
+    let logins = LoginFile::in_dir(&place(config::DATA_DIR));
+    let start = || (PageState::open(root.path()).unwrap(), logins.read().unwrap().claim_ms_left);
+    assert_eq!(start(), (PageState::Absent, 0), "an older card whose package was updated");
+    [SETUP_UNIT, config::FILE].into_iter().for_each(make);
+    assert_eq!(start(), (PageState::WithNode, 0));
+    std::fs::remove_file(place(config::FILE)).unwrap();
+    assert_eq!(start(), (PageState::WithoutNode, 3_600_000));
+    logins.write(&Default::default()).unwrap();
+    assert_eq!(start(), (PageState::WithoutNode, 0), "the hour is over");
+}
+
+#[test]
+fn report_names_the_page_only_on_a_card_that_has_it() {
+    let preseed = Preseed { file: "rpi-preseed.toml".into(), is_dry_run: true };
+    let says = |page, words| preseed.report(&SectionResults::default(), page).contains(words);
+    assert!(says(PageState::WithoutNode, "The board waits there"));
+    assert!(
+        says(PageState::WithNode, "reset_password = true") && !says(PageState::WithNode, "waits")
+    );
+    assert!(!says(PageState::Absent, "http://"));
 }
 
 #[test]

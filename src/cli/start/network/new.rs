@@ -13,6 +13,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{ClockSource, Founder, Network, Profile};
 use serde::Serialize;
 
+use super::clock_check;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::config::PORT;
@@ -22,7 +23,7 @@ use crate::base::text::duration::{self, words};
 use crate::base::text::number::parse_positive;
 use crate::base::text::output::{Output, print_stderr, shell_quote};
 use crate::cli::start::launch;
-use crate::cli::start::new_node::{NewNode, wildcard_endpoint};
+use crate::cli::start::new_node::{NewNode, PagePort, parse_http_option, wildcard_endpoint};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::contact::parse_contact;
 use crate::shell::net::discovery::route::local_ip;
@@ -45,19 +46,19 @@ pub(crate) struct New {
     #[argh(option, long = "for", from_str_fn(parse_profile))]
     pub profile: Option<Profile>,
     /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs
-    #[argh(option, from_str_fn(duration::parse))]
+    #[argh(option, from_str_fn(parse_slot))]
     pub slot: Option<Duration>,
     /// slots in a round, 5 by default; one more follows in which the round is sealed
     #[argh(option, from_str_fn(parse_positive), default = "5")]
     pub slots: u64,
 
-    /// when the first round begins, 10s from now for friends, 3s for programs, and 2m otherwise or
-    /// with further founders
+    /// when the first round begins, 10s from now, 3s for programs, and otherwise 2m with further
+    /// founders
     #[argh(option, from_str_fn(duration::parse))]
     pub start: Option<Duration>,
     /// synchronised (default), or local: also sign on a clock that no time server sets
-    #[argh(option, from_str_fn(parse_clock_source), default = "ClockSource::Synchronised")]
-    pub clock: ClockSource,
+    #[argh(option, from_str_fn(parse_clock_source))]
+    pub clock: Option<ClockSource>,
 
     /// one more member from the beginning, as NAME=PUBLIC-KEY; may be given again
     #[argh(option, long = "member")]
@@ -75,6 +76,10 @@ pub(crate) struct New {
     /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
     #[argh(option, from_str_fn(parse_listen))]
     pub listen: Option<Endpoint>,
+
+    /// where the page is, such as home:8080, or off; on this machine only by default
+    #[argh(option, from_str_fn(parse_http_option))]
+    pub http: Option<String>,
 
     /// only write the files
     #[argh(switch)]
@@ -111,23 +116,18 @@ impl New {
             self.profile = ask_profile(out)?;
         }
         let listen = self.listen.unwrap_or(wildcard_endpoint(PORT));
-        let now = SystemClock::start().now();
         // The network is first validated with a dummy key, so that a wrong argument leaves no files
         // behind.
-        let origin = (now.wall.0 + ms(self.start_delay())).div_ceil(1000);
-        let network = |key| self.build_network(member, key, listen, origin);
-        network(PublicKey([0; 32]))?;
-        let node = NewNode::prepare_unconfigured(self.dir.as_deref())?;
-        let network = network(node.public_key)?;
+        self.build_network(member, PublicKey([0; 32]), listen, self.origin())?;
+        NewNode::refuse_if_configured(self.dir.as_deref())?;
+        self.clock = Some(clock_check::choose(self.clock, !self.json, out)?);
+        let mut node = NewNode::prepare_unconfigured(self.dir.as_deref())?;
+        node.page = PagePort::from_option(self.http.as_deref());
+        // The clock may have been set while we waited for it.
+        let origin = self.origin();
+        let network = self.build_network(member, node.public_key, listen, origin)?;
         let file = node.write_network(&network)?;
         node.finish(&network, &file.to_string_lossy(), listen, &[], self.contact.as_ref())?;
-        if self.clock == ClockSource::Synchronised && !now.synchronised {
-            print_stderr(
-                "the clock of this machine is not set by a time server yet, and until then the node signs nothing: \
-                 `sudo timedatectl set-ntp true`. If it will never have a time server, delete what was made just now, and give \
-                 this command again with --clock local",
-            );
-        }
         if self.json {
             let report = Report {
                 network: &network.name,
@@ -145,6 +145,11 @@ impl New {
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
 
+    /// When the first round begins if the network is made now, in Unix seconds.
+    fn origin(&self) -> u64 {
+        (SystemClock::start().now().wall.0 + ms(self.start_delay())).div_ceil(1000)
+    }
+
     fn slot_duration(&self) -> Duration {
         self.slot.unwrap_or(Duration::from_secs(if self.has_programs_profile() { 1 } else { 10 }))
     }
@@ -153,7 +158,7 @@ impl New {
         let seconds = match self.profile {
             Some(Profile::Programs) => 3,
             // Only further founders need time to set up their nodes.
-            Some(Profile::Friends) if self.members.is_empty() => 10,
+            _ if self.members.is_empty() => 10,
             _ => 120,
         };
         self.start.unwrap_or(Duration::from_secs(seconds))
@@ -185,6 +190,7 @@ impl New {
             false => "Keep a copy of it.",
         })?;
         node.warn_about_contact(self.contact.as_ref(), out)?;
+        node.point_to_page(out)?;
         let config = match &self.dir {
             Some(_) => format!(" --config {}", shell_quote(&node.config)),
             None => String::new(),
@@ -217,12 +223,9 @@ impl New {
         let founders = std::iter::once(own).chain(others);
         let founders: Vec<String> = founders.map(|it| text(&List { founders: [it] })).collect();
         let clock = match self.clock {
-            ClockSource::Synchronised => "synchronised",
-            ClockSource::Local => "local",
+            Some(ClockSource::Synchronised) | None => "synchronised",
+            Some(ClockSource::Local) => "local",
         };
-        if ms(self.slot_duration()) % 1000 > 0 {
-            return Err(Failure::usage("--slot: expected whole seconds"));
-        }
         let text = format!(
             "{}name = {}\norigin = {origin}\nslot_seconds = {}\nslots = {}\nseal_slots = 1\nsource = \"members\"\n\
              [constants]\nclock = \"{clock}\"\n{}",
@@ -284,7 +287,14 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
     }
 }
 
-fn parse_clock_source(text: &str) -> Result<ClockSource, String> {
+/// Parses the length of a slot.
+pub(crate) fn parse_slot(text: &str) -> Result<Duration, String> {
+    let slot = duration::parse(text)?;
+    if slot.subsec_millis() > 0 { Err("expected whole seconds".to_owned()) } else { Ok(slot) }
+}
+
+/// Parses the value of `--clock`.
+pub(crate) fn parse_clock_source(text: &str) -> Result<ClockSource, String> {
     match text.to_ascii_lowercase().as_str() {
         "synchronised" | "synchronized" => Ok(ClockSource::Synchronised),
         "local" => Ok(ClockSource::Local),

@@ -1,0 +1,75 @@
+//! Finds out whether a time server sets this machine's clock, before `network new` makes anything.
+//! The choice of the clock is part of the network, so it cannot be changed afterwards.
+
+use std::io::{self, IsTerminal};
+use std::time::Duration;
+
+use hypernode_core::types::network::ClockSource;
+use smol::Timer;
+
+use crate::base::failure::Failure;
+use crate::base::text::output::{Output, print_stderr};
+use crate::shell::host::clock::SystemClock;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How many polls a script waits. A machine that has just come online needs a few seconds.
+const SCRIPT_POLLS: u32 = 12;
+
+/// Returns the clock of the new network. If none was `given` and no time server has set ours, a
+/// person at a terminal is asked. A script gets a warning and its network, as in release 0.2.0.
+pub(super) fn choose(
+    given: Option<ClockSource>,
+    may_ask: bool,
+    out: &mut Output,
+) -> Result<ClockSource, Failure> {
+    if given == Some(ClockSource::Local) {
+        return Ok(ClockSource::Local);
+    }
+    if given.is_none() && may_ask && io::stdin().is_terminal() && out.is_terminal() {
+        return ask(out);
+    }
+    if !wait_for_time_server(SCRIPT_POLLS) {
+        print_stderr(
+            "the clock of this machine is not set by a time server yet, and until then the node signs nothing: \
+             `sudo timedatectl set-ntp true`. A network for machines without a time server needs --clock local",
+        );
+    }
+    Ok(ClockSource::Synchronised)
+}
+
+fn ask(out: &mut Output) -> Result<ClockSource, Failure> {
+    if wait_for_time_server(0) {
+        return Ok(ClockSource::Synchronised);
+    }
+    out.line("No time server has set the clock of this machine. Nothing is made yet. What now?")?;
+    out.line("  wait   until one has; `sudo timedatectl set-ntp true` switches it on")?;
+    out.line("  local  do without one, and keep the members' clocks right yourself")?;
+    loop {
+        out.text("[wait] ")?;
+        out.flush()?;
+        let mut answer = String::new();
+        if !io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0) {
+            return Err(Failure::usage("give --clock synchronised or --clock local"));
+        }
+        match answer.trim().to_ascii_lowercase().as_str() {
+            "local" => return Ok(ClockSource::Local),
+            "wait" | "" => break,
+            _ => out.line("Type wait or local.")?,
+        }
+    }
+    print_stderr("waiting for a time server; Ctrl-C ends this, and leaves no files");
+    while !wait_for_time_server(u32::MAX) {}
+    Ok(ClockSource::Synchronised)
+}
+
+/// Whether a time server has set the clock, now or within so many polls.
+fn wait_for_time_server(polls: u32) -> bool {
+    let clock = SystemClock::start();
+    for _ in 0..polls {
+        if clock.now().synchronised {
+            break;
+        }
+        smol::block_on(Timer::after(POLL_INTERVAL));
+    }
+    clock.now().synchronised
+}

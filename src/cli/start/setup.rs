@@ -1,0 +1,113 @@
+//! `setup`: the arguments of `services::setup`, and the start of the node that it has made.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::network::ClockSource;
+
+use super::launch;
+use super::network::new::{parse_clock_source, parse_slot};
+use super::new_node::{config_and_data_dir, parse_http_option};
+use crate::base::exit::Exit;
+use crate::base::failure::{CommandResult, Failure};
+use crate::base::input::config::Layers;
+use crate::base::input::config::raw::{Key, Raw};
+use crate::base::input::config::value::parse_listen;
+use crate::base::text::number::parse_positive;
+use crate::base::text::output::Output;
+use crate::services::setup::{CommandArguments, Ending, SetupPage};
+
+/// Where the page is if nothing else is said. Ports below 1024 need privileges.
+const DEFAULT_HTTP: &str = "home:8080";
+
+/// Wait on a web page until its first visitor has set a password, and has pasted an invitation or
+/// started a network. Then run the node at the same address. If the node exists, only run it.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "setup")]
+pub(crate) struct Setup {
+    /// everything in this one directory; otherwise where an installed node has it
+    #[argh(option)]
+    pub dir: Option<PathBuf>,
+
+    /// where the page is, as http in the configuration; home:8080 by default
+    #[argh(option, from_str_fn(parse_http_option))]
+    pub http: Option<String>,
+
+    /// address and port on which the node listens for other nodes; [::]:6969 by default
+    #[argh(option, from_str_fn(parse_listen))]
+    pub listen: Option<Endpoint>,
+
+    /// for a new network: how long a slot takes; 10s by default
+    #[argh(option, from_str_fn(parse_slot))]
+    pub slot: Option<Duration>,
+
+    /// for a new network: slots in a round, 5 by default
+    #[argh(option, from_str_fn(parse_positive))]
+    pub slots: Option<u64>,
+
+    /// for a new network: synchronised (default), or local to do without a time server
+    #[argh(option, from_str_fn(parse_clock_source))]
+    pub clock: Option<ClockSource>,
+
+    /// as on a card: leave making and starting the node to `first-boot --join`, and end when it
+    /// exists
+    #[argh(switch)]
+    pub page_only: bool,
+}
+
+impl Setup {
+    pub(crate) fn run(self, out: &mut Output) -> CommandResult {
+        let shapes_node = self.listen.is_some() || self.slot.is_some() || self.slots.is_some();
+        if self.page_only && (shapes_node || self.dir.is_some()) {
+            return Err(Failure::usage("--page-only goes with --http and --clock only"));
+        }
+        let (config, data_dir) = config_and_data_dir(self.dir.as_deref())?;
+        let (layers, http) = self.layers(&config)?;
+        let port =
+            layers.http()?.ok_or_else(|| Failure::usage("setup needs a page: give --http"))?;
+        let page = SetupPage {
+            config: config.clone(),
+            data_dir,
+            port,
+            is_clock_local: self.clock == Some(ClockSource::Local),
+            commands: (!self.page_only).then(|| self.command_arguments(http)),
+        };
+        match page.run()? {
+            Ending::NodeExists if !self.page_only => launch::start(&config, out),
+            Ending::NodeExists | Ending::Stopped => Ok(Exit::Done),
+        }
+    }
+
+    /// The settings of the page, and the text of its address. There is no configuration yet, but
+    /// the environment counts, as it will for the node.
+    fn layers(&self, config: &Path) -> Result<(Layers, String), Failure> {
+        let mut raw = Raw::default();
+        raw.flag(
+            "--http",
+            Key::Http,
+            Some(self.http.as_deref().unwrap_or(DEFAULT_HTTP).to_owned()),
+        );
+        raw.read_environment(std::env::vars_os());
+        let http = raw.setting(Key::Http).map(|it| it.text.clone()).unwrap_or_default();
+        Ok((Layers::of(raw, Some(config))?, http))
+    }
+
+    fn command_arguments(&self, http: String) -> CommandArguments {
+        let option = |name: &str, value: Option<String>| {
+            value.into_iter().flat_map(|value| [name.to_owned(), value]).collect::<Vec<_>>()
+        };
+        let both = [
+            vec!["--no-start".to_owned()],
+            option("--http", Some(http)),
+            option("--dir", self.dir.as_ref().map(|it| it.to_string_lossy().into_owned())),
+            option("--listen", self.listen.map(|it| it.to_string())),
+        ];
+        let network_new = [
+            option("--slot", self.slot.map(|it| format!("{}s", it.as_secs()))),
+            option("--slots", self.slots.map(|it| it.to_string())),
+        ];
+        CommandArguments { both: both.concat(), network_new: network_new.concat() }
+    }
+}

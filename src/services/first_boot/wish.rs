@@ -1,0 +1,118 @@
+//! What the owner of a new board wants: to join a network, or to make one. It comes from the
+//! section `[hypernode]` on the card, or from the setup page.
+
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::name::Name;
+use hypernode_core::types::network::is_name;
+use serde::{Deserialize, Serialize};
+
+use crate::base::input::host_name;
+use crate::base::input::invitation::Invitation;
+use crate::shell::http::contact::parse_contact;
+
+/// The network that a board is to join or make, as its owner has typed it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Wish {
+    /// An invitation to a network that exists, with any text around it.
+    pub join: Option<String>,
+    /// The name of a network to make.
+    pub network: Option<String>,
+    /// The board's name as a member.
+    pub name: Option<String>,
+    /// Where alerts for the owner are sent.
+    pub contact: Option<String>,
+    /// Whether the new network does without a time server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub local_clock: bool,
+}
+
+/// Why a wish is refused.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Mistake {
+    /// The key whose value is wrong; `None` if the keys do not go together.
+    pub key: Option<&'static str>,
+    pub why: String,
+}
+
+impl Wish {
+    /// Checks every value. The result has the invitation without the text around it.
+    pub(crate) fn validated(mut self) -> Result<Wish, Mistake> {
+        let mistake = |key, why: &str| Mistake { key, why: why.to_owned() };
+        match (&self.join, &self.network) {
+            (Some(_), Some(_)) => {
+                return Err(mistake(None, "has either join or network, not both"));
+            }
+            (None, None) => return Err(mistake(None, "needs join = \"INVITATION\"")),
+            (Some(_), None) if self.local_clock => {
+                return Err(mistake(
+                    Some("local_clock"),
+                    "only a new network can choose its clock",
+                ));
+            }
+            (Some(text), None) => {
+                let found = Invitation::parse(text);
+                self.join =
+                    Some(found.map_err(|it| mistake(Some("join"), it.message()))?.to_text());
+            }
+            (None, Some(network)) if !is_name(network) => {
+                // The value is not shown, because it may be an invitation.
+                let why = "has to be a short name of letters, digits and dashes; an invitation \
+                           belongs after join =";
+                return Err(mistake(Some("network"), why));
+            }
+            (None, Some(_)) => {}
+        }
+        self.name().map_err(|why| mistake(Some("name"), &why))?;
+        self.contact().map_err(|why| mistake(Some("contact"), &why))?;
+        Ok(self)
+    }
+
+    /// The text of the file in which a wish waits.
+    pub(crate) fn to_toml(&self) -> String {
+        toml::to_string(self).expect("it is plain data")
+    }
+
+    /// Reads and validates such a file.
+    pub(crate) fn from_toml(text: &str) -> Option<Wish> {
+        toml::from_str::<Wish>(text).ok()?.validated().ok()
+    }
+
+    fn name(&self) -> Result<Option<Name>, String> {
+        self.name.as_deref().map(host_name::parse_name).transpose()
+    }
+
+    pub(super) fn contact(&self) -> Result<Option<Contact>, String> {
+        let text = self.contact.as_deref().unwrap_or_default().trim();
+        (!text.is_empty()).then(|| parse_contact(text)).transpose()
+    }
+
+    /// The arguments and standard input of the command that joins or creates the network. The
+    /// invitation goes into the input, since all users can see arguments.
+    pub(super) fn command_args_and_stdin(&self) -> (Vec<String>, &str) {
+        let (mut words, as_whom, input) = match (&self.join, &self.network) {
+            (Some(invitation), _) => (vec!["join"], "--name", invitation.as_str()),
+            (None, network) => {
+                let name = network.as_deref().unwrap_or_default();
+                (vec!["network", "new", "--for", "friends", "--name", name], "--as", "")
+            }
+        };
+        if self.local_clock {
+            words.extend(["--clock", "local"]);
+        }
+        let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
+        if let Ok(Some(name)) = self.name() {
+            words.extend([as_whom.to_owned(), name.to_string()]);
+        }
+        (words, input)
+    }
+}
+
+impl std::fmt::Display for Mistake {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.key {
+            Some(key) => write!(f, "{key}: {}", self.why),
+            None => f.write_str(&self.why),
+        }
+    }
+}

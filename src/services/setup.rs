@@ -1,0 +1,180 @@
+//! `setup`: the page on which the owner of a new board says what network it is for.
+//!
+//! It listens where the node's page will be. The first visitor from the home network sets the
+//! password, and then pastes an invitation or names a new network. Password and tokens are files in
+//! the node's data directory, so the node has them when it takes the address over.
+//!
+//! The server only validates the wish and leaves it in a `Mailbox`. On a card a root service
+//! fulfils it from there; anywhere else this process does. All state is in files, so after a power
+//! cut everything goes on where it was. `server` answers the requests.
+//!
+//! May import: `first_boot`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use hypernode_core::types::endpoint::{Endpoint, Family};
+use smol::Timer;
+use smol::future::FutureExt;
+
+use super::first_boot::join::NodeMaker;
+use super::first_boot::mailbox::Mailbox;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::file;
+use crate::base::text::output::print_stderr;
+use crate::shell::disk::directory::{self, Lock};
+use crate::shell::host::process::{Control, ControlSignals};
+use crate::shell::http::api::HttpPortConfig;
+use crate::shell::net::discovery::route;
+use crate::shell::net::tcp;
+use server::Server;
+
+mod server;
+
+/// The name of the data directory in a node's own directory.
+pub(crate) const DATA_DIR_NAME: &str = "data";
+/// Holds the address of the page, for `hypernode page`.
+const ADDRESS_FILE: &str = "setup-address";
+/// Holds the wish until its result is final, if this process makes the node.
+const PENDING_FILE: &str = "setup-pending.toml";
+/// Keeps a second setup out of the directory.
+const LOCK_FILE: &str = "setup.lock";
+/// How often we look for a new wish, and for the node.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How many polls pass between two attempts at the same wish.
+const RETRY_POLLS: u32 = 50;
+
+/// The setup of one node.
+pub(crate) struct SetupPage {
+    /// The configuration of the node. The node is complete when this exists.
+    pub config: PathBuf,
+    pub data_dir: PathBuf,
+    pub port: HttpPortConfig,
+    /// Whether a new network does without a time server, whatever the visitor chooses.
+    pub is_clock_local: bool,
+    /// The arguments with which this process makes the node; `None` if a service does that.
+    pub commands: Option<CommandArguments>,
+}
+
+/// What is added to the commands that make a node.
+pub(crate) struct CommandArguments {
+    /// For `join` and `network new`.
+    pub both: Vec<String>,
+    pub network_new: Vec<String>,
+}
+
+/// Why the setup page has closed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    NodeExists,
+    /// A signal has asked this process to end.
+    Stopped,
+}
+
+impl SetupPage {
+    /// Serves the page until the node exists. The port is free when this returns.
+    pub(crate) fn run(self) -> Result<Ending, Failure> {
+        let maker = self.commands.as_ref().map(|it| NodeMaker {
+            config: self.config.clone(),
+            data_dir: self.data_dir.clone(),
+            mailbox: Mailbox::in_dir(&self.data_dir),
+            pending: self.data_dir.join(PENDING_FILE),
+            arguments: it.both.clone(),
+            network_arguments: it.network_new.clone(),
+        });
+        if !file::exists(&self.config)? && self.serve(maker.as_ref())? == Ending::Stopped {
+            return Ok(Ending::Stopped);
+        }
+        maker.as_ref().map_or(Ok(()), NodeMaker::clean_up)?;
+        for name in [ADDRESS_FILE, LOCK_FILE] {
+            // Nothing reads these files once the node exists.
+            let _ = std::fs::remove_file(self.data_dir.join(name));
+        }
+        Ok(Ending::NodeExists)
+    }
+
+    fn serve(&self, maker: Option<&NodeMaker>) -> Result<Ending, Failure> {
+        let (dir, at) = (&self.data_dir, self.port.at);
+        directory::make(dir).map_err(|error| {
+            file::write_failure(dir, &error).action("use sudo, or name a directory with --dir")
+        })?;
+        let _lock = Lock::acquire(&dir.join(LOCK_FILE)).map_err(|error| {
+            Failure::new(Exit::Later, "in_use", format!("{} cannot be set up", dir.display()))
+                .with_cause(&error)
+                .action("end the other `hypernode setup`, or name another directory with --dir")
+        })?;
+        let cannot_listen = |error: std::io::Error| {
+            Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
+                .with_cause(&error)
+                .action("choose another address with --http")
+        };
+        let mut signals = ControlSignals::new().map_err(cannot_listen)?;
+        let listener = tcp::bind(at).and_then(TryInto::try_into).map_err(cannot_listen)?;
+        file::replace(&dir.join(ADDRESS_FILE), at.to_string().as_bytes(), 0o600)?;
+        let server = Server::new(self)?;
+        print_stderr(format_args!("there is no node yet: set it up at {}", port_url(at)));
+        let made = async {
+            match maker {
+                Some(maker) => make_node(maker).await?,
+                None => self.wait_for_node().await?,
+            }
+            Ok(Ending::NodeExists)
+        };
+        let stopped = async {
+            while !matches!(signals.next().await, Control::Stop(_)) {}
+            Ok(Ending::Stopped)
+        };
+        smol::block_on(server.serve_during(listener, made.or(stopped)))
+    }
+
+    async fn wait_for_node(&self) -> Result<(), Failure> {
+        while !file::exists(&self.config)? {
+            Timer::after(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+/// The address at which a setup page waits for the node with this data directory, or last did.
+pub(crate) fn address(data_dir: &Path) -> Option<Endpoint> {
+    std::fs::read_to_string(data_dir.join(ADDRESS_FILE)).ok()?.parse().ok()
+}
+
+/// The URL by which other machines reach the HTTP port that listens at `at`.
+pub(crate) fn port_url(at: Endpoint) -> String {
+    // Use an IP address, since some phones cannot resolve NAME.local.
+    let own =
+        || [Family::V4, Family::V6].into_iter().find_map(|family| route::local_ip(at, family));
+    let ip = if at.ip.is_unspecified() { own().unwrap_or([127, 0, 0, 1].into()) } else { at.ip };
+    let base_url = format!("http://{}", Endpoint { ip, ..at });
+    base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
+}
+
+/// Tries the wishes that come into the mailbox, until the node exists.
+async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
+    while !file::exists(&maker.config)? {
+        let Some(mut attempt) = maker.begin()? else {
+            Timer::after(POLL_INTERVAL).await;
+            continue;
+        };
+        while !attempt.has_ended() {
+            Timer::after(POLL_INTERVAL).await;
+        }
+        let outcome = attempt.wait();
+        let before = maker.mailbox.progress();
+        maker.conclude(&outcome)?;
+        match &outcome {
+            Ok(told) => told.lines().for_each(print_stderr),
+            Err(_) if maker.mailbox.progress() == before => {}
+            Err(failure) => print_stderr(failure.message()),
+        }
+        for _ in 0..RETRY_POLLS {
+            if outcome.is_ok() || maker.mailbox.has_wish() {
+                break;
+            }
+            Timer::after(POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
+}

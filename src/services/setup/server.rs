@@ -1,0 +1,214 @@
+//! Answers the requests of the setup page. `/login` and `/claim` are as on the node, and so are the
+//! checks of who may ask.
+
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_net::{TcpListener, TcpStream};
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Method, Request, StatusCode};
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::Name;
+use hypernode_http::server::{self, Connections, FullResponse};
+use hypernode_http::{RequestSender, timeout};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use smol::future::FutureExt;
+use smol::{LocalExecutor, Timer};
+
+use super::SetupPage;
+use crate::base::failure::Failure;
+use crate::base::input::host_name;
+use crate::base::text::output::print_stderr;
+use crate::services::first_boot::mailbox::{Mailbox, Progress};
+use crate::services::first_boot::open_first_claim;
+use crate::services::first_boot::wish::Wish;
+use crate::shell::disk::tokens::TokenFile;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::api::{self, ApiError, exchange};
+use crate::shell::http::login::{self, Login, PasswordOrder, Visitor};
+
+/// A few browsers need no more, and each connection may hold a head and a body.
+const CONNECTIONS_MAX: usize = 32;
+const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// An invitation may come with the whole mail or chat around it.
+const BODY_BYTES_MAX: usize = 64 * 1024;
+/// How long a connection may stay open. A slow board needs seconds to hash a password.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// The path, media type and text of each file. The last two are those of the node's page.
+const FILES: [(&str, &str, &str); 5] = [
+    ("/", "text/html; charset=utf-8", include_str!("index.html")),
+    ("/page/setup.css", "text/css; charset=utf-8", include_str!("setup.css")),
+    ("/page/setup.js", "text/javascript; charset=utf-8", include_str!("setup.js")),
+    ("/page/base.css", "text/css; charset=utf-8", include_str!("../../shell/http/page/base.css")),
+    ("/page/icon.svg", "image/svg+xml", include_str!("../../shell/http/page/icon.svg")),
+];
+
+/// The HTTP server of the setup page.
+pub(super) struct Server<'a> {
+    page: &'a SetupPage,
+    clock: SystemClock,
+    login: Login,
+    mailbox: Mailbox,
+}
+
+/// The answer to `GET /setup` and `POST /setup` (`hypernode.setup/1`).
+#[derive(Serialize)]
+struct SetupDocument {
+    /// The name of this machine, which the page suggests for the member.
+    host: Option<Name>,
+    /// The board's clock, which the page compares with the visitor's.
+    now: Timestamp,
+    /// Null without a token that may write.
+    progress: Option<Progress>,
+}
+
+impl<'a> Server<'a> {
+    /// Opens the hour for a claim, unless this directory has had one.
+    pub(super) fn new(page: &'a SetupPage) -> Result<Server<'a>, Failure> {
+        let (dir, clock) = (&page.data_dir, SystemClock::start());
+        open_first_claim(dir)?;
+        let login = Login::new(dir, clock.now().mono);
+        Ok(Server { page, clock, login, mailbox: Mailbox::in_dir(dir) })
+    }
+
+    /// Answers on `listener` until `work` ends, and then closes all connections.
+    pub(super) async fn serve_during<T>(
+        &self,
+        listener: TcpListener,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let (executor, connections) = (Rc::new(LocalExecutor::new()), Connections::default());
+        let next = async || {
+            let (stream, client) = listener.accept().await?;
+            Ok(((stream, client.ip()), api::client_id(client.ip())))
+        };
+        let serve = |(stream, client), _| self.serve_connection(stream, client);
+        let weak = Rc::downgrade(&executor);
+        let accepting = async {
+            loop {
+                let Err(error) = connections.accept(&weak, CONNECTIONS_MAX, &next, serve).await;
+                print_stderr(format_args!("the setup page cannot accept a connection: {error}"));
+                Timer::after(TICK_INTERVAL).await;
+            }
+        };
+        let ticking = async {
+            loop {
+                self.login.tick(self.clock.now().mono);
+                Timer::after(TICK_INTERVAL).await;
+            }
+        };
+        let result = executor.run(work.or(accepting).or(ticking)).await;
+        executor.run(connections.close()).await;
+        result
+    }
+
+    async fn serve_connection(&self, stream: TcpStream, client: IpAddr) {
+        let own = stream.local_addr().map_or(self.page.port.at.ip, |own| own.ip());
+        let respond = async |request| {
+            let answer = self.answer(request, client, own).await;
+            answer.unwrap_or_else(|error| exchange::error_response(&error))
+        };
+        let serving = server::serve_http1(
+            stream,
+            CONNECTION_TIMEOUT,
+            |http| http.max_buf_size(HEAD_BYTES_MAX).keep_alive(false),
+            respond,
+        );
+        // A browser that has gone asks again.
+        let _ = timeout(CONNECTION_TIMEOUT, serving).await;
+    }
+
+    async fn answer(
+        &self,
+        request: Request<Incoming>,
+        client: IpAddr,
+        own: IpAddr,
+    ) -> Result<FullResponse, ApiError> {
+        let (head, body) = request.into_parts();
+        self.page.port.check_sender(&head, client, own)?;
+        let visitor = Visitor::new(&head, client, own);
+        let is_get = [Method::GET, Method::HEAD].contains(&head.method);
+        if let Some(&(_, media_type, text)) =
+            FILES.iter().find(|it| is_get && it.0 == head.uri.path())
+        {
+            return Ok(exchange::response(StatusCode::OK, media_type, text.into()));
+        }
+        match (head.uri.path(), head.method == Method::POST) {
+            ("/login", false) if is_get => {
+                Ok(json("hypernode.login/1", &self.login.state(visitor, self.clock.now().mono)?))
+            }
+            (path @ ("/login" | "/claim"), true) => {
+                let PasswordOrder { password } = read_json(&head, body).await?;
+                let session = match path {
+                    "/claim" => self.login.claim(visitor, &password, &self.clock).await?,
+                    _ => self.login.log_in(visitor, &password, &self.clock).await?,
+                };
+                if path == "/claim" {
+                    print_stderr(format_args!("{} has set the password", client.to_canonical()));
+                }
+                Ok(json("hypernode.session/1", &session))
+            }
+            ("/setup", false) if is_get => Ok(self.state(self.is_owner(&head)?)),
+            ("/setup", true) => {
+                let wish = read_json(&head, body).await;
+                if !self.is_owner(&head)? {
+                    let (status, message) =
+                        (StatusCode::UNAUTHORIZED, "only the owner may do this");
+                    return Err(ApiError::new(status, "no_token", message, "log in"));
+                }
+                self.leave(wish?).map(|()| self.state(true))
+            }
+            _ => {
+                let (status, message) = (StatusCode::SERVICE_UNAVAILABLE, "there is no node yet");
+                Err(ApiError::new(status, "not_set_up", message, "open / in a browser"))
+            }
+        }
+    }
+
+    /// Whether the request has a token that may write.
+    fn is_owner(&self, head: &Parts) -> Result<bool, ApiError> {
+        let Some(token) = RequestSender::new(head).bearer_token() else { return Ok(false) };
+        let found = TokenFile::in_dir(&self.page.data_dir).find(TokenFile::digest(token))?;
+        Ok(found.is_some_and(|token| token.write))
+    }
+
+    fn state(&self, is_owner: bool) -> FullResponse {
+        let document = SetupDocument {
+            host: host_name::from_hostname("").ok(),
+            now: self.clock.now().wall,
+            progress: is_owner.then(|| self.mailbox.progress()),
+        };
+        json("hypernode.setup/1", &document)
+    }
+
+    fn leave(&self, mut wish: Wish) -> Result<(), ApiError> {
+        wish.local_clock |= self.page.is_clock_local && wish.network.is_some();
+        let wish = wish.validated().map_err(|mistake| {
+            let code = match mistake.key {
+                Some("join") => "bad_invitation",
+                Some("network") => "bad_network",
+                Some("name") => "bad_name",
+                _ => "bad_wish",
+            };
+            ApiError::bad_request(code, mistake.why)
+        })?;
+        let left = self.mailbox.leave(&wish);
+        left.map_err(|it| ApiError::storage_failed(it.message(), it.advice().unwrap_or_default()))
+    }
+}
+
+async fn read_json<T: DeserializeOwned>(head: &Parts, body: Incoming) -> Result<T, ApiError> {
+    let bytes = exchange::read_body(body, BODY_BYTES_MAX).await?;
+    login::require_json(head)?;
+    serde_json::from_slice(&bytes).map_err(|it| ApiError::bad_request("bad_body", it.to_string()))
+}
+
+fn json(schema: &str, document: &impl Serialize) -> FullResponse {
+    let mut value = serde_json::to_value(document).expect("it is plain data");
+    value["schema"] = schema.into();
+    exchange::response(StatusCode::OK, "application/json", value.to_string().into())
+}
