@@ -7,33 +7,40 @@ const WRITE_TIMEOUT_MS = 15000;
 /** A request that has failed. `status` is 0 if the node did not answer. */
 export class Failure extends Error {
   /** @param {number} status @param {string} message @param {string} action */
-  constructor(status, message, action) {
+  constructor(status, message, action, code = "") {
     super(message);
     this.status = status;
     this.action = action;
+    this.code = code;
   }
 }
 
 /** `onChange` is called whenever the token changes. `isRevoked` says that the node has refused the last one. */
-export const session = { token: stored(), isRevoked: false, onChange() {} };
+export const session = { token: remembered(STORED), isRevoked: false, onChange() {} };
 
-function stored() {
+/** @param {string} key */
+export function remembered(key) {
   try {
-    return localStorage.getItem(STORED);
+    return localStorage.getItem(key);
   } catch {
     return null;
   }
 }
 
-/** @param {string | null} token */
-function setToken(token, isRevoked = false) {
-  Object.assign(session, { token, isRevoked });
+/** @param {string} key @param {string | null} value null forgets the key */
+export function remember(key, value) {
   try {
-    if (token) localStorage.setItem(STORED, token);
-    else localStorage.removeItem(STORED);
+    if (value) localStorage.setItem(key, value);
+    else localStorage.removeItem(key);
   } catch {
-    // The browser forbids storage, so the token lasts until the tab is closed.
+    // The browser forbids storage, so the value lasts until the tab is closed.
   }
+}
+
+/** @param {string | null} token */
+export function setToken(token, isRevoked = false) {
+  Object.assign(session, { token, isRevoked });
+  remember(STORED, token);
   session.onChange();
 }
 
@@ -52,7 +59,7 @@ export function logOut() {
 
 // Another tab has logged in or out.
 addEventListener("storage", () => {
-  session.token = stored();
+  session.token = remembered(STORED);
   session.onChange();
 });
 
@@ -82,12 +89,12 @@ export async function ask(path, body, headers = {}) {
     });
     answer = await response.json();
   } catch {
-    throw new Failure(0, "the node does not answer", "try again later");
+    throw new Failure(0, "the board does not answer", "try again later");
   } finally {
     clearTimeout(timer);
   }
   if (response.ok) return answer;
   if (response.status === 401 && token && token === session.token) setToken(null, true);
-  const { message = `the node answers with status ${response.status}`, action = "" } = answer?.error ?? {};
-  throw new Failure(response.status, message, action);
+  const { message = `the board answers with status ${response.status}`, action = "", code = "" } = answer?.error ?? {};
+  throw new Failure(response.status, message, action, code);
 }

@@ -1,20 +1,25 @@
 // Requests to join and open decisions, with the buttons to vote.
 
-import { ask } from "./api.js";
 import { list, number } from "./format.js";
-import { every, useAction, useAnswer } from "./live.js";
-import { Card, Problem, html, sentence, useState } from "./ui.js";
+import { html, sentence, useState } from "./ui.js";
 
-/** @import { Decision, JoinRequest, Membership, Overview } from "./types.js" */
+/** @import { Decision, JoinRequest, Membership } from "./types.js" */
 /** @typedef {((path: string, body: object) => void) | null} Send null if the token cannot write */
 
+/** A member leaves by voting to drop itself. @param {Decision} decision */
+function isLeaving({ kind, subject, yes }) {
+  return kind === "drop" && yes.includes(subject);
+}
+
 /** @param {Decision} decision */
-function title({ kind, subject, name, weight, value }) {
+function title(decision) {
+  const { kind, subject, name, weight, value } = decision;
+  if (isLeaving(decision)) return `${subject} wants to leave`;
   if (kind === "admit") return `Admit ${name}${weight === 1 ? "" : ` with weight ${weight}`}`;
   if (kind === "change") return `Give ${subject} the name ${name} and weight ${weight}`;
   if (kind === "parameter") return `Set ${subject} to ${number(value ?? 0)}`;
   if (kind === "upgrade") return `Switch to ${subject}, for good`;
-  if (kind === "drop") return `Drop ${subject}`;
+  if (kind === "drop") return `Remove ${subject} from the network`;
   if (kind === "void") return `Void the registration of ${subject}`;
   return kind === "unvoid" ? `Restore the registration of ${subject}` : `${kind} ${subject}`;
 }
@@ -58,7 +63,7 @@ function Request({ request: { name, public_key, invited_by, voted }, decision, i
   const warnings = [isTaken && replacing(name), decision?.warning].flatMap(note);
   return html`<li data-name=${name}>
     <p><b>${name}</b> asks to join</p>
-    <p class="soft small">Invited by ${invited_by}, with the key <code>${public_key}</code></p>
+    <details class="soft small"><summary>Invited by ${invited_by} · <span class="opens">Show the key</span></summary><code>${public_key}</code></details>
     ${decision && html`<${Tally} decision=${decision} />`}
     ${warnings}
     ${send &&
@@ -79,7 +84,7 @@ function Open({ decision, send }) {
     ${warnings}
     ${send && decision.decision &&
     html`<div class="fields">
-      <${Vote} text="Vote for it" decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
+      <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
     </div>`}
   </li>`;
 }
@@ -89,27 +94,33 @@ function admits(decision, request) {
   return decision.decision?.admit?.public_key === request.public_key && decision.name === request.name && decision.weight === 1;
 }
 
-/** @param {{overview: Overview}} props */
-export function Decisions({ overview }) {
-  const [sent, setSent] = useState(0);
-  const action = useAction();
-  const { answer, error } = useAnswer("v1/members", `${every(overview, 3)} ${sent}`);
-  /** @type {Membership} */
-  const { members, requests, decisions } = answer ?? { members: [], requests: [], decisions: [] };
-  /** @type {Send} */
-  const post = (path, body) => action.run(() => ask(path, body).then(() => setSent((before) => before + 1)));
-  const send = overview.access === "write" ? post : null;
-  const others = decisions.filter((decision) => !requests.some((request) => admits(decision, request)));
-  const open = requests.length + others.length;
-  return html`<${Card} id="decisions" title="Decisions" aside=${html`<span role="status">${open > 0 && html`<span class="tag urgent">${open} open</span>`}</span>`}>
-    ${answer && open === 0 && html`<p class="soft">Nobody asks to join, and there is nothing to vote on.</p>`}
-    <ul class="rows">
-      ${requests.map(
-        (request) => html`<${Request} key=${request.public_key} request=${request} send=${send}
-          decision=${decisions.find((decision) => admits(decision, request))} isTaken=${members.some(({ name }) => name === request.name)} />`,
-      )}
-      ${others.map((decision) => html`<${Open} key="${title(decision)} ${decision.subject}" decision=${decision} send=${send} />`)}
-    </ul>
-    <${Problem} error=${action.error ?? error} />
-  <//>`;
+/** The decisions that belong to no request. @param {Membership} membership */
+function otherDecisions({ requests, decisions }) {
+  return decisions.filter((decision) => !requests.some((request) => admits(decision, request)));
+}
+
+/** How many requests and decisions lack this member's vote. @param {Membership} membership */
+export function awaitedVotes(membership) {
+  return [...membership.requests, ...otherDecisions(membership)].filter((it) => !it.voted).length;
+}
+
+/** The first vote for newer rules, before there is a decision to list. @param {{send: NonNullable<Send>}} props */
+export function UpgradeVote({ send }) {
+  const decision = { upgrade: { force: false } };
+  return html`<div class="fields">
+    <${Vote} text="Vote for it" decision=${decision} voted=${false} hasWarning=${false} send=${send} />
+    <button onClick=${() => send("v1/votes", { decision, for: false })}>No, thanks</button>
+  </div>`;
+}
+
+/** @param {{membership: Membership, send: Send}} props */
+export function Decisions({ membership, send }) {
+  const { members, requests, decisions } = membership;
+  return html`<ul class="rows" id="decisions">
+    ${requests.map(
+      (request) => html`<${Request} key=${request.public_key} request=${request} send=${send}
+        decision=${decisions.find((decision) => admits(decision, request))} isTaken=${members.some(({ name }) => name === request.name)} />`,
+    )}
+    ${otherDecisions(membership).map((it) => html`<${Open} key="${title(it)} ${it.subject}" decision=${it} send=${send} />`)}
+  </ul>`;
 }

@@ -1,97 +1,132 @@
 // The line that says whether all is well, and what to do if not.
 
-import { list, when } from "./format.js";
-import { html, sentence } from "./ui.js";
+import { advise } from "./advice.js";
+import { count, list, when } from "./format.js";
+import { Icon, html, sentence } from "./ui.js";
 
-/** @typedef {{tone: "good" | "warn" | "bad" | "idle", title: string, lines: string[]}} Summary */
-
-/** @type {Record<string, [Summary["tone"], string]>} */
-const UNWELL = {
-  starting: ["idle", "This node is starting"],
-  syncing: ["idle", "This node is catching up"],
-  degraded: ["warn", "This node needs attention"],
-  halted: ["bad", "This node has halted"],
-  storage_failed: ["bad", "The disk of this node has failed"],
-};
-const WELL = "This node does its work, and the network can seal what is written.";
+/** @import { Live } from "./live.js" */
+/** @import { Monitor, Overview } from "./types.js" */
 /**
- * The titles for a newcomer, by the code of its first reason.
- * @type {Record<string, [Summary["tone"], string]>}
+ * `details` are the node's own words, for whoever has a terminal.
+ * @typedef {{tone: "good" | "warn" | "bad" | "idle", title: string, lines: string[], details?: string[], link?: [string, string]}} Summary
+ */
+
+/** @type {Record<string, Summary["tone"]>} */
+const TONES = { starting: "idle", syncing: "idle", halted: "bad", storage_failed: "bad" };
+const NEW_INVITATION = "To try again, ask a member for a new invitation.";
+/**
+ * Where a request to join stands, by the code of its reason.
+ * @type {Record<string, Summary>}
  */
 const JOINING = {
-  join_waiting: ["idle", "You have asked to join"],
-  join_accepted: ["idle", "The members said yes"],
-  join_declined: ["warn", "Your request to join was declined"],
-  join_expired: ["warn", "Your invitation has expired"],
+  join_unknown: { tone: "idle", title: "Looking for your friends", lines: ["No member has answered yet. If this lasts, ask whether their board runs and its port is open."] },
+  join_not_asked: { tone: "idle", title: "The members have no request from you", lines: ["If this lasts, ask a member for a new invitation."] },
+  join_waiting: { tone: "idle", title: "You have asked to join", lines: ["The members see your request on their pages. You can close this one meanwhile."] },
+  join_accepted: { tone: "idle", title: "The members said yes", lines: ["There is nothing more to do."] },
+  join_admitted: { tone: "idle", title: "You are in", lines: ["This board is fetching what the others have."] },
+  join_declined: { tone: "warn", title: "Your request to join was declined", lines: [`Talk to the members. ${NEW_INVITATION}`] },
+  join_expired: { tone: "warn", title: "Your invitation has expired", lines: [NEW_INVITATION] },
 };
-/**
- * The titles for warnings that leave the node healthy, by the code of their reason.
- * @type {Record<string, string>}
- */
-const WARNINGS = {
-  disk_reserve: "The disk of this node is nearly full",
-  records_refused: "Some records are refused",
-  space_down: "A key space is down",
-  space_stuck: "A key space is stuck",
-  space_differs: "A key space differs from other members'",
-  space_full: "A key space is full",
-  space_nearly_full: "A key space is nearly full",
-  archive_failing: "The backup of this node fails",
+/** @type {Record<string, Summary>} */
+const LEAVING = {
+  asked: { tone: "idle", title: "You have asked to leave", lines: ["Keep this board running until the others have agreed."], link: ["See who has", "#/settings/leave"] },
+  still_needed: { tone: "idle", title: "You have almost left", lines: ["The others still need this board's vote. Keep it running a little longer."] },
+  left: { tone: "idle", title: "This board has left the network", lines: ["You can switch it off."] },
 };
 const SIGNS = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17v.01", bad: "M8 8l8 8M16 8l-8 8", idle: "M7 12h.01M12 12h.01M17 12h.01" };
 
-/** @param {import("./live.js").Live} live @returns {Summary} */
-function summary({ overview, receivedAt, isFresh, error }) {
-  if (error) {
-    const old = overview ? [`What you see below is from ${when(receivedAt)}. The page keeps trying.`] : [];
-    if (error.status !== 0) {
-      return { tone: "bad", title: "The node refuses to answer", lines: [error.message, error.action, ...old] };
-    }
-    const advice = "Check your connection and the power of its machine, then run `hypernode status` there.";
-    return { tone: "bad", title: "The node does not answer", lines: [advice, ...old] };
-  }
-  if (!overview || !isFresh) return { tone: "idle", title: "Asking the node…", lines: ["Waiting for its answer."] };
+/** @param {Overview} overview */
+export function joinCode(overview) {
+  return overview.reasons.find((reason) => reason.code in JOINING)?.code;
+}
 
-  const tasks = overview.tasks.map(({ name, restarts, down }) =>
-    down === null ? `The task ${name} runs; restarts: ${restarts}` : `The task ${name} is down: ${down}`,
-  );
-  const lines = [...overview.reasons.map((reason) => reason.text), ...tasks];
-  const joining = JOINING[overview.reasons[0]?.code];
-  if (joining) return { tone: joining[0], title: joining[1], lines };
-  if (overview.health !== "healthy") {
-    const [tone, title] = UNWELL[overview.health] ?? UNWELL.degraded;
-    return { tone, title, lines };
+/** @param {string[]} names */
+const are = (names) => `${list(names)} ${names.length === 1 ? "is" : "are"}`;
+
+/** @param {Live} live @returns {Summary | null} */
+function connection({ overview, receivedAt, isFresh, error }) {
+  if (!error) return overview && isFresh ? null : { tone: "idle", title: "Asking the board…", lines: ["Waiting for its answer."] };
+  const old = overview ? [`What you see below is from ${when(receivedAt)}. The page keeps trying.`] : [];
+  if (error.status !== 0) return { tone: "bad", title: "The board refuses to answer", lines: [error.message, error.action, ...old] };
+  return { tone: "bad", title: "The board does not answer", lines: ["Check that it has power, and that this device is in the same network.", ...old] };
+}
+
+/** @param {Overview} overview @returns {Summary | null} */
+function ownTrouble(overview) {
+  const { health, reasons, leaving } = overview;
+  const isBroken = TONES[health] === "bad";
+  if (leaving && !isBroken && (leaving !== "asked" || health === "healthy")) return LEAVING[leaving];
+  const code = isBroken ? undefined : joinCode(overview);
+  if (health === "healthy" && !code) return null;
+  const faults = reasons.filter((it) => it.health !== "healthy" || it.code === "port_lost").map(advise);
+  if (code) {
+    // A wrong clock keeps a newcomer out. That it has no peers and no blocks is part of joining.
+    const clock = faults.filter((it) => it.code === "clock").map((it) => it.text);
+    return { ...JOINING[code], lines: [...JOINING[code].lines, ...clock], details: reasons.map((it) => it.text) };
   }
-  const warning = overview.reasons.map((reason) => WARNINGS[reason.code]).find(Boolean);
-  if (warning) return { tone: "warn", title: warning, lines };
-  if (overview.tasks.some((task) => task.down !== null)) return { tone: "warn", title: "A part of this node is down", lines };
-  const unknown = overview.members.filter((member) => member.unknown).map((member) => member.name);
-  if (unknown.length > 0) return { tone: "warn", title: `This node gets no answer from ${list(unknown)}`, lines };
-  const away = overview.members.filter((member) => member.state === "away").map((member) => member.name);
+  const [{ title = "This board needs attention", link = undefined } = {}] = faults;
+  return { tone: TONES[health] ?? "warn", title, link, lines: faults.map((it) => it.text), details: faults.flatMap((it) => it.detail ?? []) };
+}
+
+/** @param {Overview} overview @param {Monitor[] | undefined} monitors @returns {Summary} */
+function surroundings({ members, reasons, tasks }, monitors) {
+  const hints = reasons.map(advise);
+  const lines = hints.filter((it) => it.kind === "progress").map((it) => it.text);
+  const own = (/** @type {string} */ state) => monitors?.filter((it) => it.own && it.state === state).map((it) => it.name) ?? [];
+  const [down, unwatched, up] = [own("down"), own("unknown"), own("up")];
+  const unknown = members.filter((it) => it.unknown).map((it) => it.name);
+  const away = members.filter((it) => it.state === "away" && !it.unknown).map((it) => it.name);
+  if (down.length > 0) {
+    const title = down.length === 1 ? `${down[0]} is down` : `${down.length} of your monitors are down`;
+    return { tone: "bad", title, lines: [away.length > 0 ? `Also, ${are(away)} away.` : "This board itself is well.", ...lines] };
+  }
+  const warning = hints.find((it) => it.kind === "warning");
+  if (warning) return { tone: "warn", title: warning.title, lines: [warning.text, ...lines] };
+  const broken = tasks.filter((task) => task.down !== null);
+  if (broken.length > 0) {
+    const details = broken.map((task) => `The task ${task.name} is down: ${task.down}`);
+    return { tone: "warn", title: "A part of this board is down", lines: ["If this lasts, restart the board.", ...lines], details };
+  }
+  if (unknown.length > 0) return { tone: "warn", title: `This board gets no answer from ${list(unknown)}`, lines };
   if (away.length > 0) {
-    const title = `This node is well, but ${list(away)} ${away.length === 1 ? "is" : "are"} away`;
-    return { tone: "warn", title, lines: [...lines, "Ask whoever runs a missing node to check its power and connection."] };
+    const advice = `This board is well. Ask ${away.length === 1 ? "the owner" : "their owners"} to check power and internet.`;
+    return { tone: "warn", title: `${are(away)} away`, lines: [advice, ...lines] };
   }
-  return { tone: "good", title: "All is well", lines: lines.length > 0 ? lines : [WELL] };
+  const homes = members.filter((it) => it.state === "up").length;
+  if (!monitors) return { tone: "good", title: "The network is well", lines: [`${count(homes, "home")} ${homes === 1 ? "is" : "are"} up.`, ...lines] };
+  const counts = [count(homes, "home"), ...(up.length > 0 ? [count(up.length, "monitor")] : [])];
+  const unsure = unwatched.length > 0 ? ` Nothing is known yet of ${list(unwatched)}.` : "";
+  return { tone: "good", title: "All is well", lines: [`${list(counts)} ${homes + up.length === 1 ? "is" : "are"} up.${unsure}`, ...lines] };
 }
 
 /**
- * `onlyTrouble` hides "All is well", which would mislead above a monitor that is down.
- * @param {{live: import("./live.js").Live, onlyTrouble: boolean}} props
+ * Without `monitors` it speaks only of the network. `onlyTrouble` shows only what makes a view untrue or useless.
+ * @param {{live: Live, monitors?: Monitor[], onlyTrouble?: boolean, children?: unknown}} props
  */
-export function Health({ live, onlyTrouble }) {
-  const found = summary(live);
-  return onlyTrouble && found.tone === "good" ? null : html`<${Banner} ...${found} />`;
+export function Health({ live, monitors, onlyTrouble, children }) {
+  const { overview } = live;
+  const trouble = connection(live) ?? (overview && ownTrouble(overview));
+  if (onlyTrouble && overview && (!trouble || trouble.tone === "idle")) return null;
+  return html`<${Banner} ...${trouble ?? (overview && surroundings(overview, monitors))}>${children}<//>`;
 }
 
-/** @param {Summary} props */
-export function Banner({ tone, title, lines }) {
+/** @param {{texts: string[]}} props */
+export function Details({ texts }) {
+  return texts.length > 0 &&
+    html`<details class="soft small"><summary class="opens">Technical details</summary>${texts.map((it) => html`<p>${sentence(it)}</p>`)}</details>`;
+}
+
+/** @param {Summary & {children?: unknown}} props */
+export function Banner({ tone, title, lines, details = [], link, children }) {
   // Only the title is announced: the reasons count seconds, and a screen reader would never stop reading them.
   return html`<section id="health" class=${tone} aria-label="Health">
-    <svg viewBox="0 0 24 24" aria-hidden="true"><path d=${SIGNS[tone]} /></svg>
+    <${Icon} path=${SIGNS[tone]} />
     <div>
       <p class="title" role="status">${title}</p>
       ${lines.map((line) => html`<p class="soft">${sentence(line)}</p>`)}
+      ${link && html`<p><a href=${link[1]}>${link[0]}</a></p>`}
+      <${Details} texts=${details} />
+      ${children}
     </div>
   </section>`;
 }

@@ -50,7 +50,7 @@ const PLOTS = [
   { id: "delay", title: "Seal delay", format: delay, base: 1000, lines: { "after the last slot": sealDelay } },
   { id: "traffic", title: "Traffic", format: rate, base: 1024, lines: { in: perSecond("received_bytes"), out: perSecond("sent_bytes") } },
   { id: "written", title: "Bytes written", format: rate, base: 1024, lines: { "to the disk": perSecond("written_bytes") } },
-  { id: "database", title: "Database", format: bytes, base: 1024, lines: { "on the disk": newest("database_bytes") } },
+  { id: "database", title: "Database", format: bytes, base: 1024, lines: { "in use": newest("database_bytes") } },
   { id: "disk", title: "Disk", format: bytes, base: 1024, lines: { free: newest("disk_free_bytes") } },
 ];
 
@@ -91,8 +91,7 @@ function Database({ overview }) {
   const { disk, kept } = status;
   const growth = disk.growth_bytes_per_day;
   const facts = [
-    ["Database", bytes(disk.used_bytes)],
-    [disk.limit === "map" ? "Left in the map" : "Left on the disk", bytes(disk.room_bytes)],
+    [disk.limit === "map" ? "Left in the map" : "Room to grow", bytes(disk.room_bytes)],
     ["Growth in a day", growth === null ? "not known yet" : bytes(growth)],
     ["Full in", disk.full_at === null ? "–" : duration(disk.full_at - status.time)],
     ["Blocks", kept.first_height > 1 ? `from ${number(kept.first_height)} on` : "all"],
@@ -116,7 +115,7 @@ export function History({ overview }) {
       ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
     </div>
     <${Problem} error=${error} />
-    ${answer && rows.length === 0 && html`<p class="card soft">The node has no figures for this time yet.</p>`}
+    ${answer && rows.length === 0 && html`<p class="card soft">The board has no figures for this time yet.</p>`}
     ${rows.length > 0 &&
     html`<div class="plots">
       ${PLOTS.map(({ lines, ...plot }) => {

@@ -1,38 +1,50 @@
-// The frame of the page: its header, and the view that the address names after `#`.
+// The frame of the page: its header, its tabs, and the view that the address names after `#`.
 
-import { logOut, session, takeTokenFromAddress } from "./api.js";
+import { session, takeTokenFromAddress } from "./api.js";
 import { Chain } from "./chain.js";
-import { Decisions } from "./decisions.js";
-import { number } from "./format.js";
 import { Health } from "./health.js";
 import { History } from "./history.js";
-import { Invite } from "./invite.js";
+import { Home } from "./home.js";
 import { Store } from "./keys.js";
 import { useOverview } from "./live.js";
-import { Members } from "./members.js";
+import { LogIn } from "./login.js";
 import { Monitors } from "./monitors.js";
-import { Picture } from "./picture.js";
 import { Records } from "./records.js";
-import { Round } from "./round.js";
-import { Card, LogIn, html, render, useEffect, useLayoutEffect, useRef } from "./ui.js";
+import { RoundCard } from "./round.js";
+import { Settings } from "./settings.js";
+import { Stamp } from "./stamp.js";
+import { Icon, html, render, useEffect, useLayoutEffect, useRef } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
+/** @typedef {{title: string, icon: string, views: Record<string, string>}} Tab `views` has the title for each address */
 
+/** @type {Tab[]} */
 const TABS = [
-  ["", "Overview"],
-  ["monitors", "Monitors"],
-  ["node", "This node"],
-  ["chain", "Chain"],
-  ["keys", "Keys"],
+  { title: "Home", icon: "M3 11l9-8 9 8M5 9.5V20h5v-6h4v6h5V9.5", views: { home: "Home" } },
+  { title: "Monitors", icon: "M2 12h4l3-8 6 16 3-8h4", views: { monitors: "Monitors" } },
+  { title: "Data", icon: "M6 3h8l5 5v13H6zM14 3v5h5M9 13h7M9 17h7", views: { records: "Records", stamp: "Files", keys: "Keys" } },
+  { title: "Network", icon: "M12 7v6l-6 4M12 13l6 4M10 3h4v4h-4zM2 17h4v4H2zM18 17h4v4h-4z", views: { round: "Round", chain: "Chain", node: "This board" } },
+  { title: "Settings", icon: "M3 6h18M3 12h18M3 18h18M8 3.5v5M16 9.5v5M10 15.5v5", views: { settings: "Settings" } },
 ];
+/** Whoever starts a devnet has come to see the rounds. */
+const DEVNET_TABS = [TABS[3], ...TABS.filter((tab) => tab !== TABS[3])];
+
+/** The views that need a login. @type {Record<string, Function>} */
+const PRIVATE_VIEWS = { monitors: Monitors, records: Records, stamp: Stamp, keys: Store, chain: Chain, node: History, settings: Settings };
+
+/** @param {Tab} tab */
+const firstView = (tab) => Object.keys(tab.views)[0];
 
 /** @param {{route: string, token: string | null}} props */
 function Page({ route, token }) {
-  const live = useOverview(token);
-  const [first, ...rest] = route.split("/");
-  const tab = TABS.some(([id]) => id === first) ? first : "";
+  const received = useOverview(token);
   // After logging out, the last overview still names the access of the old token.
-  const overview = live.overview && { ...live.overview, access: token ? live.overview.access : "none" };
+  const overview = received.overview && { ...received.overview, access: token ? received.overview.access : "none" };
+  const live = { ...received, overview };
+  const tabs = overview?.network === "devnet" ? DEVNET_TABS : TABS;
+  const [first, ...rest] = route.split("/");
+  const named = tabs.find((it) => Object.hasOwn(it.views, first));
+  const [tab, view] = named ? [named, first] : [tabs[0], firstView(tabs[0])];
   // A node whose disk has failed cannot look up its name.
   const name = overview?.name || "hypernode";
   const title = overview ? `${name} on ${overview.network}` : name;
@@ -40,65 +52,50 @@ function Page({ route, token }) {
     document.title = title;
   }, [title]);
 
-  // A link that was followed is gone with its view, so the keyboard goes on from the new view.
-  const view = useRef(/** @type {HTMLElement | null} */ (null));
-  const shown = useRef(route);
+  // A link or a login form that was used is gone with its view, so the keyboard goes on from the new view.
+  const main = useRef(/** @type {HTMLElement | null} */ (null));
+  const place = `${route} ${token !== null}`;
+  const shown = useRef(place);
   useLayoutEffect(() => {
-    if (shown.current === route) return;
-    shown.current = route;
-    view.current?.focus({ preventScroll: true });
+    if (shown.current === place) return;
+    shown.current = place;
+    main.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
-  }, [route]);
+  }, [place]);
 
   return html`
     <header class="top">
       <h1>
         <img src="page/icon.svg" alt="" width="28" height="28" />
-        <span>${name} ${overview && html`<span class="soft">on ${overview.network}</span>`}</span>
+        <span class="clipped">${name} ${overview && html`<span class="soft">on ${overview.network}</span>`}</span>
       </h1>
-      <nav class="switch" aria-label="Views">
-        ${TABS.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === tab ? "page" : null}>${text}</a>`)}
-      </nav>
-      ${token && html`<button id="logout" class="quiet" onClick=${logOut}>Log out</button>`}
+      ${overview &&
+      html`<nav class="tabs" aria-label="Views">
+        ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
+      </nav>`}
     </header>
-    <main>
-      <${Health} live=${live} onlyTrouble=${tab === "monitors"} />
-      ${session.isRevoked &&
-      html`<p class="note warn" id="revoked" role="alert">
-        You are logged out, because the node does not accept your token. <code>hypernode page</code> prints a new link.
-      </p>`}
-      <div class="view ${live.error ? "old" : ""}" tabindex="-1" ref=${view}>
-        ${overview && html`<${View} tab=${tab} route=${rest} overview=${overview} isFresh=${live.isFresh} />`}
-      </div>
+    <main tabindex="-1" ref=${main}>
+      ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
+      ${overview && view === "home"
+        ? html`<${Home} live=${live} overview=${overview} />`
+        : html`<${Health} live=${live} onlyTrouble=${view !== "round"} />
+            ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} overview=${overview} />`}`}
     </main>
-    ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · your token can only read"}</footer>`}
+    ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}</footer>`}
   `;
 }
 
-/** @param {{tab: string, route: string[], overview: Overview, isFresh: boolean}} props */
-function View({ tab, route, overview, isFresh }) {
-  const canRead = overview.access !== "none";
-  if (tab === "monitors") return html`<${Monitors} overview=${overview} route=${route} />`;
-  if (tab === "node") return canRead ? html`<${History} overview=${overview} />` : html`<${LogIn} what="the plots" />`;
-  if (tab === "keys") return canRead ? html`<${Store} overview=${overview} />` : html`<${LogIn} what="the keys" />`;
-  if (tab === "chain") {
-    return canRead ? html`<${Chain} overview=${overview} route=${route} />` : html`<${LogIn} what="blocks and seals" />`;
-  }
-  const { members, round } = overview;
-  return html`<div class="columns">
-    <div>
-      ${members.length > 0 &&
-      html`<${Card} id="now" title=${round ? `Round ${number(round.round)}` : "Before the first round"}>
-        <${Picture} overview=${overview} />
-        ${round && html`<${Round} overview=${overview} round=${round} isFresh=${isFresh} />`}
-      <//>`}
-      ${canRead && html`<${Records} overview=${overview} />`}
-    </div>
-    <div>
-      <${Members} overview=${overview} />
-      ${canRead ? html`<${Decisions} overview=${overview} />` : html`<${LogIn} what="records and decisions" />`}
-      ${overview.access === "write" && html`<${Invite} />`}
-    </div>
+/** @param {{tab: Tab, view: string, route: string[], live: import("./live.js").Live, overview: Overview}} props */
+function View({ tab, view, route, live, overview }) {
+  const views = Object.entries(tab.views);
+  const Shown = view === "round" ? RoundCard : overview.access === "none" ? LogIn : PRIVATE_VIEWS[view];
+  return html`<div class="view ${live.error ? "old" : ""} ${["monitors", "node", "settings"].includes(view) ? "" : "narrow"}">
+    ${views.length > 1 &&
+    html`<nav class="switch" aria-label=${tab.title}>
+      ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
+    </nav>`}
+    <${Shown} overview=${overview} route=${route} isFresh=${live.isFresh} />
+    ${view === "monitors" && Shown === LogIn && html`<p class="soft centred">The <a href="status">status page</a> shows the public monitors.</p>`}
   </div>`;
 }
 

@@ -1,4 +1,4 @@
-// The members, each with its state, its ping, and its last 30 days.
+// The homes, that is the members, each with its state, its ping, and its last 30 days.
 
 import { byName, count, day, delay, duration, moment, percent } from "./format.js";
 import { every, useAnswer } from "./live.js";
@@ -66,7 +66,7 @@ export function Members({ overview }) {
   /** @type {Days | null} */
   const month = useAnswer("overview/days", `${every(overview, 30)} ${total} ${up} ${overview.seal?.index ? 1 : 0}`).answer;
   const aside = members.length > 0 && html`<span class="soft small">${up} of ${members.length} up · last 30 days</span>`;
-  return html`<${Card} id="members" title="Members" aside=${aside}>
+  return html`<${Card} id="members" title="Homes" aside=${aside}>
     <ul class="rows">
       ${[...members].sort(byName).map((member) => {
         const past = month?.members.find(({ name }) => name === member.name);
@@ -74,7 +74,7 @@ export function Members({ overview }) {
           <p class="spread">
             <span>
               <b>${member.name}</b>
-              ${member.own && html` <span class="tag">this node</span>`}
+              ${member.own && html` <span class="tag">yours</span>`}
               ${!member.votes && html` <span class="tag">no vote</span>`}
             </span>
             <span class="state ${member.unknown ? "soft" : member.state}">${state(member, overview.time)}</span>
@@ -83,8 +83,9 @@ export function Members({ overview }) {
         </li>`;
       })}
     </ul>
-    ${members.length === 0 && html`<p class="soft">The node cannot list any members at present.</p>`}
+    ${members.length === 0 && html`<p class="soft">The board cannot list any members at present.</p>`}
     ${members.length > 0 && total > members.length &&
-    html`<p class="soft small">These are ${members.length} of ${total}. <code>hypernode members</code> lists all.</p>`}
+    html`<p class="soft small">These are ${members.length} of ${total}.</p>`}
+    ${overview.access === "write" && total > 1 && html`<p><a href="#/settings/invite">Invite a friend</a></p>`}
   <//>`;
 }

@@ -85,11 +85,11 @@ function Fields({ values, set, isNew }) {
       ${kind === "http" && [
         text("status", "Accepted statuses"),
         choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) => (days ? interval(days * DAY) : "never")),
-        text("headers", "Headers, one a line. They stay on this node, so only it probes.", { placeholder: "Name: value" }, "textarea"),
+        text("headers", "Headers, one a line. They stay on this board, so only it probes.", { placeholder: "Name: value" }, "textarea"),
         values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
         flag("insecure", "Accept any certificate"),
       ]}
-      ${flag("home", "Probe only from this node (automatic for private addresses)")}
+      ${flag("home", "Probe only from this board (automatic for private addresses)")}
     </details>`;
 }
 

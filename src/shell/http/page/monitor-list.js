@@ -21,6 +21,14 @@ export function countStates(monitors) {
   return amounts.flatMap((amount, index) => (amount ? `${amount} ${STATES[index]}` : [])).join(" · ");
 }
 
+/**
+ * The node's reason for a state, without the command that it names when no probes are made.
+ * @param {string} reason
+ */
+export function inOwnWords(reason) {
+  return reason.replace(/: `hypernode watch`.*/, " at present");
+}
+
 /** @param {Period[]} periods */
 function uptime(periods) {
   const up = periods.reduce((sum, it) => sum + it.up_seconds, 0);
@@ -93,7 +101,7 @@ function Row({ monitor, now }) {
       <p class="clipped soft small">
         ${[!full?.own && member, full?.definition.public && "public", full && (full.target || "job")].filter(Boolean).join(" · ")}
       </p>
-      ${remark && html`<p class="content small ${state === "down" ? "over" : ""}">${sentence(remark)}</p>`}
+      ${remark && html`<p class="content small ${state === "down" ? "over" : ""}">${sentence(inOwnWords(remark))}</p>`}
     </div>
     <${Bar} periods=${days} unit="day" now=${now} />
     ${full && full.times.length > 0 && html`<${Sparkline} monitor=${full} />`}
@@ -104,9 +112,9 @@ function Row({ monitor, now }) {
 
 /**
  * Lists what is down first. A full monitor links to its view; a public summary has its incidents.
- * @param {{monitors: (Monitor | MonitorSummary)[], now: number}} props
+ * @param {{monitors: (Monitor | MonitorSummary)[], now: number, limit?: number}} props
  */
-export function MonitorList({ monitors, now }) {
+export function MonitorList({ monitors, now, limit }) {
   const sorted = [...monitors].sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state) || byName(a, b));
-  return html`<ul class="rows monitors">${sorted.map((it) => html`<${Row} key=${linkTo(it)} monitor=${it} now=${now} />`)}</ul>`;
+  return html`<ul class="rows monitors">${sorted.slice(0, limit).map((it) => html`<${Row} key=${linkTo(it)} monitor=${it} now=${now} />`)}</ul>`;
 }

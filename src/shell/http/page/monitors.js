@@ -4,9 +4,9 @@ import { ask } from "./api.js";
 import { delay, duration, interval, moment, when } from "./format.js";
 import { every, useAction, useAnswer } from "./live.js";
 import { MonitorForm } from "./monitor-form.js";
-import { Bar, Incidents, MonitorList, countStates, linkTo } from "./monitor-list.js";
+import { Bar, Incidents, MonitorList, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
-import { Card, Copyable, LogIn, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Monitor, Overview } from "./types.js" */
 
@@ -14,9 +14,6 @@ const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
 /** @param {{overview: Overview, route: string[]}} props */
 export function Monitors({ overview, route }) {
-  if (overview.access === "none") {
-    return html`<${LogIn} what="the monitors" /><p class="soft">The <a href="status">status page</a> shows the public ones.</p>`;
-  }
   const [member, name, action] = route;
   if (name) {
     const path = `v1/monitors/${name}?member=${member}`;
@@ -29,7 +26,7 @@ export function Monitors({ overview, route }) {
  * This member's monitors and those of the others, kept up to date.
  * @param {{overview: Overview}} props
  */
-export function MonitorCards({ overview }) {
+function MonitorCards({ overview }) {
   const { answer, error } = useAnswer("v1/monitors", every(overview, 5));
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
@@ -40,15 +37,15 @@ export function MonitorCards({ overview }) {
     html`<div class="view ${error ? "old" : ""}">
       <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
         ${own.length === 0 &&
-        html`<p class="soft">None yet. The members can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`}
+        html`<p class="soft">None yet. The homes can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`}
         <p class="spread">
           ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
           ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
         </p>
         ${own.length > 0 && !answer.is_probing &&
-        html`<p class="note warn">This node makes no probes at present. <code>hypernode watch --on-change</code> makes them.</p>`}
+        html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`}
         ${own.length > 0 && !answer.has_contact &&
-        html`<p class="note warn">You get no alerts, because you have no contact. <code>hypernode watch --help</code> says how to set one.</p>`}
+        html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`}
         <${MonitorList} monitors=${own} now=${overview.time} />
       <//>
       ${others.length > 0 &&
@@ -96,7 +93,7 @@ function Facts({ monitor }) {
   };
   const verdict = monitor.is_checking && state === "unknown"
     ? html`<b>Checking…</b>`
-    : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${reason}.`}`;
+    : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${inOwnWords(reason)}.`}`;
   return html`<p class="verdict content note ${TONES[state]}" role="status">${verdict}</p>
     <dl class="facts">${Object.entries(facts).map(([term, fact]) => fact && html`<dt>${term}</dt><dd class="content">${fact}</dd>`)}</dl>
     ${ping_path &&
@@ -124,7 +121,7 @@ function Homes({ homes, now }) {
 function Details({ overview, path, isChanging }) {
   const [changes, setChanges] = useState(0);
   const { answer, error } = useAnswer(path, `${changes} ${every(overview, 2)}`);
-  const head = html`<p><a href="#/monitors">← All monitors</a></p><${Problem} error=${error} />`;
+  const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
   if (!answer || error?.status === 404) return head;
   /** @type {Monitor} */
   const monitor = answer;

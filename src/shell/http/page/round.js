@@ -1,7 +1,8 @@
-// The slots of the present round, and the newest seal.
+// The present round: its picture, its slots, and the newest seal.
 
 import { count, delay, duration, number } from "./format.js";
-import { html, useLayoutEffect, useRef } from "./ui.js";
+import { Picture } from "./picture.js";
+import { Card, html, useLayoutEffect, useRef } from "./ui.js";
 
 /** @import { Overview, Round as RoundAnswer, Slot } from "./types.js" */
 
@@ -38,8 +39,17 @@ function sealing(round, { idle_ms, time }) {
   return ["to_come", `in ${duration(Math.max(round.voting_starts_at - time, 1000))}`];
 }
 
+/** @param {{overview: Overview, isFresh: boolean}} props */
+export function RoundCard({ overview, isFresh }) {
+  const { members, round } = overview;
+  return html`<${Card} id="now" title=${round ? `Round ${number(round.round)}` : "Before the first round"}>
+    ${members.length > 0 && html`<${Picture} overview=${overview} />`}
+    ${round && html`<${Round} overview=${overview} round=${round} isFresh=${isFresh} />`}
+  <//>`;
+}
+
 /** @param {{overview: Overview, round: RoundAnswer, isFresh: boolean}} props */
-export function Round({ overview, round, isFresh }) {
+function Round({ overview, round, isFresh }) {
   const { idle_ms, seal, time } = overview;
   const [sealClass, sealText] = sealing(round, overview);
   /** @param {number} from @param {number} to */

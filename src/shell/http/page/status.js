@@ -15,8 +15,8 @@ let [receivedAt, hasFailed] = [0, false];
 /** @param {boolean} isOld @returns {import("./health.js").Summary} */
 function summary(isOld) {
   const lines = answer ? [`Last updated: ${when(receivedAt)}`] : [];
-  if (hasFailed) return { tone: "warn", title: "This page has lost its node", lines: ["The present state is unknown. The page keeps trying.", ...lines] };
-  if (!answer || isOld) return { tone: "idle", title: "Asking the node…", lines };
+  if (hasFailed) return { tone: "warn", title: "This page has lost its connection", lines: ["The present state is unknown. The page keeps trying.", ...lines] };
+  if (!answer || isOld) return { tone: "idle", title: "Loading…", lines };
   const { monitors } = answer;
   const [down, unknown, up] = ["down", "unknown", "up"].map((state) => monitors.filter((it) => it.state === state).length);
   if (down) return { tone: "bad", title: `${count(down, "service")} ${down === 1 ? "is" : "are"} down`, lines };

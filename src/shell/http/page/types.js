@@ -9,7 +9,8 @@
  * @property {number} time
  * @property {"none" | "read" | "write"} access
  * @property {string} health
- * @property {{health: string, code: string, text: string}[]} reasons
+ * @property {Reason[]} reasons
+ * @property {"asked" | "still_needed" | "left" | null} leaving
  * @property {{name: string, restarts: number, down: string | null}[]} tasks
  * @property {number} slot_ms
  * @property {number} text_max
@@ -50,7 +51,8 @@
  * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null,
  *   replaces: string | null, yes: string[], percent: number, needed: number, warning: string | null, voted: boolean,
  *   decision: {admit?: {public_key: string}} | null}} Decision
- * @typedef {{members: {name: string | null}[], requests: JoinRequest[], decisions: Decision[]}} Membership
+ * @typedef {{members: {name: string | null, address: string, cold_key: object | null}[], own: string,
+ *   requests: JoinRequest[], decisions: Decision[]}} Membership
  * @typedef {{invitation: string, until: number, endpoints: string[], is_private: boolean}} Invitation
  * @typedef {{height: number, hash: string, round: number, slot: number, timestamp: number, previous: string,
  *   seal: {index: number}, forger_address: string, forger_name: string | null}} Header
@@ -75,6 +77,16 @@
  * @typedef {MonitorSummary & {own: boolean, target: string, definition: Definition, reason: string | null, is_checking: boolean,
  *   homes: Home[], certificate_ends: number | null, last_report: number | null, deadline: number | null,
  *   ping_path: string | null, times: [number, number][]}} Monitor
+ */
+
+/**
+ * @typedef {{health: string, code: string, text: string}} Reason
+ * @typedef {{has_password: boolean, claim_seconds_left: number | null}} Login
+ * @typedef {{yes: string[], no: string[], waits_for: string[], needed: number, expected_at: number | null}} Admission
+ * @typedef {{admission: Admission | null, alerts: {contact: string | null, muted_until: number | null, watchers: string[],
+ *   is_sending: boolean, error: string | null}}} Status
+ * @typedef {{allowed: string | null, waiting: {version: string, can_allow: boolean} | null, problem: string | null}} Updates
+ * @typedef {{status?: Status, membership?: Membership, monitors?: Monitor[], update?: Updates}} Facts
  */
 
 export {};

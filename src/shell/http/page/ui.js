@@ -15,13 +15,25 @@ export function Card({ id, title, aside, children }) {
   </section>`;
 }
 
+/** @param {{path: string}} props a line drawing on a grid of 24 by 24 */
+export function Icon({ path }) {
+  return html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${path} /></svg>`;
+}
+
+/** The commands whose answer the first screen has. */
+const LOOKS = /`hypernode (status|members|peers|check)`/;
+
 /**
- * What went wrong with a request, and what to do about it.
+ * What went wrong with a request, and what to do about it. Advice to look with a command becomes a link.
  * @param {{error: import("./api.js").Failure | null}} props
  */
 export function Problem({ error }) {
   if (!error) return null;
-  return html`<p class="note bad" role="alert">${sentence(error.message)} ${sentence(error.action)}</p>`;
+  const rest = error.action.split(/; |, or /).filter((part) => !part.includes("`"));
+  const action = LOOKS.test(error.action)
+    ? [sentence(rest.join("; ")), " ", html`<a href="#/home">See how the network is.</a>`]
+    : sentence(error.action);
+  return html`<p class="note bad" role="alert">${sentence(error.message)} ${action}</p>`;
 }
 
 /**
@@ -33,18 +45,6 @@ export function sentence(text) {
   const capital = text.replace(/^[a-z](?=[a-z]*[ ,:])/, (letter) => letter.toUpperCase());
   const parts = capital.replace(/[^.!?]$/, "$&.").split("`");
   return parts.map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
-}
-
-/**
- * Stands in the place of what only a token shows.
- * @param {{what: string}} props
- */
-export function LogIn({ what }) {
-  return html`<${Card} id="login" title="Log in to see ${what}">
-    <p class="soft">
-      Run <code>hypernode page</code> on the machine of this node. Then open the link that it prints, or scan its QR code.
-    </p>
-  <//>`;
 }
 
 /**

@@ -1,0 +1,96 @@
+// The first screen, which says whether everything is all right: the homes, the monitors, and what waits for the owner.
+
+import { remember, remembered } from "./api.js";
+import { count } from "./format.js";
+import { Health, joinCode } from "./health.js";
+import { every, useAnswer } from "./live.js";
+import { LogIn } from "./login.js";
+import { Members } from "./members.js";
+import { MonitorList, countStates } from "./monitor-list.js";
+import { Needs, findNeeds } from "./needs.js";
+import { Joining, NextSteps, nextSteps } from "./steps.js";
+import { Card, html, useState } from "./ui.js";
+
+/** @import { Facts, Monitor, Overview } from "./types.js" */
+
+const MONITORS_SHOWN = 5;
+const STEPS_HIDDEN = "hypernode.steps-hidden";
+
+/**
+ * What the node tells only its owner. A part is undefined until it has come, and without a login.
+ * @param {Overview} overview @param {number} votes how many this page has cast @returns {Facts}
+ */
+function useFacts(overview, votes) {
+  /** @param {string} path @param {number} seconds */
+  const usePolled = (path, seconds) => useAnswer(overview.access === "none" ? null : path, `${every(overview, seconds)} ${votes}`).answer ?? undefined;
+  return {
+    status: usePolled("v1/status", 3),
+    membership: usePolled("v1/members", 3),
+    monitors: usePolled("v1/monitors", 5)?.monitors,
+    update: usePolled("v1/update", 60),
+  };
+}
+
+/** @param {{monitors: Monitor[], overview: Overview}} props */
+function OwnMonitors({ monitors, overview }) {
+  const own = monitors.filter((it) => it.own);
+  const others = monitors.filter((it) => !it.own);
+  return html`<${Card} id="monitors" title="Your monitors" aside=${html`<span class="soft small">${countStates(own)}</span>`}>
+    ${own.length === 0 && html`<p class="soft">None yet. The homes can watch a website, a device or a nightly job for you.</p>`}
+    <${MonitorList} monitors=${own} now=${overview.time} limit=${MONITORS_SHOWN} />
+    <p class="spread">
+      ${own.length > MONITORS_SHOWN
+        ? html`<a href="#/monitors">All ${own.length} monitors</a>`
+        : overview.access === "write" && html`<a href="#/monitors/add">Add a monitor</a>`}
+      ${others.length > 0 && html`<a class="small" href="#/monitors">Friends': ${countStates(others)}</a>`}
+    </p>
+  <//>`;
+}
+
+/** @param {string} id of a card, which a phone shows far down */
+function jumpTo(id) {
+  const card = document.getElementById(id);
+  card?.scrollIntoView();
+  /** @type {HTMLElement | null | undefined} */ (card?.querySelector("input, button, a"))?.focus({ preventScroll: true });
+}
+
+/** @param {{live: import("./live.js").Live, overview: Overview}} props */
+export function Home({ live, overview }) {
+  const [votes, setVotes] = useState(0);
+  const [areStepsHidden, setStepsHidden] = useState(() => remembered(STEPS_HIDDEN) !== null);
+  const facts = useFacts(overview, votes);
+  const [code, isGuest, isAlone] = [joinCode(overview), overview.access === "none", overview.member_count === 1];
+  const isOutside = code !== undefined || overview.leaving === "left";
+  const steps = areStepsHidden && !isAlone ? [] : nextSteps(overview, facts);
+  const needs = findNeeds(overview, facts, steps.length === 0 && !overview.leaving);
+  function hideSteps() {
+    remember(STEPS_HIDDEN, "yes");
+    setStepsHidden(true);
+  }
+  const stepsCard = steps.length > 0 && html`<${NextSteps} steps=${steps} onHide=${isAlone ? null : hideSteps} />`;
+  const jump = isGuest ? ["login", "Log in"] : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
+  const logIn = html`<${LogIn} overview=${overview} />`;
+  return html`
+    <${Health} live=${live} monitors=${facts.monitors}>
+      ${jump && !isOutside && !live.error && html`<button class="jump ${isGuest ? "" : "primary"}" onClick=${() => jumpTo(jump[0])}>${jump[1]} ↓</button>`}
+    <//>
+    ${isOutside
+      ? html`<div class="view columns ${live.error ? "old" : ""}">
+          <div>
+            ${code && code !== "join_expired" && html`<${Joining} code=${code} admission=${facts.status?.admission} now=${overview.time} />`}
+            ${isGuest && logIn}
+          </div>
+        </div>`
+      : html`<div class="view columns ${live.error ? "old" : ""}">
+          <div>
+            ${isAlone && stepsCard}
+            <${Members} overview=${overview} />
+            ${facts.monitors && html`<${OwnMonitors} monitors=${facts.monitors} overview=${overview} />`}
+          </div>
+          <div>
+            ${isGuest ? logIn : html`<${Needs} overview=${overview} needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`}
+            ${!isAlone && stepsCard}
+          </div>
+        </div>`}
+  `;
+}

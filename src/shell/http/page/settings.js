@@ -1,0 +1,39 @@
+// The views under `#/settings`: a list, and one card for each of its entries. A phone shows either the list or a card.
+
+import { Alerts } from "./alerts.js";
+import { logOut } from "./api.js";
+import { ColdKey } from "./cold-key.js";
+import { Invite } from "./invite.js";
+import { Leave } from "./leave.js";
+import { Password } from "./login.js";
+import { html } from "./ui.js";
+import { Update } from "./update.js";
+
+const SECTIONS = [
+  { id: "alerts", title: "Alerts", about: "Where you are told when something fails", card: Alerts },
+  { id: "invite", title: "Invite a friend", about: "Bring another home into the network", card: Invite },
+  { id: "cold-key", title: "Cold key", about: "Keep your place if the card dies", card: ColdKey },
+  { id: "update", title: "Updates", about: "The version that runs, and newer ones", card: Update },
+  { id: "password", title: "Password", about: "For logging in to this page", card: Password },
+  { id: "leave", title: "Leave", about: "End your membership", card: Leave },
+];
+
+/** @param {{overview: import("./types.js").Overview, route: string[]}} props */
+export function Settings({ overview, route: [id] }) {
+  const chosen = SECTIONS.find((it) => it.id === id);
+  const shown = chosen ?? SECTIONS[0];
+  return html`<div class="settings ${chosen ? "chosen" : ""}">
+    <nav class="card menu" aria-label="Settings">
+      ${SECTIONS.map(
+        (it) => html`<a href="#/settings/${it.id}" aria-current=${it === shown ? "page" : null}>
+          <b>${it.title}</b><span class="soft small">${it.about}</span>
+        </a>`,
+      )}
+      <button id="logout" onClick=${logOut}>Log out</button>
+    </nav>
+    <div class="view">
+      <a class="back" href="#/settings">← Settings</a>
+      <${shown.card} overview=${overview} />
+    </div>
+  </div>`;
+}

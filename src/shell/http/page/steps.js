@@ -1,0 +1,70 @@
+// Lists whose entries are ticked off from the node's state: the progress of a join, and a member's next steps.
+
+import { duration, list } from "./format.js";
+import { Card, Icon, html } from "./ui.js";
+
+/** @import { Admission, Facts, Overview } from "./types.js" */
+/** @typedef {{id: string, title: string, about?: string, isDone: boolean, href?: string}} Step */
+
+/** @param {{steps: Step[]}} props */
+function Checklist({ steps }) {
+  return html`<ol class="rows checklist">
+    ${steps.map(
+      ({ id, title, about, isDone, href }, index) => html`<li class=${isDone ? "done" : ""} data-step=${id}>
+        ${isDone ? html`<span class="mark" role="img" aria-label="Done"><${Icon} path="M6 12.5l4 4L18 8" /></span>` : html`<span class="mark">${index + 1}</span>`}
+        <div>
+          <p><b>${href && !isDone ? html`<a href=${href}>${title}</a>` : title}</b></p>
+          ${about && html`<p class="soft small">${about}</p>`}
+        </div>
+      </li>`,
+    )}
+  </ol>`;
+}
+
+/** @param {Admission} admission */
+function answers({ yes, no, waits_for, needed }) {
+  const some = needed < waits_for.length ? `${needed} of ` : "";
+  const parts = [yes.length > 0 && `Yes from ${list(yes)}.`, no.length > 0 && `No from ${list(no)}.`];
+  return [...parts, needed > 0 && waits_for.length > 0 && `Waiting for ${some}${list(waits_for)}.`].filter(Boolean).join(" ");
+}
+
+/**
+ * `code` is that of the health reason. Only a visitor who has logged in gets the `admission`.
+ * @param {{code: string, admission?: Admission | null, now: number}} props
+ */
+export function Joining({ code, admission, now }) {
+  const isAccepted = code === "join_accepted" || code === "join_admitted";
+  const at = admission?.expected_at;
+  const wait = at && at > now + 1000 ? `In about ${duration(at - now)}.` : at ? "Any moment now." : "This waits until enough homes are up.";
+  const steps = [
+    { id: "asked", title: "Your request reaches the members", isDone: code !== "join_unknown" && code !== "join_not_asked" },
+    { id: "answers", title: "They answer", about: admission ? answers(admission) : "", isDone: isAccepted },
+    { id: "in", title: "You become a member", about: admission && code === "join_accepted" ? wait : "", isDone: code === "join_admitted" },
+  ];
+  return html`<${Card} id="joining" title="Your request to join"><${Checklist} steps=${steps} /><//>`;
+}
+
+/**
+ * What a member should set up. Empty while that is not known, and when all is done.
+ * @param {Overview} overview @param {Facts} facts @returns {Step[]}
+ */
+export function nextSteps(overview, { status, membership, monitors }) {
+  const own = membership?.members.find((member) => member.address === membership.own);
+  if (overview.access !== "write" || overview.leaving || !status || !monitors || !own) return [];
+  /** @type {(id: string, href: string, isDone: boolean, title: string, about: string) => Step} */
+  const step = (id, href, isDone, title, about) => ({ id, href, isDone, title, about: isDone ? "" : about });
+  const steps = [
+    step("alerts", "#/settings/alerts", status.alerts.contact !== null, "Get alerts on your phone", "Until then, nobody tells you when something fails."),
+    step("monitor", "#/monitors/add", monitors.some((it) => it.own), "Add a monitor", "Watch a website, a device or a nightly backup."),
+    step("friend", "#/settings/invite", overview.member_count > 1, "Invite a friend", "Only another home can tell you that yours is offline."),
+    step("cold-key", "#/settings/cold-key", own.cold_key !== null, "Download a cold key", "It gives you your place back if the card dies."),
+  ];
+  return steps.every((it) => it.isDone) ? [] : steps;
+}
+
+/** @param {{steps: Step[], onHide: (() => void) | null}} props */
+export function NextSteps({ steps, onHide }) {
+  const done = steps.filter((it) => it.isDone).length;
+  const aside = html`<span class="soft small">${done} of ${steps.length} done ${onHide && html`<button class="quiet" onClick=${onHide}>Hide</button>`}</span>`;
+  return html`<${Card} id="steps" title="Next steps" aside=${aside}><${Checklist} steps=${steps} /><//>`;
+}
