@@ -34,7 +34,8 @@ const PROBLEMS = {
 const WAITS = {
   unreachable: [
     "Nobody answers yet",
-    "Ask your friend whether their board is on and its port is open. This board keeps trying, also if you close this page.",
+    "Ask your friend whether their board is on, its port is open, and the invitation was made for another home. " +
+      "This board keeps trying, also if you close this page.",
   ],
   clock: ["Waiting for the time", "The board's clock is not set yet. It needs the internet for that, and then goes on by itself."],
   full: ["Too many want to join", "Ask your friend to answer the other requests. This board keeps trying."],
@@ -149,6 +150,10 @@ function explain({ code, message, action = "" }) {
     if (message.includes("not begin")) return "There is no invitation in this text. It is one long word that begins with hn1.";
     if (message.includes("character")) return "A part of the invitation is missing or wrong. Copy all of it again.";
     return `This board cannot read that invitation. ${ASK_AGAIN}`;
+  }
+  if (code === "bad_name" && message.includes("cannot have")) {
+    const spelt = /write (\S+)$/.exec(message)?.[1];
+    return `A name can have only the letters a to z, digits and dashes.${spelt ? ` Try ${spelt}.` : ""}`;
   }
   return PROBLEMS[code] ?? sentence(message) + (code === "bad_name" ? "" : sentence(action));
 }
