@@ -3,21 +3,19 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const http = require("node:http");
-const os = require("node:os");
-const { parseArgs } = require("node:util");
-const puppeteer = require("puppeteer-core");
 const { Devnet, until } = require("./devnet.cjs");
-const { Tab } = require("./tab.cjs");
+const { inBrowser } = require("./tab.cjs");
 
 const HOSTILE = `<img src=x onerror="alert(1)"><script>alert(2)</script><b id="injected">&amp;</b>${"w".repeat(80)}`;
 
+/** @import { Tab } from "./tab.cjs" */
 /** @typedef {(tab: Tab, net: Devnet) => Promise<void>} Step */
 
 /** @param {Tab} tab @param {Devnet} net @param {string[]} options of `hypernode page` */
 async function logIn(tab, net, ...options) {
   const { link } = await until("a link", () => net.ask(1, "page", ...options));
   await tab.page.goto(link);
-  await tab.sees("#records");
+  await tab.sees("#now a");
   assert.doesNotMatch(tab.page.url(), /token/);
 }
 
@@ -26,11 +24,36 @@ async function logIn(tab, net, ...options) {
  * @param {Tab} tab @param {Devnet} net @param {string} name @param {number} port
  */
 async function invite(tab, net, name, port) {
-  const shown = () => tab.page.$$eval("textarea.line", (fields) => fields[0]?.value);
-  const before = await shown();
+  await tab.press("a[href='#/settings/invite']");
   await tab.press("#invite form button");
-  const line = await until("an invitation", () => shown().then((now) => (now === before ? null : now)));
+  await tab.sees("textarea.line");
+  const line = await tab.page.$eval("textarea.line", (field) => field.value);
+  await open(tab, "home");
   net.start(name, "join", line, "--name", name, "--dir", `${net.directory}/${name}`, "--listen", `127.0.0.1:${port}`);
+}
+
+/** Follows a link of a tab bar for each of these views. @param {Tab} tab @param {string[]} views */
+async function open(tab, ...views) {
+  for (const view of views) {
+    await tab.press(`nav a[href='#/${view}']`);
+    await tab.sees(`nav [aria-current][href='#/${view}']`);
+  }
+}
+
+/** @param {Tab} tab @param {string} form @param {string} password */
+async function sendPassword(tab, form, password) {
+  await tab.sees(`${form} [name=password]`);
+  await tab.fill(`${form} [name=password]`, password);
+  await tab.page.keyboard.press("Enter");
+}
+
+/** @param {Tab} tab */
+async function logOut(tab) {
+  await open(tab, "settings");
+  // A phone shows the list of settings only when no card is chosen.
+  await tab.press("#logout");
+  await tab.sees("#login");
+  assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
 }
 
 /** @param {Tab} tab */
@@ -44,13 +67,15 @@ const STEPS = {
     const address = await until("the address of the page", () => net.log("devnet").match(/the page: (\S+)/)?.[1]);
     await until("a healthy node", () => net.ask(1, "status"));
     await tab.page.goto(address);
-    await tab.sees("#health", "All is well");
-    await tab.sees("#members", "5 of 5 up");
-    await tab.sees("#members .days");
+    await tab.sees("#health", "The network is well");
     await tab.sees(".slots .forged", "node-", "block");
     await tab.sees("#picture .traffic .block");
     await tab.sees("#picture .traffic .vote");
-    await tab.sees("#login", "hypernode page");
+    await tab.look("round");
+    await open(tab, "home");
+    await tab.sees("#members", "5 of 5 up");
+    await tab.sees("#members .days");
+    await tab.sees("#login", "no password yet");
     await tab.look("public");
     assert.deepEqual(tab.requests.filter((url) => url.includes("/v1/") || !url.startsWith(address)), []);
   },
@@ -58,13 +83,38 @@ const STEPS = {
   async "a link logs in, and the login survives a reload"(tab, net) {
     await logIn(tab, net);
     await tab.page.reload();
+    await open(tab, "settings");
+    await tab.sees("#alerts");
+  },
+
+  async "the node is claimed, and its password is changed and logs in"(tab, net) {
+    await logOut(tab);
+    fs.writeFileSync(`${net.directory}/net/node-1/data/login.json`, JSON.stringify({ claim_ms_left: 3600_000 }));
+    await tab.sees("#login", "Choose a password");
+    await sendPassword(tab, "#login", "first password");
+    await tab.press("a[href='#/settings/password']");
+    await tab.sees("[name=old_password]");
+    await tab.fill("[name=old_password]", "first password");
+    await sendPassword(tab, "#password", "second password");
+    await tab.sees("#password", "The password is changed");
+    await tab.look("password");
+    await logOut(tab);
+    await sendPassword(tab, "#login", "first password");
+    await tab.sees("#login [role=alert]", "wrong");
+    tab.checkConsole(/status of 403 .*login$/);
+    await tab.look("login");
+    await sendPassword(tab, "#login", "second password");
+    await tab.sees("#logout");
+    await tab.checkKeyboard();
+    await tab.look("settings");
+    await open(tab, "records");
     await tab.sees("#records form");
   },
 
   async "a topic full of HTML is refused in plain text"(tab) {
     await tab.fill("[name=content]", HOSTILE);
     await tab.fill("[name=topic]", '<b id="injected">x</b>');
-    await tab.press("#records form button");
+    await tab.press("#records form .primary");
     await tab.sees("#records form [role=alert]", "topic");
     await checkNoMarkup(tab);
     tab.checkConsole(/status of 4\d\d .*v1\/records$/);
@@ -72,7 +122,7 @@ const STEPS = {
 
   async "a record full of HTML is sealed, and stays text"(tab) {
     await tab.fill("[name=topic]", "test/html");
-    await tab.press("#records form button");
+    await tab.press("#records form .primary");
     await tab.press("#records header button");
     await tab.sees("#records form", "Your record is sealed");
     await tab.sees("#records li:has(.final)", HOSTILE, "test/html", "node-1");
@@ -88,13 +138,13 @@ const STEPS = {
     await tab.press("#message a");
     await tab.sees("#block tr", "record", "node-1");
     await tab.look("block");
-    await tab.press("nav a[href='#/chain']");
+    await open(tab, "chain");
     await tab.sees("#blocks tr:has(.final)");
     await tab.look("blocks");
     await tab.press("#blocks a[href*=seal]");
     await tab.sees("#seal tr", "node-", "in the seal");
     await tab.look("seal");
-    await tab.press("nav a[href='#/']");
+    await open(tab, "home");
   },
 
   async "a newcomer is invited and admitted by the buttons"(tab, net) {
@@ -114,7 +164,7 @@ const STEPS = {
     await tab.press("#decisions [data-name=node-2] .vote");
     await tab.sees("#decisions .vote", "despite the warning");
     await tab.press("#decisions [data-name=node-2] button:not(.vote)");
-    await tab.sees("#decisions", "Nobody asks to join");
+    await until("the end of the request", async () => (await tab.texts("#decisions [data-name=node-2]")).length === 0);
     assert.deepEqual(tab.requests.slice(first).filter((url) => url.endsWith("/votes")), []);
   },
 
@@ -137,6 +187,7 @@ const STEPS = {
     await tab.press("#monitor-form .primary");
     await tab.sees("#monitor-form [role=alert]");
     tab.checkConsole(/status of 400 .*v1\/monitors$/);
+    await tab.checkKeyboard();
     await tab.look("monitor-form");
     await tab.fill("[name=target]", " http://127.0.0.1:7020 ");
     await tab.press("#monitor-form .primary");
@@ -179,30 +230,32 @@ const STEPS = {
     // A poll can reach the node between the removal and its answer.
     tab.checkConsole(/status of 404 .*monitors\/nightly/);
     await tab.look("monitors");
-    await tab.press("nav a[href='#/']");
+    await open(tab, "home");
   },
 
   async "a node that is stopped goes away"(tab, net) {
     net.signal(5, "SIGTERM");
     await tab.sees("#members [data-name=node-5] .state", "away");
     await tab.sees("#health", "node-5 is away");
-    await tab.sees("#picture .away", "node-5");
+    await tab.sees("#monitors li", "Büro cloud", "down");
     await tab.look("away");
+    await open(tab, "round");
+    await tab.sees("#picture .away", "node-5");
   },
 
   async "the plots have figures"(tab) {
-    await tab.press("nav a[href='#/node']");
+    await open(tab, "round", "node");
     for (const plot of ["cpu", "memory", "delay", "traffic", "written", "database", "disk"]) await tab.sees(`#${plot} .curve`);
     await tab.look("plots");
     await tab.press(".ranges button:last-child");
     await tab.sees(".ranges [aria-pressed=true]", "Year");
     await tab.sees("#memory .values", "MiB");
-    await tab.press("nav a[href='#/']");
+    assert.equal((await tab.texts("main"))[0].match(/Database/g)?.length, 1);
   },
 
   async "a key full of HTML is put and stays text, and its space is compared"(tab, net) {
     await until("the store", () => net.ask(1, "kv", "put", "first", "1"));
-    await tab.press("nav a[href='#/keys']");
+    await open(tab, "records", "keys");
     await tab.sees("#keys form");
     await tab.sees("#keys li", "first");
     await tab.fill("[name=key]", HOSTILE);
@@ -215,13 +268,13 @@ const STEPS = {
     await tab.look("keys");
     await tab.fill("[name=prefix]", "fi");
     await tab.sees("#keys header", "1 key,");
-    await tab.press("nav a[href='#/']");
+    await open(tab, "records");
   },
 
   async "the calls of the store are hidden among the records, until their topic is chosen"(tab) {
     await tab.sees("#hidden", "Records of programs are hidden", "kv1:default");
     assert.ok(!(await tab.texts("#records .tag")).includes("kv1:default"));
-    await tab.press("#hidden button");
+    await tab.page.$$eval("#hidden button", (all) => all.find((it) => it.textContent === "kv1:default")?.click());
     await tab.sees("#records li .tag", "kv1:default");
     await tab.look("calls");
     await tab.press("#hidden button");
@@ -229,10 +282,9 @@ const STEPS = {
   },
 
   async "logging out forgets the token, and a reading token gets no buttons"(tab, net) {
-    await tab.press("#logout");
-    await tab.sees("#login");
-    assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
+    await logOut(tab);
     await logIn(tab, net, "--read-only");
+    await open(tab, "home");
     await tab.sees("#decisions li", "dial_count");
     assert.deepEqual(await tab.texts("form, #decisions button"), []);
   },
@@ -240,7 +292,7 @@ const STEPS = {
   async "a revoked token is forgotten"(tab, net) {
     const { tokens } = await net.ask(1, "token", "list");
     for (const { name } of tokens) assert.ok(await net.ask(1, "token", "revoke", name));
-    await tab.sees("#revoked", "hypernode page");
+    await tab.sees("#revoked", "log in again");
     await tab.sees("#login");
     assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
     tab.checkConsole(/status of 401/);
@@ -248,7 +300,7 @@ const STEPS = {
 
   async "the page says when its node hangs, and recovers with it"(tab, net) {
     net.signal(1, "SIGSTOP");
-    await tab.sees("#health", "The node does not answer");
+    await tab.sees("#health", "The board does not answer");
     await tab.look("silent");
     net.signal(1, "SIGCONT");
     await tab.sees(".view:not(.old)");
@@ -260,7 +312,7 @@ const STEPS = {
     assert.doesNotMatch((await tab.texts("main"))[0], /127\.0\.0\.1|injected/);
     await tab.look("status");
     net.signal(1, "SIGSTOP");
-    await tab.sees("#health", "lost its node");
+    await tab.sees("#health", "lost its connection");
     await tab.sees("[data-name='Büro cloud'] .state", "unknown");
     net.signal(1, "SIGCONT");
     await tab.sees(".view:not(.old)");
@@ -273,6 +325,8 @@ const STEPS = {
     net.start("friends", ...words.split(" "), "--dir", dir);
     delete process.env.HYPERNODE_HTTP;
     await tab.page.goto(await until("its page", () => net.log("friends").match(/the API are at (\S+)/)?.[1]));
+    await tab.sees("#members", "anna");
+    await open(tab, "round");
     await tab.sees("#idle", "The network is idle");
     await tab.sees(".slots .idle:not(.sealing)", "anna", "idle");
     await tab.sees(".slots .sealing", "idle");
@@ -281,34 +335,12 @@ const STEPS = {
   },
 };
 
-async function main() {
-  const { values } = parseArgs({ options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } } });
-  if (values.pictures) fs.mkdirSync(values.pictures, { recursive: true });
-  const directory = fs.mkdtempSync(`${os.tmpdir()}/page-`);
+inBrowser(async (tab, directory) => {
   const net = new Devnet(directory);
-  const browser = await puppeteer.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    // Chromium has no sandbox for root.
-    args: ["--no-sandbox", "--disable-gpu"],
-    userDataDir: `${directory}/chromium`,
-  });
-  const tab = new Tab(await browser.newPage(), values.pictures);
-  try {
-    if (values["from-disk"]) await tab.serveFromDisk();
-    for (const [name, step] of Object.entries(STEPS)) {
-      await step(tab, net);
-      tab.checkConsole();
-      console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
-    }
-  } catch (error) {
-    console.error("--- the page", await tab.page.evaluate(() => document.body.innerText), "--- its console", tab.errors);
-    console.error(`--- the logs are in ${directory}`);
-    throw error;
-  } finally {
-    await browser.close();
+  for (const [name, step] of Object.entries(STEPS)) {
+    await step(tab, net);
+    tab.checkConsole();
+    console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
   }
   await net.stop();
-  fs.rmSync(directory, { recursive: true });
-}
-
-main();
+});

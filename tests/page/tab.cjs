@@ -2,13 +2,23 @@
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const os = require("node:os");
 const path = require("node:path");
+const { parseArgs } = require("node:util");
+const axe = require("axe-core");
+const puppeteer = require("puppeteer-core");
 const { until } = require("./devnet.cjs");
 
 const PAGE = path.join(__dirname, "../../src/shell/http/page");
 const POLICY = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** @type {Record<string, string>} */
 const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
+
+/** The file of the checkout that a node would serve at this path, if any. @param {string} pathname */
+function pageFile(pathname) {
+  const name = { "/": "index.html", "/status": "status.html" }[pathname] ?? pathname.match(/^\/page\/(.+)/)?.[1];
+  return name ? { contentType: TYPES[path.extname(name)], body: fs.readFileSync(path.join(PAGE, name)) } : null;
+}
 
 class Tab {
   /** @param {import("puppeteer-core").Page} page @param {string} [pictures] the directory for screenshots */
@@ -28,11 +38,8 @@ class Tab {
   async serveFromDisk() {
     await this.page.setRequestInterception(true);
     this.page.on("request", (request) => {
-      const { pathname } = new URL(request.url());
-      const name = { "/": "index.html", "/status": "status.html" }[pathname] ?? pathname.match(/^\/page\/(.+)/)?.[1];
-      if (!name) return request.continue();
-      const [contentType, body] = [TYPES[path.extname(name)], fs.readFileSync(path.join(PAGE, name))];
-      return request.respond({ contentType, body, headers: { "Content-Security-Policy": POLICY } });
+      const file = pageFile(new URL(request.url()).pathname);
+      return file ? request.respond({ ...file, headers: { "Content-Security-Policy": POLICY } }) : request.continue();
     });
   }
 
@@ -75,21 +82,82 @@ class Tab {
     assert.deepEqual(this.errors.splice(0).filter((error) => !expected?.test(error)), []);
   }
 
+  /** Checks that axe finds nothing. @param {string} name of the view */
+  async checkAccessibility(name) {
+    if (!(await this.page.evaluate("'axe' in window"))) await this.page.evaluate(axe.source);
+    const { violations } = /** @type {axe.AxeResults} */ (await this.page.evaluate("axe.run({ resultTypes: ['violations'], preload: false })"));
+    assert.deepEqual(violations.flatMap(({ id, nodes }) => nodes.map((it) => `${name}: ${id}: ${it.html}: ${it.failureSummary}`)), []);
+  }
+
+  /** Checks on a phone that the Tab key reaches each control in turn, that it gets a ring, and that nothing covers it. */
+  async checkKeyboard() {
+    await this.page.setViewport({ width: 390, height: 844 });
+    const controls = await this.page.evaluateHandle(() => {
+      const all = /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll("a, button, input, select, textarea, summary, [role=slider]"));
+      return [...all].filter((it) => it.checkVisibility());
+    });
+    const count = await controls.evaluate((all) => (all[0].focus(), all.length));
+    for (let index = 1; index < count; index++) {
+      await this.page.keyboard.press("Tab");
+      const fault = await controls.evaluate((all, index) => {
+        const control = all[index];
+        const [box] = control.getClientRects();
+        if (document.activeElement !== control) return `not reached: ${control.outerHTML}`;
+        if (getComputedStyle(control).outlineStyle === "none") return `no ring: ${control.outerHTML}`;
+        const onTop = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
+        return control.contains(onTop) ? null : `covered: ${control.outerHTML}`;
+      }, index);
+      assert.equal(fault, null);
+    }
+  }
+
   /**
-   * Checks that the view fits a phone and a desktop, and takes its screenshots.
+   * Checks that the view fits a phone and a desktop, runs axe on the one in light and on the other in dark colours, and
+   * takes its screenshots.
    * @param {string} name
    */
   async look(name) {
-    for (const width of [390, 1280]) {
-      await this.page.setViewport({ width, height: 800 });
-      const needed = await this.page.evaluate(() => document.documentElement.scrollWidth);
-      assert.ok(needed <= width, `${name} needs ${needed} of ${width} pixels`);
-      for (const value of this.pictures ? ["dark", "light"] : []) {
+    for (const [width, checked] of /** @type {const} */ ([[390, "light"], [1280, "dark"]])) {
+      await this.page.setViewport({ width, height: 844 });
+      const { scrollWidth, scrollHeight } = await this.page.$eval("html", ({ scrollWidth, scrollHeight }) => ({ scrollWidth, scrollHeight }));
+      assert.ok(scrollWidth <= width, `${name} needs ${scrollWidth} of ${width} pixels`);
+      // In a window as high as the page, the tabs are at the bottom of the picture.
+      if (this.pictures) await this.page.setViewport({ width, height: scrollHeight });
+      for (const value of this.pictures ? ["dark", "light"] : [checked]) {
         await this.page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
-        await this.page.screenshot({ path: `${this.pictures}/${name}-${width}-${value}.png`, fullPage: true });
+        if (this.pictures) await this.page.screenshot({ path: `${this.pictures}/${name}-${width}-${value}.png` });
+        if (value === checked) await this.checkAccessibility(name);
       }
     }
   }
 }
 
-module.exports = { Tab };
+/**
+ * Runs a test in a new Chromium, with the options `--from-disk` and `--pictures DIRECTORY` of the command line.
+ * @param {(tab: Tab, directory: string) => Promise<void>} test gets a directory that is kept only if it fails
+ */
+async function inBrowser(test) {
+  const { values } = parseArgs({ options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } } });
+  if (values.pictures) fs.mkdirSync(values.pictures, { recursive: true });
+  const directory = fs.mkdtempSync(`${os.tmpdir()}/page-`);
+  const browser = await puppeteer.launch({
+    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+    // Chromium has no sandbox for root.
+    args: ["--no-sandbox", "--disable-gpu"],
+    userDataDir: `${directory}/chromium`,
+  });
+  const tab = new Tab(await browser.newPage(), values.pictures);
+  try {
+    if (values["from-disk"]) await tab.serveFromDisk();
+    await test(tab, directory);
+  } catch (error) {
+    console.error("--- the page", await tab.page.evaluate(() => document.body.innerText), "--- its console", tab.errors);
+    console.error(`--- the logs are in ${directory}`);
+    throw error;
+  } finally {
+    await browser.close();
+  }
+  fs.rmSync(directory, { recursive: true });
+}
+
+module.exports = { Tab, inBrowser, pageFile };

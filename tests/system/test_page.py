@@ -1,4 +1,4 @@
-"""Uses the web page of a devnet in Chromium: tests/page/browse.cjs has the steps.
+"""Uses the web page in Chromium: tests/page/browse.cjs has the steps in a devnet, and states.cjs the rare states.
 
     tests/system/run test_page.py [--from-disk] [--pictures=DIRECTORY]
 
@@ -8,11 +8,13 @@
 
 import os
 
+import pytest
 from lib.commands import REPOSITORY
 
 
-def test_member_uses_the_page_in_a_browser(network, pytestconfig):
-    words = ["node", "tests/page/browse.cjs"]
+@pytest.mark.parametrize("script", ["browse", "states"])
+def test_member_uses_the_page_in_a_browser(network, pytestconfig, script):
+    words = ["node", f"tests/page/{script}.cjs"]
     if pytestconfig.getoption("from_disk"):
         words += ["--from-disk"]
     if pictures := pytestconfig.getoption("pictures"):

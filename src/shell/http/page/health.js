@@ -13,7 +13,7 @@ import { Icon, html, sentence } from "./ui.js";
 
 /** @type {Record<string, Summary["tone"]>} */
 const TONES = { starting: "idle", syncing: "idle", halted: "bad", storage_failed: "bad" };
-const NEW_INVITATION = "To try again, ask a member for a new invitation.";
+const NEW_INVITATION = 'To try again, get a new invitation. In `rpi-preseed.toml` on the card, write `[hypernode]` and below it `join = "THE INVITATION"`.';
 /**
  * Where a request to join stands, by the code of its reason.
  * @type {Record<string, Summary>}
@@ -94,6 +94,7 @@ function surroundings({ members, reasons, tasks }, monitors) {
   }
   const homes = members.filter((it) => it.state === "up").length;
   if (!monitors) return { tone: "good", title: "The network is well", lines: [`${count(homes, "home")} ${homes === 1 ? "is" : "are"} up.`, ...lines] };
+  if (members.length === 1 && up.length === 0) return { tone: "good", title: "All is well", lines: ["Your board runs, and is the only home so far.", ...lines] };
   const counts = [count(homes, "home"), ...(up.length > 0 ? [count(up.length, "monitor")] : [])];
   const unsure = unwatched.length > 0 ? ` Nothing is known yet of ${list(unwatched)}.` : "";
   return { tone: "good", title: "All is well", lines: [`${list(counts)} ${homes + up.length === 1 ? "is" : "are"} up.${unsure}`, ...lines] };

@@ -42,7 +42,7 @@ function OwnMonitors({ monitors, overview }) {
       ${own.length > MONITORS_SHOWN
         ? html`<a href="#/monitors">All ${own.length} monitors</a>`
         : overview.access === "write" && html`<a href="#/monitors/add">Add a monitor</a>`}
-      ${others.length > 0 && html`<a class="small" href="#/monitors">Friends': ${countStates(others)}</a>`}
+      ${others.length > 0 && html`<a class="small" href="#/monitors">Others: ${countStates(others)}</a>`}
     </p>
   <//>`;
 }
@@ -67,30 +67,24 @@ export function Home({ live, overview }) {
     remember(STEPS_HIDDEN, "yes");
     setStepsHidden(true);
   }
-  const stepsCard = steps.length > 0 && html`<${NextSteps} steps=${steps} onHide=${isAlone ? null : hideSteps} />`;
+  const stepsCard = steps.length > 0 && html`<${NextSteps} key="steps" steps=${steps} onHide=${isAlone ? null : hideSteps} />`;
   const jump = isGuest ? ["login", "Log in"] : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];
-  const logIn = html`<${LogIn} overview=${overview} />`;
+  const logIn = isGuest && html`<${LogIn} key="login" overview=${overview} />`;
+  const homes = html`<${Members} key="homes" overview=${overview} />`;
+  const monitors = facts.monitors && html`<${OwnMonitors} key="monitors" monitors=${facts.monitors} overview=${overview} />`;
+  const needsCard = !isGuest && !needs.isEmpty &&
+    html`<${Needs} key="needs" overview=${overview} needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`;
+  /** A phone shows the second column below the first. */
+  function columns() {
+    const joining = code && code !== "join_expired" && html`<${Joining} code=${code} admission=${facts.status?.admission} now=${overview.time} />`;
+    if (isOutside) return [[joining], [logIn]];
+    if (isAlone && stepsCard) return [[stepsCard], [needsCard, homes, monitors]];
+    return logIn || needsCard || stepsCard ? [[homes, monitors], [logIn, needsCard, stepsCard]] : [[homes], [monitors]];
+  }
   return html`
     <${Health} live=${live} monitors=${facts.monitors}>
       ${jump && !isOutside && !live.error && html`<button class="jump ${isGuest ? "" : "primary"}" onClick=${() => jumpTo(jump[0])}>${jump[1]} ↓</button>`}
     <//>
-    ${isOutside
-      ? html`<div class="view columns ${live.error ? "old" : ""}">
-          <div>
-            ${code && code !== "join_expired" && html`<${Joining} code=${code} admission=${facts.status?.admission} now=${overview.time} />`}
-            ${isGuest && logIn}
-          </div>
-        </div>`
-      : html`<div class="view columns ${live.error ? "old" : ""}">
-          <div>
-            ${isAlone && stepsCard}
-            <${Members} overview=${overview} />
-            ${facts.monitors && html`<${OwnMonitors} monitors=${facts.monitors} overview=${overview} />`}
-          </div>
-          <div>
-            ${isGuest ? logIn : html`<${Needs} overview=${overview} needs=${needs} membership=${facts.membership} onVote=${() => setVotes((it) => it + 1)} />`}
-            ${!isAlone && stepsCard}
-          </div>
-        </div>`}
+    <div class="view columns ${live.error ? "old" : ""}">${columns().map((cards) => html`<div>${cards}</div>`)}</div>
   `;
 }

@@ -12,8 +12,8 @@ function PasswordField({ name, label, isNew = false }) {
   const [isShown, setShown] = useState(false);
   return html`<div class="fields password">
     <label>${label}
-      <input name=${name} type=${isShown ? "text" : "password"} required minlength=${isNew ? 8 : null} autocapitalize="none"
-        spellcheck=${false} autocomplete=${isNew ? "new-password" : "current-password"} />
+      <input name=${name} type=${isShown ? "text" : "password"} required minlength=${isNew ? 8 : null}
+        placeholder=${isNew ? "At least 8 characters" : null} autocapitalize="none" spellcheck=${false} autocomplete=${isNew ? "new-password" : "current-password"} />
     </label>
     <button type="button" onClick=${() => setShown(!isShown)}>${isShown ? "Hide" : "Show"}</button>
   </div>`;
@@ -52,7 +52,7 @@ function useLogin(overview) {
 function Claim({ seconds }) {
   return html`<${PasswordForm} path="claim" button="Set the password">
     <p class="soft">For the next ${duration(seconds * 1000)}, the first visitor from your home network may choose this board's password.</p>
-    <${PasswordField} name="password" label="New password, at least 8 characters" isNew />
+    <${PasswordField} name="password" label="New password" isNew />
   <//>`;
 }
 
@@ -96,7 +96,7 @@ export function Password({ overview }) {
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
       <p class="soft">A new password logs out all other browsers that have used the old one.</p>
       <${PasswordField} name="old_password" label="Present password" />
-      <${PasswordField} name="password" label="New password, at least 8 characters" isNew />
+      <${PasswordField} name="password" label="New password" isNew />
     <//>`;
   }
   return html`<${Card} id="password" title="Password">

@@ -29,11 +29,15 @@ export function inOwnWords(reason) {
   return reason.replace(/: `hypernode watch`.*/, " at present");
 }
 
-/** @param {Period[]} periods */
-function uptime(periods) {
+/**
+ * Says how long the target was watched, unless that is nearly all of the time.
+ * @param {Period[]} periods @param {number} now
+ */
+function uptime(periods, now) {
   const up = periods.reduce((sum, it) => sum + it.up_seconds, 0);
   const known = periods.reduce((sum, it) => sum + it.down_seconds, up);
-  return known ? `${percent(up / known)} up in ${duration(known * 1000)} watched` : "not watched";
+  if (!known) return "not watched";
+  return `${percent(up / known)} up${known * 1000 > 0.95 * (now - periods[0].from) ? "" : ` in ${duration(known * 1000)}`}`;
 }
 
 /**
@@ -47,13 +51,13 @@ export function Bar({ periods, unit, now }) {
     /** @param {string} tone @param {number} seconds */
     const part = (tone, seconds) =>
       seconds > 0 && html`<i class=${tone} style=${{ height: `${(100 * seconds) / Math.max(elapsed, up + down)}%` }} />`;
-    return html`<span title="${unit === "day" ? day(from, "UTC") : moment(from)}: ${uptime([period])}">
+    return html`<span title="${unit === "day" ? day(from, "UTC") : moment(from)}: ${uptime([period], from + elapsed * 1000)}">
       ${part("bad", down)}${part("good", up)}
     </span>`;
   });
   return html`<div class="uptime">
     <div class="bar" aria-hidden="true">${columns}</div>
-    <p class="spread soft small"><span>${uptime(periods)}</span><span>last ${count(periods.length, unit)}</span></p>
+    <p class="spread soft small"><span>${uptime(periods, now)}</span><span>last ${count(periods.length, unit)}</span></p>
   </div>`;
 }
 

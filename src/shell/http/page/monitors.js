@@ -10,6 +10,8 @@ import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Monitor, Overview } from "./types.js" */
 
+/** More than so many get a search field. */
+const FEW_MONITORS = 10;
 const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
 /** @param {{overview: Overview, route: string[]}} props */
@@ -31,6 +33,13 @@ function MonitorCards({ overview }) {
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
   const [own, others] = [all.filter((it) => it.own), all.filter((it) => !it.own)];
+  const [wanted, setWanted] = useState("");
+  /** @param {Monitor[]} some */
+  function listed(some) {
+    const found = some.filter((it) => `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()));
+    if (some.length > 0 && found.length === 0) return html`<p class="soft">None of these has that name, owner or target.</p>`;
+    return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
+  }
   const aside = (/** @type {Monitor[]} */ some) => html`<span class="soft small">${countStates(some)}</span>`;
   return html`<${Problem} error=${error} />
     ${answer &&
@@ -46,10 +55,13 @@ function MonitorCards({ overview }) {
         html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`}
         ${own.length > 0 && !answer.has_contact &&
         html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`}
-        <${MonitorList} monitors=${own} now=${overview.time} />
+        ${(all.length > FEW_MONITORS || wanted) &&
+        html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
+          onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setWanted(event.target.value)} />`}
+        ${listed(own)}
       <//>
       ${others.length > 0 &&
-      html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}><${MonitorList} monitors=${others} now=${overview.time} /><//>`}
+      html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`}
     </div>`}`;
 }
 

@@ -40,7 +40,8 @@ export function findNeeds(overview, { status, update, membership }, asksForConta
   const hints = overview.reasons.filter((it) => it.health === "healthy" && it.code !== "applicants").map(advise);
   const all = [...updateNeeds(update), ...alertNeeds(status, asksForContact), ...hints.filter((it) => it.kind !== "progress")];
   const [tasks, tips] = [all.filter((it) => it.kind !== "tip"), all.filter((it) => it.kind === "tip")];
-  return { tasks, tips, total: tasks.length + (membership ? awaitedVotes(membership) : 0) };
+  const isEmpty = all.length === 0 && !membership?.requests.length && !membership?.decisions.length;
+  return { tasks, tips, isEmpty, total: tasks.length + (membership ? awaitedVotes(membership) : 0) };
 }
 
 /** @param {{need: Need, send: import("./decisions.js").Send}} props */
@@ -62,7 +63,7 @@ export function Needs({ overview, needs: { tasks, tips, total }, membership, onV
   const rows = (/** @type {Need[]} */ some) => html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;
   return html`<${Card} id="needs" title="Needs you" aside=${aside}>
-    ${membership && total === 0 && html`<p class="soft">Nothing at the moment.</p>`}
+    ${total === 0 && html`<p class="soft">Nothing to do at the moment.</p>`}
     ${membership && html`<${Decisions} membership=${membership} send=${send} />`}
     <${Problem} error=${error} />
     ${rows(tasks)}

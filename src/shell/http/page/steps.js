@@ -41,6 +41,9 @@ export function Joining({ code, admission, now }) {
     { id: "answers", title: "They answer", about: admission ? answers(admission) : "", isDone: isAccepted },
     { id: "in", title: "You become a member", about: admission && code === "join_accepted" ? wait : "", isDone: code === "join_admitted" },
   ];
+  if (code === "join_declined") {
+    return admission && html`<${Card} id="joining" title="The members' answers"><p>${answers({ ...admission, needed: 0 })}</p><//>`;
+  }
   return html`<${Card} id="joining" title="Your request to join"><${Checklist} steps=${steps} /><//>`;
 }
 
