@@ -31,6 +31,7 @@ pub(crate) mod apply;
 pub(crate) mod install;
 mod machine;
 pub(crate) mod memory;
+mod node_link;
 mod package;
 pub mod release;
 pub mod settings;

@@ -3,6 +3,7 @@
 //!
 //! May import: `host`.
 
+pub(crate) mod cold_key_file;
 pub mod directory;
 pub(crate) mod draft;
 pub mod file_permissions;
@@ -13,6 +14,7 @@ pub(crate) mod login_file;
 pub(crate) mod monitor_files;
 pub mod mount;
 pub(super) mod path;
+pub(crate) mod settings;
 pub mod sign_state_file;
 pub mod sign_state_mirror;
 pub(crate) mod snapshot_file;
@@ -20,3 +22,4 @@ pub(crate) mod status_history;
 pub mod store;
 pub mod text_encoding;
 pub(crate) mod tokens;
+pub(crate) mod update_status;

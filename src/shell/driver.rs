@@ -303,6 +303,10 @@ impl Driver {
             // The SD card image opens this port by default, so a failure must not stop the node.
             // The port's task retries.
             Err(_) if port.is_home_network_only => None,
+            Err(error) if port.is_optional => {
+                log::warn!("this node has no page: {error}; set another port as local_page");
+                return Ok(());
+            }
             listener => Some(listener?),
         };
         log::info!("the page and the API are at http://{at}");

@@ -25,6 +25,7 @@ use hypernode_core::node::{Node, OpenError, Setup};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use hypernode_core::types::cold_key::{ColdOrder, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
@@ -90,6 +91,9 @@ pub struct Engine {
     trace: MessageTrace,
     /// Health problems found outside the core.
     shell_health_problems: Vec<Reason>,
+    /// Whether the core has not been told of `parts.contact` yet.
+    is_contact_new: bool,
+    has_asked_to_leave: bool,
 }
 
 /// A valid block that came in or that we made, on whatever fork.
@@ -183,6 +187,8 @@ impl Engine {
             recorder,
             trace: MessageTrace::default(),
             shell_health_problems: Vec::new(),
+            is_contact_new: false,
+            has_asked_to_leave: false,
         })
     }
 
@@ -205,20 +211,26 @@ impl Engine {
         input: Input,
         requests: Vec<(RequestId, Request)>,
     ) -> StepOutcome {
-        let Some(level) = self.disk_monitor.take_reserve_change() else {
-            return self.step_core(now, input, requests);
-        };
-        let mut first = self.step_core(now, Input::DiskReserve(level), Vec::new());
+        let Some(news) = self.take_news() else { return self.step_core(now, input, requests) };
+        let mut first = self.step_core(now, news, Vec::new());
         if first.is_lost || first.stop.is_some() {
             return first;
         }
-        let second = self.step_core(now, input, requests);
+        let second = self.step(now, input, requests);
         first.outward.extend(second.outward);
         if second.is_lost {
             StepOutcome::core_failed()
         } else {
             StepOutcome { stop: second.stop, ..first }
         }
+    }
+
+    /// A change in the shell that the core must learn before its next input.
+    fn take_news(&mut self) -> Option<Input> {
+        if std::mem::take(&mut self.is_contact_new) {
+            return Some(Input::Contact(self.contact().map(|it| it.as_str().to_owned())));
+        }
+        self.disk_monitor.take_reserve_change().map(Input::DiskReserve)
     }
 
     fn step_core(
@@ -260,6 +272,41 @@ impl Engine {
             return StepOutcome::core_failed();
         }
         self.perform_outputs(now, effects)
+    }
+
+    /// Where the owner wants to get alerts.
+    pub(crate) fn contact(&self) -> Option<&Contact> {
+        self.parts.contact.as_ref()
+    }
+
+    /// Replaces the contact, from the next input on.
+    pub(crate) fn set_contact(&mut self, contact: Option<Contact>) {
+        self.is_contact_new |= contact != self.parts.contact;
+        self.parts.contact = contact;
+    }
+
+    /// Whether the owner wants this node to be dropped, so that health reports call it no fault.
+    pub(crate) fn has_asked_to_leave(&self) -> bool {
+        self.has_asked_to_leave
+    }
+
+    pub(crate) fn set_asked_to_leave(&mut self, has_asked: bool) {
+        self.has_asked_to_leave = has_asked;
+    }
+
+    /// The hosts of other nodes that the operator has named.
+    pub(crate) fn entry_points(&self) -> &[HostPort] {
+        &self.parts.entry_points
+    }
+
+    /// The endpoint at which the driver accepts connections.
+    pub(crate) fn listen(&self) -> Endpoint {
+        self.parts.listen
+    }
+
+    /// Signs the order that makes `cold` this member's first cold key.
+    pub(crate) fn sign_first_cold_order(&self, cold: &SecretKey) -> ColdOrder {
+        ColdOrder::sign(Role::Board, 1, [cold, &self.parts.key], &self.network().id())
     }
 
     /// Sets the problems found outside the core, which every health report then includes.

@@ -198,6 +198,21 @@ impl Watchers {
         self.owner_contact.as_ref()
     }
 
+    /// Replaces our owner's contact. Our watchers learn it at once, and the next tick looks for
+    /// members that can write there.
+    pub(crate) fn set_contact(
+        &mut self,
+        ctx: &mut EventContext,
+        contact: Option<Contact>,
+        peers: &Peers,
+    ) {
+        let own = self.watched.entry(self.own_key).or_default();
+        own.request.contact = contact.clone().filter(Contact::is_public);
+        self.owner_contact = contact;
+        self.next_watcher_review = ctx.now.mono;
+        self.send_watch_request(ctx, peers, &self.own_request().watchers);
+    }
+
     /// The statement of the watcher that has sent the last test message to our owner.
     pub fn last_test(&self) -> Option<&Told> {
         self.watched[&self.own_key].told.get(&Occasion::Test)
@@ -238,9 +253,11 @@ impl Watchers {
         notices
     }
 
-    /// The test message to our own owner, if no other member may send it.
+    /// The test message to our own owner, if no other member can send it.
     fn own_test_notice(&self, presence: &Presence, now: Timestamp) -> Option<Notice> {
-        let contact = self.owner_contact.clone().filter(|contact| !contact.is_public())?;
+        let is_able = |key| presence.away(key).is_none() && self.can_alert_our_owner(key, presence);
+        let has_watcher = self.own_request().watchers.iter().any(is_able);
+        let contact = self.owner_contact.clone().filter(|_| !has_watcher)?;
         let (occasion, at, is_leaving) =
             self.watched[&self.own_key].due_notice(&self.own_key, presence, now)?;
         let notice = Notice { member: self.own_key, contact, occasion, at, is_leaving };
@@ -306,6 +323,10 @@ impl Watchers {
         watched.sent = if now < day.plus(DAY_MS) { (day, count + 1) } else { (now, 1) };
         let told = Told::sign(identity, member, occasion, now);
         watched.told.insert(occasion, told);
+        if member == self.own_key {
+            // Otherwise a watcher that we choose later would send the test again.
+            watched.request.tested_at = Timestamp(0);
+        }
         ctx.db.put(Table::Watched, member.0.to_vec(), watched);
         send_to_all(ctx, peers, None, WatchMessage::Told(told));
     }

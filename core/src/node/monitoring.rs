@@ -21,6 +21,7 @@ use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
+use crate::types::contact::Contact;
 use crate::types::extension::outage::OutageMessage;
 use crate::types::key::PublicKey;
 use crate::types::member_test::TestMessage;
@@ -181,6 +182,16 @@ impl Monitoring {
         report: SendingReport,
     ) {
         self.watchers.set_client_capabilities(ctx, report, &replica.peers);
+    }
+
+    /// Replaces our owner's contact.
+    pub(super) fn set_contact(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        contact: Option<Contact>,
+    ) {
+        self.watchers.set_contact(ctx, contact, &replica.peers);
     }
 
     /// Returns the alerts that our `hypernode watch` has to send.

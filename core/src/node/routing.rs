@@ -9,6 +9,7 @@ use crate::contract::event::{Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
 use crate::fetch::serve;
+use crate::types::contact::Contact;
 use crate::types::extension::ExtensionMessage;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
@@ -32,6 +33,10 @@ impl Node {
             }
             Input::Stopping => self.monitoring.on_stopping(ctx),
             Input::DiskReserve(level) => self.reserve.set_level(level),
+            Input::Contact(text) => {
+                let contact = text.and_then(|it| Contact::parse_own(&it).ok());
+                self.monitoring.set_contact(ctx, &self.replica, contact);
+            }
         }
     }
 

@@ -261,9 +261,18 @@ impl Layers {
     /// The TCP port of the API, if there is to be one.
     pub(crate) fn http(&self) -> Result<Option<HttpPortConfig>, Failure> {
         let names = self.parse_value(Key::HttpNames, parse_host_names)?;
-        Ok(self
-            .parse_value(Key::Http, parse_http_port)?
-            .map(|port| HttpPortConfig { names, ..port }))
+        let local_page = self.local_page()?;
+        let port = match self.raw.setting(Key::Http) {
+            Some(_) => self.parse_value(Key::Http, parse_http_port)?,
+            None => local_page,
+        };
+        Ok(port.map(|port| HttpPortConfig { names, ..port }))
+    }
+
+    /// The port on loopback that counts while `http` is not set. It has a key of its own, because
+    /// scripts append `http` to the file that `network new` and `join` write.
+    fn local_page(&self) -> Result<Option<HttpPortConfig>, Failure> {
+        self.parse_value(AnyKey::LocalPage, value::parse_local_page)
     }
 
     /// The address on which the key-value store serves etcd's clients, if that is enabled.
@@ -286,6 +295,7 @@ impl Layers {
             let failure = match key {
                 AnyKey::Released(key) => self.failure_of(key),
                 AnyKey::ProbeForOthers => self.probes_for_others().err(),
+                AnyKey::LocalPage => self.local_page().err(),
             }?;
             // Defaults are valid, so an invalid value always has a source.
             let source = self.raw.setting_of_any(key)?.source.clone();
@@ -382,6 +392,7 @@ impl Layers {
         let default = match key {
             AnyKey::Released(key) => default_value(key),
             AnyKey::ProbeForOthers => Some("on"),
+            AnyKey::LocalPage => None,
         };
         self.raw.setting_of_any(key).map(|setting| setting.text.as_str()).or(default)
     }
@@ -472,6 +483,16 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn local_page_is_on_loopback_and_counts_only_without_http() {
+        let port = |text| layers_of(text).http().unwrap().map(|it| (it.at.port, it.is_optional));
+        assert_eq!(port(""), None);
+        assert_eq!(port("local_page = 16969"), Some((16969, true)));
+        assert_eq!(port("local_page = 16969\nhttp = 'home:80'"), Some((80, false)));
+        assert_eq!(port("local_page = 16969\nhttp = 'off'"), None);
+        assert_eq!(layers_of("local_page = 'home:80'").faults().len(), 1);
+    }
 
     #[test]
     fn built_in_configuration_is_valid() {

@@ -39,7 +39,7 @@ pub(crate) fn describe(status: &Status) -> Vec<AlertStatement> {
             describe.push((
                 Severity::Note,
                 text.to_owned(),
-                Some("set `contact` in the configuration, and restart the node"),
+                Some("set one on the page, or set `contact` in the configuration and restart the node"),
             ));
         }
         Some(Some(why)) => {

@@ -150,7 +150,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     let Some(contact) = contact else {
         let message = "nobody knows where to write to you";
         return Err(Failure::new(Exit::Configuration, "no_contact", message).action(
-            "set contact in the configuration, such as contact = \"mailto:you@example.org\", and restart the node",
+            "set a contact on the page; or set contact in the configuration, such as contact = \"mailto:you@example.org\", and restart the node",
         ));
     };
     let status = api.status()?;

@@ -1,11 +1,10 @@
-//! The file of a cold key. It also holds all else that a new board needs, because the old card may
-//! be gone.
+//! Creates and reads the file of a cold key.
 
 use std::path::Path;
 
 use hypernode_core::types::cold_key::ORDERS_MAX;
 use hypernode_core::types::hex;
-use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use serde::Deserialize;
@@ -13,6 +12,7 @@ use serde::Deserialize;
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::{file, secret, toml_text};
+use crate::shell::disk::cold_key_file;
 
 const FILE_KIND: &str = "cold key file";
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -41,23 +41,7 @@ impl ColdKeyFile {
         network: &Network,
         known: &[HostPort],
     ) -> Result<ColdKeyFile, Failure> {
-        let mut peers: Vec<HostPort> = Vec::new();
-        for host in known {
-            if peers.len() < PEERS_MAX && !peers.contains(host) {
-                peers.push(host.clone());
-            }
-        }
-        let listed: Vec<String> = peers.iter().map(HostPort::to_string).collect();
-        let seed = secret::random()?;
-        let text = format!(
-            "# A cold key. Whoever has this file can take your place in the network: keep it away from your board.\n\
-             # On a new board: sudo hypernode join --cold-key FILE\n\
-             secret = \"{}\"\npublic_key = \"{}\"\npeers = {}\nnetwork = {}\n",
-            hex::encode(&seed),
-            SecretKey::from_seed(seed).public(),
-            toml::Value::from(listed),
-            toml::Value::from(network.to_toml()),
-        );
+        let text = cold_key_file::text(secret::random()?, network, known);
         file::create(path, &text, 0o600, FILE_KIND)?;
         ColdKeyFile::read(path)
     }

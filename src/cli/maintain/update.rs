@@ -9,7 +9,7 @@ use crate::base::exit::Exit;
 use crate::base::failure::CommandResult;
 use crate::base::text::duration::words;
 use crate::base::text::output::{Output, print_stderr};
-use crate::services::update::memory::{Memory, Rejected, Waiting};
+use crate::services::update::memory::{Memory, Rejected};
 use crate::services::update::release::{Release, Urgency};
 use crate::services::update::settings::{Policy, Settings};
 use crate::services::update::source::Source;
@@ -295,10 +295,8 @@ fn status_text(report: &status::Report) -> String {
             },
         ));
     }
-    // A release that was installed by hand is no longer waiting.
-    let waits = |it: &&Waiting| report.trial.is_none() && it.version > report.installed;
-    let waiting = report.waiting.as_ref().filter(waits);
-    if let Some(Waiting { version: Some(version), why, .. }) = waiting {
+    let waiting = report.waiting.as_ref().filter(|_| report.trial.is_none());
+    if let Some((version, why)) = waiting.and_then(|it| it.if_newer_than(report.installed)) {
         lines.push(("waiting", format!("hypernode {version}: {why}")));
     }
     if let Some(Rejected { version, why, .. }) = &report.rejected {

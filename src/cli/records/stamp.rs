@@ -10,8 +10,7 @@ use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
 use hypernode_core::rules::proof::{PROOF_BYTES_MAX, Proof, ProofError};
 use hypernode_core::types::clock::Height;
-use hypernode_core::types::hash::TxId;
-use hypernode_core::types::hex;
+use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::tx::Body;
 use serde::Serialize;
 
@@ -25,8 +24,6 @@ use crate::base::text::output::{Output, escape_path, print_stderr};
 use crate::base::text::progress::Progress;
 use crate::shell::http::document::{NewRecord, ProofDocument};
 
-/// The topic of records that hold a file's hash.
-pub(crate) const TOPIC: &str = "stamp";
 /// How much of a file is read between two reports of progress.
 const PROGRESS_STEP_MIB: u64 = 16;
 
@@ -239,7 +236,5 @@ pub(crate) fn stamp_record_for_file(path: &Path) -> Result<NewRecord, Failure> {
             _ => failure,
         }
     })?;
-    // The same digits that `b2sum -l 256` prints.
-    let content = format!("blake2b-256 {}", hex::encode(&hasher.finalize()));
-    Ok(NewRecord { topic: TOPIC.to_owned(), content, number: None })
+    Ok(NewRecord::stamp(Hash(hasher.finalize().into())))
 }

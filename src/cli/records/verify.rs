@@ -4,12 +4,10 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::proof::{ProofError, Proven, Root};
-use hypernode_core::types::clock::{Slot, Timestamp, words};
-use hypernode_core::types::hash::Hash;
-use hypernode_core::types::key::{PublicKey, Verifier};
-use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::clock::words;
+use hypernode_core::types::key::Verifier;
+use hypernode_core::types::name::title;
 use hypernode_core::types::network::Network;
-use serde::Serialize;
 
 use super::stamp;
 use crate::base::exit::Exit;
@@ -17,6 +15,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
 use crate::base::text::date;
 use crate::base::text::output::{Output, escape_path};
+use crate::shell::http::document::VerifiedDocument;
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has
 /// founded the network.
@@ -38,28 +37,6 @@ pub(crate) struct Verify {
     /// the proof; the name of the file with .proof by default
     #[argh(positional)]
     pub proof: Option<PathBuf>,
-}
-
-/// The JSON output of `verify`.
-#[derive(Serialize)]
-struct Verified {
-    /// When the hash of the file was written down, in Unix milliseconds.
-    timestamp: Timestamp,
-    writer: PublicKey,
-    writer_address: String,
-    writer_name: Option<Name>,
-    /// The index of the seal that covers the record.
-    seal: u64,
-    seal_id: Hash,
-    /// When the round of the covering seal began.
-    sealed_round_began: Timestamp,
-    /// The time for which its voters vouch, within a slot; null unless it is a quick seal that has
-    /// one.
-    vouched: Option<Timestamp>,
-    /// How many voters have signed the seal, and how many there were. Null if the network file
-    /// lists the seal.
-    signed: Option<usize>,
-    voters: Option<usize>,
 }
 
 impl Verify {
@@ -86,7 +63,7 @@ impl Verify {
                 (false, _) => failure,
             }
         })?;
-        if (&proven.record.topic, &proven.record.content) != (&due.topic, &due.content) {
+        if !due.is_proven_by(&proven) {
             let file = self.file.display();
             let message = format!("the proof is of another file than {file}, or that was changed");
             return Err(Failure::new(Exit::Failed, "other_file", message));
@@ -96,25 +73,10 @@ impl Verify {
     }
 
     fn print(&self, network: &Network, proven: &Proven, out: &mut Output) -> Result<(), Failure> {
-        let address = network.address_of(&proven.writer).to_string();
-        let sealed = network.clock.start_of(proven.seal.round, Slot(0));
         if self.json {
-            return out.json(
-                "verified",
-                &Verified {
-                    timestamp: proven.at,
-                    writer: proven.writer,
-                    writer_address: address,
-                    writer_name: proven.name,
-                    seal: proven.seal.index,
-                    seal_id: proven.seal.id(),
-                    sealed_round_began: sealed,
-                    vouched: proven.seal.vouched_time(),
-                    signed: proven.signed.map(|(signed, _)| signed),
-                    voters: proven.signed.map(|(_, voters)| voters),
-                },
-            );
+            return out.json("verified", &VerifiedDocument::new(network, proven));
         }
+        let address = network.address_of(&proven.writer).to_string();
         let seal = match proven.signed {
             None => "a seal that the network file lists".to_owned(),
             Some((signed, voters)) => format!("{signed} of {voters} members"),

@@ -6,7 +6,8 @@ use super::memory::{self, Memory, Rejected, Waiting};
 use super::settings::{self, Policy, Settings};
 use super::source::Source;
 use super::trial::{HEALTH_CHECKS_MAX, Health};
-use super::{VerifiedRelease, install, system, turn};
+use super::version::Version;
+use super::{VerifiedRelease, install, node_link, system, turn};
 use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::text::duration::words;
@@ -19,6 +20,18 @@ pub(crate) fn run(
     unattended: bool,
 ) -> Result<String, Failure> {
     let _lock = memory::lock()?;
+    let settings = Settings::read(config);
+    let policy = settings.as_ref().ok().map(|settings| settings.policy);
+    let result = install_if_due(settings, source, unattended);
+    node_link::publish(policy, result.as_ref().err());
+    result
+}
+
+fn install_if_due(
+    settings: Result<Settings, Failure>,
+    source: Option<Source>,
+    unattended: bool,
+) -> Result<String, Failure> {
     let mut memory = Memory::read().or_else(|failure| match failure.exit() {
         Exit::Damaged => {
             print_stderr(failure.line());
@@ -26,7 +39,7 @@ pub(crate) fn run(
         }
         _ => Err(failure),
     })?;
-    let settings = Settings::read(config);
+    let policy = settings.as_ref().ok().map(|settings| settings.policy);
     // A trial goes on whatever has become of the settings.
     let trial = settings.as_ref().map_or(settings::TRIAL, |settings| settings.trial);
     if memory.trial.is_none() {
@@ -37,7 +50,11 @@ pub(crate) fn run(
         if found.package()?.is_none() || is_there {
             return Ok(found.up_to_date_message());
         }
-        let why = if unattended { reason_to_postpone(&found, &mut memory) } else { None };
+        let why = if unattended {
+            reason_to_postpone(&found, &mut memory, node_link::allowed_version())
+        } else {
+            None
+        };
         if let Some(why) = why {
             memory.write()?;
             return Ok(format!("hypernode {version} is not installed now: {why}"));
@@ -56,11 +73,17 @@ pub(crate) fn run(
             }
         })?;
     }
+    node_link::publish(policy, None);
     install::run_trial(memory, trial / HEALTH_CHECKS_MAX)
 }
 
 /// Returns why an unattended update must still wait, if it must, and counts this run of the timer.
-fn reason_to_postpone(found: &VerifiedRelease, memory: &mut Memory) -> Option<String> {
+/// If the owner has `allowed` this version, it waits neither for a command nor for its turn.
+fn reason_to_postpone(
+    found: &VerifiedRelease,
+    memory: &mut Memory,
+    allowed: Option<Version>,
+) -> Option<String> {
     let (release, settings) = (&found.release, &found.settings);
     let rejected = memory.rejected.as_ref().filter(|it| release.sequence <= it.sequence);
     if let Some(Rejected { why, .. }) = rejected {
@@ -69,19 +92,26 @@ fn reason_to_postpone(found: &VerifiedRelease, memory: &mut Memory) -> Option<St
     let is_paused = memory.paused;
     let waiting = memory.waiting.get_or_insert_default();
     waiting.reset_if_newer(release);
+    let is_allowed = allowed == Some(release.version);
+    let outside_window = || {
+        let window = settings.window.as_ref()?;
+        let is_open = system::time_of_day().is_ok_and(|now| window.has(&now));
+        (!is_open).then(|| "the time of day is not in the window of the settings".to_owned())
+    };
     let why = match settings.policy {
         Policy::Off => Some("policy is \"off\"".to_owned()),
-        Policy::Notify => {
+        Policy::Notify if !is_allowed => {
             Some("policy is \"notify\"; to install it: sudo hypernode update apply".to_owned())
         }
-        Policy::Auto if is_paused => {
+        Policy::Auto | Policy::Notify if is_paused => {
             Some("updates are paused, until `sudo hypernode update resume`".to_owned())
         }
-        Policy::Auto => reason_not_our_turn(found, waiting).or_else(|| {
-            let window = settings.window.as_ref()?;
-            let is_open = system::time_of_day().is_ok_and(|now| window.has(&now));
-            (!is_open).then(|| "the time of day is not in the window of the settings".to_owned())
-        }),
+        Policy::Auto if !is_allowed => reason_not_our_turn(found, waiting).or_else(outside_window),
+        Policy::Auto | Policy::Notify => {
+            // So each inconclusive trial counts, and one consent cannot start them without end.
+            waiting.unwell = 0;
+            outside_window()
+        }
     };
     waiting.set_reason(why.as_deref().unwrap_or("its turn has come"));
     why

@@ -14,9 +14,8 @@ use crate::base::exit::Exit;
 use crate::base::failure::Failure;
 use crate::base::input::file::{self, io_failure};
 use crate::shell::disk::directory::{Lock, LockError};
+use crate::shell::disk::update_status::{self, DIRECTORY};
 
-/// The updater's directory, which only root may write.
-const DIRECTORY: &str = "/var/lib/hypernode-update";
 const FILE: &str = "memory.toml";
 const LOCK_FILE: &str = "lock";
 const FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -75,6 +74,11 @@ impl Waiting {
         }
     }
 
+    /// The version and why it waits, if it is newer than the installed one.
+    pub(crate) fn if_newer_than(&self, installed: Option<Version>) -> Option<(Version, &str)> {
+        Some((self.version.filter(|it| Some(*it) > installed)?, &self.why))
+    }
+
     /// Records why the release waits. The text is partly untrusted, so it is sanitised and
     /// truncated.
     pub(crate) fn set_reason(&mut self, why: &str) {
@@ -103,6 +107,11 @@ impl Memory {
         }
     }
 
+    /// The version that waits, and why. One that was installed by hand no longer does.
+    pub(crate) fn pending(&self, installed: Option<Version>) -> Option<(Version, &str)> {
+        self.waiting.as_ref().filter(|_| self.trial.is_none())?.if_newer_than(installed)
+    }
+
     /// Writes the state to disk, durably.
     pub(crate) fn write(&self) -> Result<(), Failure> {
         let text = toml::to_string(self).expect("plain data");
@@ -120,12 +129,13 @@ pub(crate) fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), Fail
     file::replace(&path(name), bytes, mode)
 }
 
-/// Deletes all files in the updater's directory except the state, the lock and `kept`.
+/// Deletes all files in the updater's directory except the state, the status, the lock and `kept`.
 pub(crate) fn delete_files_except(kept: &[&str]) {
     let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
     for file in files {
         let name = file.file_name();
-        let is_kept = [FILE, LOCK_FILE].iter().chain(kept).any(|kept| name == *kept);
+        let is_kept =
+            [FILE, LOCK_FILE, update_status::FILE].iter().chain(kept).any(|kept| name == *kept);
         // A file that cannot be deleted harms nobody.
         let _ = match file.path().is_dir() {
             _ if is_kept => Ok(()),

@@ -329,7 +329,7 @@ fn describe_decision(decision: &DecisionDocument) -> String {
     let DecisionDocument { kind, subject, yes, .. } = decision;
     let name = decision.name.map(|name| name.to_string()).unwrap_or_default();
     let what = match (kind.as_str(), decision.value, decision.weight) {
-        ("drop", _, _) if yes.contains(subject) => return format!("{subject} would like to leave"),
+        _ if decision.is_leave() => return format!("{subject} would like to leave"),
         ("change", _, _) if name != *subject => format!("rename {subject} to {name}"),
         ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
         ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),

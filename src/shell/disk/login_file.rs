@@ -44,6 +44,12 @@ impl LoginFile {
         self.write(&LoginRecord { claim_ms_left: CLAIM_MS, ..self.read().unwrap_or_default() })
     }
 
+    /// Whether a password was ever set, or a claim opened.
+    #[allow(dead_code, reason = "only tests open a claim so far")]
+    pub(crate) fn exists(&self) -> bool {
+        self.path.try_exists().unwrap_or(true)
+    }
+
     pub(crate) fn read(&self) -> io::Result<LoginRecord> {
         json_file::read(&self.path)
     }

@@ -38,6 +38,7 @@ use crate::shell::net::tcp;
 mod access;
 mod answer;
 mod chain;
+mod cold_key;
 mod error;
 pub(crate) mod exchange;
 mod figures;
@@ -55,12 +56,15 @@ mod records;
 mod request;
 mod route;
 mod service;
+mod settings;
 mod socket;
 mod spaces;
+mod stamps;
 mod store;
 mod stream;
 mod tokens;
 mod troubles;
+mod updates;
 mod writing;
 
 use access::Listener;
@@ -278,6 +282,7 @@ impl Api {
         }
         self.last_socket_check = now;
         store::start_if_used(&self.service);
+        members::forget_old_wish_to_leave(&self.service);
         troubles::update_health_problems(&self.service);
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
@@ -320,7 +325,7 @@ impl Drop for Api {
 
 /// The id under which a client's connections are counted. All addresses of an IPv6 /64 share one
 /// id, since a single client can use any of them.
-pub(super) fn client_id(ip: IpAddr) -> u32 {
+pub(crate) fn client_id(ip: IpAddr) -> u32 {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_bits(),
         IpAddr::V6(ip) => u32::from_be_bytes(

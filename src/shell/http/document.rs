@@ -25,11 +25,13 @@ use crate::shell::host::process;
 mod figures;
 mod halt;
 mod invitation;
+mod leaving;
 mod listing;
 mod members;
 mod names;
 mod outages;
 mod overview;
+mod port;
 mod presence;
 mod record;
 mod record_search;
@@ -37,6 +39,7 @@ mod round;
 mod seal;
 mod search;
 mod space;
+mod stamp;
 mod vote;
 mod watch;
 
@@ -45,7 +48,8 @@ pub use figures::{FigureDocument, FiguresDocument};
 pub use halt::{Evidence, HaltDocument};
 pub use invitation::InvitationDocument;
 pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
-pub(crate) use invitation::{EndedInvitations, InvitationChange};
+pub(crate) use invitation::{EndedInvitations, InvitationChange, InvitationLine};
+pub(crate) use leaving::Leaving;
 pub use listing::ListingDocument;
 pub(crate) use listing::RecoveryOrder;
 pub use members::{
@@ -54,6 +58,7 @@ pub use members::{
 };
 pub(crate) use outages::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 pub(crate) use overview::{OverviewDocument, TrafficEvent, TrafficKind, redact_for_public};
+pub(crate) use port::PortDocument;
 pub(crate) use presence::DaysDocument;
 pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
@@ -63,6 +68,7 @@ pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
 pub(crate) use space::{RootDocument, SpaceDocument, SpacesDocument};
+pub(crate) use stamp::VerifiedDocument;
 pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
@@ -230,6 +236,9 @@ pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -
             node.add_open_port_hints(&mut verdict);
             node.explain_low_disk_space(&mut verdict);
             verdict.reasons.extend_from_slice(engine.shell_health_problems());
+            if let Some(leaving) = Leaving::of(engine, status) {
+                leaving.reword(&mut verdict);
+            }
             verdict.reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
             verdict.health =
                 verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);

@@ -37,6 +37,9 @@ pub enum Input {
     /// The free space on the disk has passed a limit. A node that was just opened assumes
     /// [`DiskReserve::Untouched`].
     DiskReserve(DiskReserve),
+    /// The owner has changed or removed the contact. It is a text, because the binary form of a
+    /// `Contact` is for peers, and refuses a private one.
+    Contact(Option<String>),
 }
 
 /// How much is used of the last free space on the disk, which is kept for ballots and seals.

@@ -103,12 +103,16 @@ impl Key {
 pub(crate) enum AnyKey {
     Released(Key),
     ProbeForOthers,
+    LocalPage,
 }
 
 impl AnyKey {
     /// All keys, in the order of the documentation.
     pub(crate) fn all() -> impl Iterator<Item = AnyKey> {
-        Key::ALL.into_iter().map(AnyKey::Released).chain([AnyKey::ProbeForOthers])
+        Key::ALL
+            .into_iter()
+            .map(AnyKey::Released)
+            .chain([AnyKey::ProbeForOthers, AnyKey::LocalPage])
     }
 
     /// The key's name in files.
@@ -116,6 +120,7 @@ impl AnyKey {
         match self {
             AnyKey::Released(key) => key.name(),
             AnyKey::ProbeForOthers => "probe_for_others",
+            AnyKey::LocalPage => "local_page",
         }
     }
 

@@ -162,7 +162,8 @@ fn parse_setting(
         (
             DeValue::Boolean(is_on),
             AnyKey::Released(Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd)
-            | AnyKey::ProbeForOthers,
+            | AnyKey::ProbeForOthers
+            | AnyKey::LocalPage,
         ) => Some(if *is_on { "on" } else { "off" }.to_owned()),
         (DeValue::Array(items), AnyKey::Released(Key::Peers | Key::HttpNames)) => {
             let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();

@@ -62,7 +62,21 @@ pub(crate) fn parse_http_port(text: &str) -> Result<Option<HttpPortConfig>, Stri
             "{text:?}: write IP:PORT such as 127.0.0.1:{HTTP_PORT}, or home:{HTTP_PORT}, or off"
         )
     })?;
-    Ok(Some(HttpPortConfig { at, is_home_network_only: home.is_some(), names: Vec::new() }))
+    let is_home_network_only = home.is_some();
+    Ok(Some(HttpPortConfig { at, is_home_network_only, is_optional: false, names: Vec::new() }))
+}
+
+/// A port for this machine only, without which the node runs too.
+pub(crate) fn parse_local_page(text: &str) -> Result<Option<HttpPortConfig>, String> {
+    match parse_http_port(text) {
+        Ok(None) => Ok(None),
+        Ok(Some(port)) if port.at.ip.is_loopback() => {
+            Ok(Some(HttpPortConfig { is_optional: true, ..port }))
+        }
+        Ok(Some(_)) | Err(_) => Err(format!(
+            "{text:?}: write a port on loopback, such as 127.0.0.1:{HTTP_PORT}, or off; `http` opens the page to others"
+        )),
+    }
 }
 
 /// The port for etcd's clients. A port alone is for this machine only.

@@ -85,10 +85,8 @@ impl Cold {
                 new
             }
         };
-        if members.quorum_needs_this_node() {
-            print_stderr(
-                "warning: at present the other voters cannot seal without this board, and a cold key helps only when they can: back up your key, too",
-            );
+        if let Some(warning) = members.cold_key_warning() {
+            print_stderr(format_args!("warning: {warning}: back up your key, too"));
         }
         if self.json {
             out.json("key.cold", &Report { file: &self.file, public_key: key.public() })?;

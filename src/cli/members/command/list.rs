@@ -166,9 +166,11 @@ pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String
             decision.yes.join(", "),
         ]);
     }
+    let leaves = list.iter().filter(|decision| decision.is_leave());
+    let leaves = leaves.map(|it| format!("\n{} would like to leave.", it.subject));
     let warnings = list.iter().filter_map(|decision| decision.warning.as_ref());
-    warnings
-        .fold(table.render_to_width(out.columns()), |text, it| format!("{text}\nWarning: {it}."))
+    let notes: String = leaves.chain(warnings.map(|it| format!("\nWarning: {it}."))).collect();
+    table.render_to_width(out.columns()) + &notes
 }
 
 /// A line for each address, and a comment for each member of which none is known.

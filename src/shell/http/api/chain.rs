@@ -6,6 +6,7 @@ use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
 use hypernode_core::node::Node;
+use hypernode_core::rules::proof::Proof;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{Hash, TxId};
@@ -17,6 +18,7 @@ use serde::Serialize;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::{ApiRequest, parse_number};
 use super::{ApiError, figures, past};
+use crate::shell::engine::Engine;
 use crate::shell::engine::trace::TraceStep;
 use crate::shell::http::document::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
@@ -57,18 +59,26 @@ pub(crate) fn serve_inclusion_proof(request: &ApiRequest<'_>) -> ApiResult {
     let height = height
         .ok_or_else(|| ApiError::bad_query("say in which block the message is: ?height=H"))?;
     let id = parse_message_id(request.path_parameter)?;
-    let engine = request.engine();
+    let proof = prove(&request.engine(), height, &id, request.query.number("first") > Some(0))?;
+    ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() })
+}
+
+/// The proof that a sealed block holds a message. `with_time` ends it with the first seal over the
+/// block, in place of the newest.
+pub(crate) fn prove(
+    engine: &Engine,
+    height: Height,
+    id: &TxId,
+    with_time: bool,
+) -> Result<Proof, ApiError> {
     let node = engine.node()?;
-    let prove =
-        if request.query.number("first") > Some(0) { Node::prove_with_time } else { Node::prove };
-    match engine.read(|db| prove(node, db, height, &id))? {
-        Some(proof) => ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() }),
-        None => {
-            past::require_fetched_records(&engine, height)?;
-            past::require_unpruned_blocks(&engine, height.0..height.0.saturating_add(1))?;
-            Err(ApiError::not_found(format!("no sealed block {height} holds this message")))
-        }
+    let prove = if with_time { Node::prove_with_time } else { Node::prove };
+    if let Some(proof) = engine.read(|db| prove(node, db, height, id))? {
+        return Ok(proof);
     }
+    past::require_fetched_records(engine, height)?;
+    past::require_unpruned_blocks(engine, height.0..height.0.saturating_add(1))?;
+    Err(ApiError::not_found(format!("no sealed block {height} holds this message")))
 }
 
 pub(crate) fn serve_mempool(request: &ApiRequest<'_>) -> ApiResult {

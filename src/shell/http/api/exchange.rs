@@ -157,6 +157,10 @@ impl HttpExchange<'_> {
             (Handler::Async(handle), true) => {
                 handle(&request(read_body(incoming, BODY_BYTES_MAX).await?)?).await?
             }
+            (Handler::LongBody(handle), _) => {
+                let _permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
+                handle(&request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?).await?
+            }
             (Handler::WriteRecords, _) => {
                 self.write_records(incoming, request, header("idempotency-key")).await?
             }

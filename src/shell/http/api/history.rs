@@ -134,8 +134,10 @@ impl StatusHistory {
         let mut row = self.last.since(&last);
         row.at = Timestamp(now.wall.0.saturating_sub(now.mono.since(last.at)));
         row.memory_bytes = process::memory_bytes().unwrap_or(0);
-        (row.database_bytes, row.disk_free_bytes) =
-            self.database_and_free_bytes().unwrap_or_default();
+        let (file_bytes, free_bytes) = self.database_and_free_bytes().unwrap_or_default();
+        // The size that `status` shows. The file is larger, as it has free pages too.
+        let used_bytes = status.as_ref().and_then(|it| Some(it.disk?.used_bytes));
+        (row.database_bytes, row.disk_free_bytes) = (used_bytes.unwrap_or(file_bytes), free_bytes);
         if status.as_ref().is_some_and(|it| health::judge(it).health == Health::Healthy) {
             row.healthy_seconds = row.seconds;
         }

@@ -6,14 +6,58 @@ use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::OpenInvitation;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::Name;
+use serde::Serialize;
 
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
 use crate::shell::host::random;
 use crate::shell::http::document::{
-    EndedInvitations, InvitationChange, InvitationDocument, one_time_key,
+    EndedInvitations, InvitationChange, InvitationDocument, InvitationLine, PortDocument,
+    one_time_key,
 };
+
+/// `hypernode.invite/1`, with what the page needs beside the line.
+#[derive(Serialize)]
+struct NewInvitation {
+    #[serde(flatten)]
+    line: InvitationLine,
+    key: PublicKey,
+    port: PortDocument,
+}
+
+/// The invitations that can be revoked (`hypernode.invitations/1`).
+#[derive(Serialize)]
+struct InvitationsDocument {
+    invitations: Vec<ListedInvitation>,
+    port: PortDocument,
+}
+
+#[derive(Serialize)]
+struct ListedInvitation {
+    key: PublicKey,
+    until_hour: u32,
+    /// In Unix seconds.
+    until: u64,
+    /// Who has asked to join with it.
+    used_by: Option<Name>,
+}
+
+/// Lists our invitations that have not expired, and have led to no member.
+pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let (engine, now) = (request.engine(), request.now());
+    let node = engine.node()?;
+    let describe = |open: OpenInvitation| {
+        let used = node.join_requests().find(|it| it.request.invitation == open.key);
+        let (until, used_by) = (open.until().0 / 1000, used.map(|it| it.request.name));
+        ListedInvitation { key: open.key, until_hour: open.until_hour, until, used_by }
+    };
+    let open = engine.read(|db| node.open_invitations(db, now))?;
+    let invitations = open.into_iter().map(describe).collect();
+    let port = PortDocument::new(&node.status(now).ports, engine.listen());
+    ok("hypernode.invitations/1", InvitationsDocument { invitations, port })
+}
 
 /// An invitation for the owner of a one-time key. The node does not remember it.
 pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
@@ -56,15 +100,16 @@ async fn create_full_invitation(context: &ApiContext, address: &str) -> ApiResul
     let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
     let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
     let secret = random::bytes()?;
-    let line = sign_and_remember(context, one_time_key(&secret).public())
-        .await?
-        .complete_with_secret(secret, address);
+    let key = one_time_key(&secret).public();
+    let line = sign_and_remember(context, key).await?.complete_with_secret(secret, address);
     let line = line.ok_or_else(|| {
         let message = "this node does not know where others can reach it";
         let action = "give its address, such as 192.168.1.11:6969";
         ApiError::unprocessable("no_address", message, action)
     })?;
-    ok("hypernode.invite/1", line)
+    let engine = context.engine.borrow();
+    let port = PortDocument::new(&engine.status(context.clock.now())?.ports, engine.listen());
+    ok("hypernode.invite/1", NewInvitation { line, key, port })
 }
 
 fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {

@@ -12,12 +12,14 @@ use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Now, Timestamp};
-use hypernode_core::types::network::{Listed, Network};
+use hypernode_core::types::decision::Decision;
+use hypernode_core::types::network::{Listed, Network, Source};
 use serde::Serialize;
 
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
+use super::service::ApiState;
 use crate::shell::http::document::{
     ListingDocument, MembersDocument, OutagesDocument, RecoveryOrder, VoteError, VoteOrder,
     WantedDecision, WatchDocument, WatchOrder, WithReachability, find_member,
@@ -28,6 +30,8 @@ struct Members {
     #[serde(flatten)]
     members: MembersDocument,
     admissions: Vec<AdmissionProgress>,
+    /// The warning that a drop of this node would have.
+    leave_warning: Option<String>,
 }
 
 /// The members, and what they are deciding.
@@ -43,8 +47,10 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     });
     let keys: BTreeSet<_> = members.requests.iter().map(|it| it.public_key).chain(voted).collect();
     let admissions = node.admissions(&Vec::from_iter(keys), now);
+    let leave_warning =
+        members.removal_warning(&members.own, engine.network().source == Source::Members);
     let document = WithReachability {
-        document: Members { members, admissions },
+        document: Members { members, admissions, leave_warning },
         reach: node.member_connectivity(),
     };
     ok("hypernode.members/1", document)
@@ -115,11 +121,39 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
         };
         vote.map_err(|why| ApiError::bad_vote(&why))?
     };
+    let own_drop = Decision::Drop { member: request.engine().node()?.address() };
+    let is_own_drop = matches!(vote, Request::Vote { decision, .. } if decision == own_drop);
     match ask_core(request.context, vote).await? {
-        Answer::Voted(Ok(())) => list(request),
+        Answer::Voted(Ok(())) => {
+            if is_own_drop {
+                note_wish_to_leave(request.service, order.is_for);
+            }
+            list(request)
+        }
         Answer::Voted(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
         _ => Err(no_storage_error()),
     }
+}
+
+/// Forgets the owner's wish to leave if the node is a member that no longer votes for that: the
+/// vote has expired, or the node was admitted again.
+pub(crate) fn forget_old_wish_to_leave(service: &ApiState) {
+    let stays = |node: &Node| {
+        let own_drop = Decision::Drop { member: node.address() };
+        let now = service.context.clock.now();
+        let own_votes = node.ballots(now).remove(&node.public_key()).unwrap_or_default();
+        node.sealed_state().member(&node.address()).is_some()
+            && !own_votes.iter().any(|it| it.decision == own_drop)
+    };
+    let has_asked = service.settings.saved().has_asked_to_leave;
+    if has_asked && service.context.engine.borrow().node().is_ok_and(stays) {
+        note_wish_to_leave(service, false);
+    }
+}
+
+fn note_wish_to_leave(service: &ApiState, has_asked: bool) {
+    // The note only chooses the words of the health report, so the vote counts without it.
+    let _ = service.settings.change(&service.context, |it| it.has_asked_to_leave = has_asked);
 }
 
 /// Checks that there is an upgrade to vote on. With `needs_all`, it also fails while a member would

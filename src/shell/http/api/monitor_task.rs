@@ -127,7 +127,9 @@ impl MonitorTask {
             return None;
         }
         let frames = host.step(now, node, self.options.probes_for_others);
-        self.keep_fallback(host.machine.needs_worker() && host.worker.needs_fallback(now.mono));
+        // An owner who sets a contact on the page cannot start a program that writes there.
+        let has_work = host.machine.needs_worker() || service.settings.gives_contact();
+        self.keep_fallback(has_work && host.worker.needs_fallback(now.mono));
         Some(frames)
     }
 

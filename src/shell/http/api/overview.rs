@@ -15,8 +15,9 @@ use super::spaces;
 use crate::shell::disk::status_history::HOURS_KEPT;
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::{
-    AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, SpacesDocument,
-    StatusDocument, WatchDocument, WithReachability, judge_health, redact_for_public,
+    AwayDocument, DaysDocument, HaltDocument, Leaving, OverviewDocument, PeersDocument,
+    SpacesDocument, StatusDocument, WatchDocument, WithReachability, judge_health,
+    redact_for_public,
 };
 
 const HISTORY_HOURS_DEFAULT: u64 = 24;
@@ -29,6 +30,7 @@ struct Overview {
     verdict: Verdict,
     #[serde(flatten)]
     known: OverviewDocument,
+    leaving: Option<Leaving>,
     /// The background tasks that are down, or have been restarted.
     tasks: Vec<TaskReport>,
     /// The id of the newest entry of the traffic, which the page sends back as `after`.
@@ -64,7 +66,10 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         // The cause may name a path, which a client without a token must not see.
         "`hypernode status` says why".clone_into(cause);
     }
-    let document = Overview { version, access, verdict, known, tasks, last_id: traffic.last_id() };
+    let status = engine.has_asked_to_leave().then(|| engine.status(now).ok()).flatten();
+    let leaving = status.and_then(|status| Leaving::of(&engine, &status));
+    let document =
+        Overview { version, access, verdict, known, leaving, tasks, last_id: traffic.last_id() };
     ok("hypernode.overview/1", document)
 }
 

@@ -17,6 +17,8 @@ pub(crate) struct HttpPortConfig {
     pub at: Endpoint,
     /// Whether only clients in the home network are answered.
     pub is_home_network_only: bool,
+    /// Whether the node runs without the port if that is taken.
+    pub is_optional: bool,
     /// Further host names that requests may use (`http_names`), in lower case.
     pub names: Vec<String>,
 }
@@ -79,6 +81,7 @@ mod tests {
         HttpPortConfig {
             at: "[::]:80".parse().unwrap(),
             is_home_network_only: true,
+            is_optional: false,
             names: vec!["node.example.org".into()],
         }
     }

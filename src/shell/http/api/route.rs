@@ -14,11 +14,11 @@ use super::access::Access::{self, Owner, Read, Write, WriteData};
 use super::answer::ApiResult;
 use super::request::ApiRequest;
 use super::{
-    ApiError, chain, figures, invitations, logins, members, metrics, monitors, overview, records,
-    spaces, stream, tokens,
+    ApiError, chain, cold_key, figures, invitations, logins, members, metrics, monitors, overview,
+    records, settings, spaces, stamps, stream, tokens, updates,
 };
 use crate::shell::http::page;
-use Handler::{Async, PageFile, Ping, Store, Stream, Sync, WriteRecords};
+use Handler::{Async, LongBody, PageFile, Ping, Store, Stream, Sync, WriteRecords};
 
 pub(crate) const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
@@ -42,6 +42,10 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/proofs/{id}", Read, Sync(chain::serve_inclusion_proof))
             .summary("The proof that a sealed block holds a record")
             .numeric_options(&["height", "first"]),
+        post("/v1/stamps", WriteData, Async(|it| Box::pin(stamps::stamp(it))))
+            .summary("Stamp a file by its digest, and get the proof"),
+        post("/v1/verify", Read, LongBody(|it| Box::pin(stamps::verify(it))))
+            .summary("Check a proof against a file's digest"),
         get("/health", Access::None, Sync(overview::serve_health))
             .summary("Whether the node is well"),
         get("/metrics", Access::None, Sync(metrics::render))
@@ -66,6 +70,14 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Set the password while a claim is open, from the home network"),
         post("/v1/password", Write, Async(|it| Box::pin(logins::change_password(it))))
             .summary("Change the password"),
+        get("/v1/settings", Read, Sync(settings::show)).summary("What the page may change"),
+        post("/v1/settings", Write, Async(|it| Box::pin(settings::change(it))))
+            .summary("Change the contact"),
+        post("/v1/qr", Read, Async(|it| Box::pin(settings::encode_qr_code(it))))
+            .summary("The QR code of a text"),
+        get("/v1/update", Read, Sync(updates::show)).summary("What the updater has found"),
+        post("/v1/update", Write, Sync(updates::allow))
+            .summary("Allow the waiting version, or take that back"),
         get("/v1/kv", Read, Store)
             .summary("Keys with their values")
             .numeric_options(&["limit", "stale", "revision"])
@@ -135,8 +147,12 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("The same for a program that writes to owners, with what it is to write"),
         get("/v1/invitations/{key}", Write, Sync(invitations::sign_for_key))
             .summary("Sign an invitation, without remembering it"),
+        get("/v1/invitations", Read, Sync(invitations::list))
+            .summary("This node's open invitations, and the state of its port"),
         post("/v1/invitations", Write, Async(|it| Box::pin(invitations::change_invitations(it))))
             .summary("Make or revoke invitations, or decline a request"),
+        post("/v1/cold-key", Write, Async(|it| Box::pin(cold_key::create(it))))
+            .summary("Make the member's first cold key; needs the password too"),
         get("/v1/blocks", Read, Sync(chain::serve_blocks))
             .summary("Blocks with their messages")
             .numeric_options(&["start", "count"]),
@@ -200,7 +216,9 @@ pub(crate) struct Route {
 #[derive(Clone, Copy)]
 pub(crate) enum Handler {
     Sync(fn(&ApiRequest<'_>) -> ApiResult),
-    Async(for<'a> fn(&'a ApiRequest<'a>) -> Pin<Box<dyn Future<Output = ApiResult> + 'a>>),
+    Async(AsyncHandler),
+    /// Like `Async`, for a POST whose body may be as long as one with records.
+    LongBody(AsyncHandler),
     WriteRecords,
     Stream,
     /// Forwarded to the key space that the option `space` names, which checks the query itself.
@@ -211,6 +229,8 @@ pub(crate) enum Handler {
     /// since clients of Healthchecks send both.
     Ping,
 }
+
+type AsyncHandler = for<'a> fn(&'a ApiRequest<'a>) -> Pin<Box<dyn Future<Output = ApiResult> + 'a>>;
 
 impl Route {
     fn summary(self, summary: &'static str) -> Route {

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell, RefMut};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hypernode_core::node::Node;
@@ -17,15 +18,19 @@ use super::error::ApiError;
 use super::history::StatusHistory;
 use super::port::HttpPortConfig;
 use crate::shell::disk::tokens::TokenFile;
+use crate::shell::disk::update_status;
 use crate::shell::host::tasks::JobSupervisor;
+use crate::shell::host::worker::run_in_turn;
 use crate::shell::http::login::Login;
 use block_cache::BlockCache;
 use monitor_host::MonitorHost;
+use owner_settings::OwnerSettings;
 use space_watch::{KeySpaceMonitor, KeySpaceReports};
 use traffic::RecentTraffic;
 
 pub(crate) mod block_cache;
 pub(crate) mod monitor_host;
+mod owner_settings;
 pub(crate) mod space_watch;
 mod traffic;
 pub(crate) mod worker_link;
@@ -61,6 +66,10 @@ pub(crate) struct ApiState {
     /// Held while one of our monitors is changed.
     pub monitor_change_lock: Mutex<()>,
     pub tasks: JobSupervisor,
+    pub settings: OwnerSettings,
+    /// Where the updater leaves its status.
+    pub updater_dir: PathBuf,
+    compute_turn: Arc<Mutex<()>>,
     /// Holds a value while the monitors have an input that no step has seen.
     monitor_input: (Sender<()>, Receiver<()>),
     tokens: Option<TokenFile>,
@@ -94,6 +103,9 @@ impl ApiState {
             monitors: RefCell::default(),
             monitor_change_lock: Mutex::new(()),
             tasks: JobSupervisor::default(),
+            settings: OwnerSettings::load(&context, data_dir),
+            updater_dir: update_status::DIRECTORY.into(),
+            compute_turn: Arc::default(),
             monitor_input: smol::channel::bounded(1),
             tokens: data_dir.map(TokenFile::in_dir),
             login: data_dir.map(|dir| Login::new(dir, context.clock.now().mono)),
@@ -140,6 +152,14 @@ impl ApiState {
         // Work of under a millisecond counts as 0 or 1, which is right on average.
         *worked_ms += self.context.clock.now().mono.since(begun);
         result
+    }
+
+    /// Does work that needs nothing of the node on another thread, for one client at a time.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        run_in_turn(&self.compute_turn, work).await
     }
 
     /// Counts a connection as long-lived until it closes. Fails if there are too many of those.

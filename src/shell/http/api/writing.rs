@@ -9,7 +9,7 @@ use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Slot;
 use hypernode_core::types::clock::words;
-use hypernode_core::types::hash::hash;
+use hypernode_core::types::hash::{Hash, hash};
 use serde_json::Value;
 use smol::Timer;
 use smol::future::FutureExt;
@@ -64,12 +64,17 @@ pub(crate) async fn write(
     check_records(context, &list, is_list)?;
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         let key = key.map(|key| match at {
-            0 => hash("order", &[key]),
+            0 => idempotency_key(key),
             _ => hash("order of a list", &[&at.to_be_bytes(), key]),
         });
         WriteOrder { topic, content, number, key }
     };
     submit(context, (0..).zip(list).map(order).collect(), is_list).await
+}
+
+/// What the core keeps of the idempotency key of a single record.
+pub(crate) fn idempotency_key(key: &[u8]) -> Hash {
+    hash("order", &[key])
 }
 
 /// Submits records to the core, which writes all or none.

@@ -191,6 +191,13 @@ impl MembersDocument {
         document
     }
 
+    /// A warning if a cold key could not replace this node at present.
+    pub(crate) fn cold_key_warning(&self) -> Option<&'static str> {
+        self.quorum_needs_this_node().then_some(
+            "at present the other voters cannot seal without this board, and a cold key helps only when they can",
+        )
+    }
+
     /// Whether the voters that run could not seal without this node.
     pub(crate) fn quorum_needs_this_node(&self) -> bool {
         let voters = || self.members.iter().chain(&self.leaving).filter(|it| it.votes);
@@ -232,6 +239,13 @@ impl MembersDocument {
                 ),
             },
         )
+    }
+}
+
+impl DecisionDocument {
+    /// Whether this drops a member who wants that.
+    pub(crate) fn is_leave(&self) -> bool {
+        self.kind == "drop" && self.yes.contains(&self.subject)
     }
 }
 

@@ -1,0 +1,78 @@
+//! What the updater and the node tell each other, for the page.
+//!
+//! The node may be taken over, so all that it can say is one version for which the owner does not
+//! want to wait. It is asked through its socket, since root should open no file that it controls.
+
+use serde::Deserialize;
+
+use super::memory::{self, Memory};
+use super::settings::Policy;
+use super::version::Version;
+use crate::base::failure::Failure;
+use crate::base::input::api::ApiClient;
+use crate::shell::disk::update_status::{self, RejectedUpdate, UpdateStatus, WaitingUpdate};
+use crate::shell::host::clock::SystemClock;
+
+/// The version that the owner has allowed on the page, if the node answers.
+pub(super) fn allowed_version() -> Option<Version> {
+    #[derive(Deserialize)]
+    struct Answer {
+        allowed: Option<Version>,
+    }
+    ApiClient::from_options(None, None).ok()?.fetch_json::<Answer>("/v1/update").ok()?.allowed
+}
+
+/// Leaves the updater's status for the node. The caller must hold the updater's lock.
+pub(super) fn publish(policy: Option<Policy>, problem: Option<&Failure>) {
+    let status = UpdateStatus {
+        checked_at: Some(SystemClock::start().now().wall),
+        problem: problem.map(|it| it.message().to_owned()),
+        ..describe(&Memory::read().unwrap_or_default(), policy, super::system::installed_version())
+    };
+    let text = serde_json::to_vec_pretty(&status).expect("it is plain data");
+    // Only the page shows this, so a failed write must not stop an update.
+    let _ = memory::write_file(update_status::FILE, 0o644, &text);
+}
+
+fn describe(memory: &Memory, policy: Option<Policy>, installed: Option<Version>) -> UpdateStatus {
+    let word = policy.map(|policy| match policy {
+        Policy::Off => "off",
+        Policy::Auto | Policy::Notify if memory.paused => "paused",
+        Policy::Auto => "auto",
+        Policy::Notify => "notify",
+    });
+    let waiting = memory.pending(installed).map(|(version, why)| WaitingUpdate {
+        version: version.to_string(),
+        why: why.to_owned(),
+        can_allow: matches!(word, Some("auto" | "notify")),
+    });
+    let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) > installed);
+    UpdateStatus {
+        policy: word.map(str::to_owned),
+        waiting,
+        installing: memory.trial.as_ref().map(|it| it.version.to_string()),
+        rejected: rejected
+            .map(|it| RejectedUpdate { version: it.version.to_string(), why: it.why.clone() }),
+        ..UpdateStatus::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::update::memory::Waiting;
+
+    #[test]
+    fn page_is_offered_only_a_newer_version_that_consent_would_install() {
+        let waiting = Some(Waiting { version: "0.4.0".parse().ok(), ..Waiting::default() });
+        let can_allow = |policy, paused, installed: &str| {
+            let memory = Memory { paused, waiting: waiting.clone(), ..Memory::default() };
+            describe(&memory, policy, installed.parse().ok()).waiting.map(|it| it.can_allow)
+        };
+        assert_eq!(can_allow(Some(Policy::Notify), false, "0.3.0"), Some(true));
+        assert_eq!(can_allow(Some(Policy::Auto), true, "0.3.0"), Some(false));
+        assert_eq!(can_allow(Some(Policy::Off), false, "0.3.0"), Some(false));
+        assert_eq!(can_allow(None, false, "0.3.0"), Some(false));
+        assert_eq!(can_allow(Some(Policy::Notify), false, "0.4.0"), None);
+    }
+}

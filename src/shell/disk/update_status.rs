@@ -1,0 +1,53 @@
+//! What the updater has found in its last run. It runs as root, and leaves this where the node can
+//! read it and cannot write it. The updater itself never reads it.
+
+use std::io;
+use std::path::Path;
+
+use hypernode_core::types::clock::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::json_file;
+
+/// The updater's directory, which only root may write.
+pub(crate) const DIRECTORY: &str = "/var/lib/hypernode-update";
+/// The file's name in that directory.
+pub(crate) const FILE: &str = "status.json";
+
+/// The contents of `status.json`. Another version of the program may have written it.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct UpdateStatus {
+    pub checked_at: Option<Timestamp>,
+    /// `auto`, `notify`, `off` or `paused`; null if no publisher is trusted.
+    pub policy: Option<String>,
+    pub waiting: Option<WaitingUpdate>,
+    /// The version that is being installed, or is on trial.
+    pub installing: Option<String>,
+    pub rejected: Option<RejectedUpdate>,
+    /// Why the last run failed.
+    pub problem: Option<String>,
+}
+
+/// A newer, signed version that is not installed yet.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WaitingUpdate {
+    pub version: String,
+    pub why: String,
+    /// Whether the owner's consent would end the wait.
+    pub can_allow: bool,
+}
+
+/// A version that did not work on this machine.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RejectedUpdate {
+    pub version: String,
+    pub why: String,
+}
+
+impl UpdateStatus {
+    /// Reads the file in `dir`. It is empty if the updater has never run.
+    pub(crate) fn read(dir: &Path) -> io::Result<UpdateStatus> {
+        json_file::read(&dir.join(FILE))
+    }
+}

@@ -1,0 +1,89 @@
+//! The routes that stamp a file and check its proof. The file stays with the client, which sends
+//! only its digest.
+
+use hypernode_core::contract::event::WriteOrder;
+use hypernode_core::node::Node;
+use hypernode_core::rules::proof::{Proof, ProofError};
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::key::Verifier;
+use hypernode_core::types::network::Network;
+use serde::{Deserialize, Serialize};
+
+use super::answer::{ApiResult, ok};
+use super::request::ApiRequest;
+use super::{ApiError, chain, records, writing};
+use crate::shell::http::document::{NewRecord, VerifiedDocument};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StampOrder {
+    digest: Hash,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct VerifyOrder {
+    digest: Hash,
+    proof: String,
+}
+
+/// How far a stamp is (`hypernode.stamping/1`).
+#[derive(Default, Serialize)]
+struct StampingDocument {
+    sealed: bool,
+    timestamp: Option<Timestamp>,
+    proof: Option<String>,
+}
+
+/// Writes a digest, and answers with its proof once that exists. The record's text is its
+/// idempotency key, as in `hypernode stamp`, so a client can repeat the request until then.
+pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
+    let StampOrder { digest } = request.parse_json_body("bad_digest")?;
+    let NewRecord { topic, content, number } = NewRecord::stamp(digest);
+    let key = Some(writing::idempotency_key(content.as_bytes()));
+    let order = WriteOrder { topic, content, number, key };
+    let number = writing::submit(request.context, vec![order], false).await?.first_number();
+    let describe = || -> Result<StampingDocument, ApiError> {
+        let record = records::own_record(request.context, number)?;
+        let (true, Some(height), Some(id)) = (record.sealed, record.height, record.id) else {
+            return Ok(StampingDocument::default());
+        };
+        let engine = request.engine();
+        // Only the first seal over the block has a time near that of the record.
+        let with_time = engine.node().map(Node::sealed_state)?.has_rules_2();
+        let proof = chain::prove(&engine, height, &id, with_time)?;
+        let timestamp = Some(proof.header.header.timestamp);
+        Ok(StampingDocument { sealed: true, timestamp, proof: Some(proof.to_text()) })
+    };
+    ok("hypernode.stamping/1", request.service.throttle(describe).await?)
+}
+
+pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
+    let order = request.parse_json_body("bad_proof")?;
+    let network = request.engine().network().clone();
+    ok("hypernode.verified/1", request.service.compute(move || check(&order, &network)).await?)
+}
+
+fn check(order: &VerifyOrder, network: &Network) -> Result<VerifiedDocument, ApiError> {
+    let (proof, _) = Proof::find(&order.proof).map_err(|error| {
+        let action = "choose the file that ends in .proof, or ask for it again as an attachment";
+        ApiError::unprocessable("not_proven", format!("this is no proof: {error}"), action)
+    })?;
+    let proven = proof.check(network, &Verifier::default()).map_err(|error| {
+        let action = match error {
+            ProofError::OtherRoot => "ask a member of the network that made it to renew it",
+            _ => "ask for it again, or check it at a member of the network that made it",
+        };
+        ApiError::unprocessable("not_proven", format!("this proves nothing: {error}"), action)
+    })?;
+    if !NewRecord::stamp(order.digest).is_proven_by(&proven) {
+        let message = "the proof is of another file, or the file was changed";
+        return Err(ApiError::unprocessable(
+            "other_file",
+            message,
+            "choose the file that it is of",
+        ));
+    }
+    Ok(VerifiedDocument::new(network, &proven))
+}

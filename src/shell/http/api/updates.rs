@@ -1,0 +1,57 @@
+//! The routes that show an update and take the owner's consent to it. The node installs nothing:
+//! the updater asks for the consent, and checks the release as always.
+
+use serde::{Deserialize, Serialize};
+
+use super::ApiError;
+use super::answer::{ApiResult, ok};
+use super::request::ApiRequest;
+use crate::shell::disk::update_status::UpdateStatus;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The state of updates (`hypernode.update/1`).
+#[derive(Serialize)]
+struct UpdateDocument {
+    version: &'static str,
+    allowed: Option<String>,
+    #[serde(flatten)]
+    status: UpdateStatus,
+}
+
+/// The body of `POST /v1/update`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Consent {
+    /// Required, so that an empty object takes nothing back.
+    #[serde(deserialize_with = "Option::deserialize")]
+    allow: Option<String>,
+}
+
+pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
+    let allowed = request.service.settings.saved().allowed_update.clone();
+    let allowed = allowed.filter(|it| it != VERSION);
+    let status = read_status(request)?;
+    ok("hypernode.update/1", UpdateDocument { version: VERSION, allowed, status })
+}
+
+pub(crate) fn allow(request: &ApiRequest<'_>) -> ApiResult {
+    let Consent { allow } = request.parse_json_body("bad_update")?;
+    let waiting = read_status(request)?.waiting.filter(|it| it.can_allow);
+    if allow.is_some() && allow != waiting.map(|it| it.version) {
+        let message = "this version does not wait for your consent";
+        return Err(ApiError::conflict("not_waiting", message, "look again which one does"));
+    }
+    request.service.settings.change(request.context, |it| it.allowed_update = allow)?;
+    show(request)
+}
+
+fn read_status(request: &ApiRequest<'_>) -> Result<UpdateStatus, ApiError> {
+    let mut status = UpdateStatus::read(&request.service.updater_dir).map_err(|error| {
+        let message = format!("the updater's status cannot be read: {error}");
+        ApiError::storage_failed(message, "the updater writes it again within 15 minutes")
+    })?;
+    // It may have been installed by hand since the updater's last run.
+    status.waiting.take_if(|it| it.version == VERSION);
+    Ok(status)
+}
