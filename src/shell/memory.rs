@@ -90,8 +90,8 @@ impl MemoryClass {
                 (Limits { messages, message_bytes, verified, ..peers }, 48, 8, 64)
             }
             MemoryClass::Small => {
-                let peers = Limits { accepted: 48, observers: 12, greeting: 32, asked: 6, ..usual };
-                (peers, 48, 12, 64)
+                let peers = Limits { accepted: 48, observers: 12, greeting: 32, asked: 4, ..usual };
+                (Limits { messages: 8_192, verified: 8_192, ..peers }, 48, 8, 64)
             }
             MemoryClass::Medium => (usual, 128, 32, 256),
             MemoryClass::Large => {

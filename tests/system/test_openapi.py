@@ -56,6 +56,10 @@ class Operation:
             given[parameter["in"]][parameter["name"]] = value
         target = self.path.format(**given["path"]) + "?" + urllib.parse.urlencode(given["query"])
         method, body = method or self.method, body or self.bodies[0]
+        if self.name == "claim":
+            # Each claim needs an opening of its own, and the socket cannot claim.
+            open_claim(self.node)
+            token = None if token == "socket" else token
         return request(self.node, token, method, target.rstrip("?"), given["header"], body)
 
     def ask(self, *arguments, **options):
@@ -77,10 +81,17 @@ class Operation:
         assert answer.status == 200 or is_unsigned, f"{self.name} with {options}: {answer}"
 
 
+def open_claim(node):
+    file = node.directory / "data/login.json"
+    stored = json.loads(file.read_text()) if file.exists() else {}
+    file.write_text(json.dumps(stored | {"claim_ms_left": 3_600_000}))
+
+
 def open_answer(node, token, method, target, headers=None, body=None):
     """Asks on the socket, or on the port with one of TOKENS."""
     connection = node.connection() if token == "socket" else http.client.HTTPConnection(node.http, timeout=30)
-    headers = {"Host": node.http, "Content-Length": len(body or "")} | (headers or {})
+    usual = {"Host": node.http, "Content-Length": len(body or ""), "Content-Type": "application/json"}
+    headers = usual | (headers or {})
     if TOKENS.get(token):
         headers["Authorization"] = f"Bearer {TOKENS[token]}"
     lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items()), "", body or ""]
@@ -208,6 +219,14 @@ def prepare(node):
     prepare_monitors(node)
 
 
+def prepare_password_and_proof(node, operations):
+    operations["claim"].expect_success()
+    digest = json.loads(operations["stamp"].bodies[0])
+    wait("a proof", 60, lambda: node.request("/v1/stamps", digest).get("sealed"))
+    operations["verify"].bodies = [json.dumps(digest | {"proof": node.request("/v1/stamps", digest)["proof"]})]
+    node.request("/v1/invitations", {"action": "line"})
+
+
 def prepare_monitors(node):
     """Adds a job with an incident, and monitors of the node's own port."""
     wait("the monitors to be read", 60, lambda: "monitors" in node.request("/v1/monitors"))
@@ -244,6 +263,7 @@ def test_node_answers_as_the_file_says(network):
     found = [Operation(net[1], method, path, it) for path, item in paths for method, it in item.items()]
     operations = {operation.name: operation for operation in found}
     prepare(net[1])
+    prepare_password_and_proof(net[1], operations)
     check_paths(found)
     check_event(operations["streamRecords"])
     for operation in found:

@@ -136,3 +136,41 @@ pub(crate) fn set_paused(paused: bool) -> Result<(), Failure> {
     let _lock = memory::lock()?;
     Memory { paused, ..Memory::read()? }.write()
 }
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::clock::Timestamp;
+
+    use super::*;
+    use crate::services::update::machine::Machine;
+    use crate::services::update::release::Release;
+
+    fn found(policy: Policy) -> VerifiedRelease {
+        let text = "product = 'hypernode'\nchannel = 'stable'\nsequence = 7\nversion = '9.0.0'\n\
+            oldest = '0.1.0'\nexpires = 2030-01-01\nurgency = 'normal'\nsign_state_format = 1\npackages = []";
+        let (source, channel) = (Source::Directory("unused".into()), String::new());
+        let (keys, trial) = (Vec::new(), settings::TRIAL);
+        VerifiedRelease {
+            release: Release::parse(text).unwrap(),
+            manifest_and_signatures: Default::default(),
+            source: source.clone(),
+            machine: Machine::local(channel.clone(), [1, 1], Timestamp(0), 0),
+            settings: Settings { source, keys, channel, policy, window: None, trial },
+        }
+    }
+
+    #[test]
+    fn consent_ends_the_wait_of_one_version_and_overrides_no_refusal() {
+        let waits = |policy, memory: &Memory, allowed: &str| {
+            reason_to_postpone(&found(policy), &mut memory.clone(), allowed.parse().ok()).is_some()
+        };
+        let fresh = Memory::default();
+        assert!(!waits(Policy::Notify, &fresh, "9.0.0") && !waits(Policy::Auto, &fresh, "9.0.0"));
+        assert!(waits(Policy::Notify, &fresh, "") && waits(Policy::Notify, &fresh, "9.0.1"));
+        assert!(waits(Policy::Off, &fresh, "9.0.0"));
+        assert!(waits(Policy::Notify, &Memory { paused: true, ..fresh.clone() }, "9.0.0"));
+        let version = "9.0.0".parse().unwrap();
+        let rejected = Some(Rejected { sequence: 7, version, why: String::new() });
+        assert!(waits(Policy::Auto, &Memory { rejected, ..fresh }, "9.0.0"));
+    }
+}

@@ -293,7 +293,7 @@ fn open_decisions(document: &MembersDocument) -> Vec<Condition> {
     let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
         let (name, by) = (request.name, &request.invited_by);
         let text = format!(
-            "{name} wants to join, and was invited by {by}. To admit {name}: hypernode members admit {name}"
+            "{name} wants to join, and was invited by {by}. Admit {name} on your board's page, or with: hypernode members admit {name}"
         );
         (name.to_string(), text)
     });
@@ -312,7 +312,7 @@ fn open_decisions(document: &MembersDocument) -> Vec<Condition> {
         let warning =
             decision.warning.as_ref().map(|it| format!(" Warning: {it}.")).unwrap_or_default();
         let text = format!(
-            "{}.{warning} `hypernode members` shows all votes.",
+            "{}.{warning} Your board's page and `hypernode members` show all votes.",
             describe_decision(decision)
         );
         (format!("{kind} {subject}{value}"), text)

@@ -38,17 +38,16 @@ fn dropped_voter_is_told_when_it_is_still_needed_and_when_it_may_go() {
     assert!(second.contains("warning: cleo is still needed"), "{second}");
     text(&net.on("cleo", &["members", "leave"]));
 
-    assert_eq!(net.wait_for_reason("cleo", "still_needed")["health"], "degraded");
+    assert_eq!(net.wait_for_reason("cleo", "still_needed")["health"], "healthy");
     net.wait_for_reason("anna", "voters_leaving");
     assert!(
         text(&net.on("anna", &["members"])).contains("cleo is no member any more, but its vote")
     );
     net.start("dora");
-    assert_eq!(net.wait_for_reason("cleo", "dropped")["health"], "degraded");
-    net.wait_for_words("cleo.log", "the members have dropped this node");
+    assert_eq!(net.wait_for_reason("cleo", "dropped")["health"], "healthy");
     net.kill("cleo");
     net.start("cleo");
-    net.wait_for_reason("cleo", "dropped");
+    assert_eq!(net.wait_for_reason("cleo", "dropped")["health"], "healthy");
     assert!(text(&net.on("cleo", &["read"])).contains("  cleo 1  -  I owe you"));
 }
 
@@ -82,6 +81,7 @@ fn member_of_a_private_network_learns_that_it_was_dropped_while_it_was_off() {
         (status["sync"]["refused"] == true && status["standing"] == "former").then_some(status)
     });
     assert_eq!(status["reasons"][0]["code"], "dropped", "{status}");
+    assert_eq!(status["health"], "degraded", "dora has not asked to leave");
     assert_eq!((&status["masternode"], &status["rules"]), (&false.into(), &Value::Null));
     assert_eq!(net.ask("dora", &["write", "late"])["error"]["code"], "not_a_member");
 

@@ -176,3 +176,6 @@ fn unauthorized(has_token: bool) -> ApiError {
         "make one with `hypernode token new NAME`, and send it as `Authorization: Bearer TOKEN`";
     ApiError::new(StatusCode::UNAUTHORIZED, code, message, action)
 }
+
+#[cfg(test)]
+mod tests;

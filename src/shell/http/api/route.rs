@@ -1,8 +1,9 @@
 //! The table of the API's routes. Routing, access checks, the checks of queries and the paths in
 //! `docs/reference/openapi.json` all follow from it.
 //!
-//! To add a route, write its handler, add a row, and name it in `docs/reference/api.md`. Then run
-//! `BLESS=1 cargo test --lib openapi`, and fill in the new operation's schemas and examples.
+//! To add a route, write its handler, add a row, and name it in `docs/reference/api.md` and
+//! `docs/security.md`. Then run `BLESS=1 cargo test --lib openapi`, and fill in the new operation's
+//! schemas and examples.
 
 use std::pin::Pin;
 use std::sync::LazyLock;
@@ -310,6 +311,12 @@ fn get(path: &'static str, required_access: Access, handler: Handler) -> Route {
 
 fn post(path: &'static str, access: Access, handler: Handler) -> Route {
     Route { method: Method::POST, ..get(path, access, handler) }
+}
+
+/// The method and the path of each route.
+#[cfg(test)]
+pub(super) fn all() -> impl Iterator<Item = (&'static Method, &'static str)> {
+    ROUTES.iter().map(|it| (&it.method, it.path))
 }
 
 #[cfg(test)]

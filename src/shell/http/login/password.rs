@@ -8,9 +8,9 @@ use smol::lock::Mutex;
 
 use crate::shell::host::worker::run_in_turn;
 
-/// The costs that OWASP recommends as the least. A board with 512 MB can spare this memory.
-const MEMORY_KIB: u32 = 19 * 1024;
-const PASSES: u32 = 2;
+/// Of the costs that OWASP recommends, those with the least memory, for boards with 512 MB.
+const MEMORY_KIB: u32 = 7 * 1024;
+const PASSES: u32 = 5;
 /// The memory that hashing takes, in bytes.
 pub(crate) const MEMORY_BYTES: usize = MEMORY_KIB as usize * 1024;
 
