@@ -5,7 +5,7 @@ import { interval, list, moment } from "./format.js";
 import { every, useAction, useAnswer } from "./live.js";
 import { QrCode } from "./qr.js";
 import { Field, IfWriting, Outcome, submitting } from "./tools.js";
-import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Copyable, Problem, html, sentence, useEffect, useRef, useState } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 /** @typedef {{watchers: string[], cannot_send: string[], is_sending: boolean, error: string | null}} Senders */
@@ -100,6 +100,7 @@ function Choose({ contact, save }) {
 /** @param {{overview: Overview}} props */
 export function Alerts({ overview }) {
   const [saves, setSaves] = useState(0);
+  const status = useRef(/** @type {HTMLElement | null} */ (null));
   const version = `${every(overview, 3)} ${saves}`;
   const { answer: settings, error } = useAnswer("v1/settings", version);
   const senders = useAnswer("v1/status", version).answer?.alerts;
@@ -109,11 +110,13 @@ export function Alerts({ overview }) {
     setSaves(saves + 1);
   }
   const contact = settings?.contact;
+  // The button that was pressed is gone, so the keyboard goes on from the new contact.
+  useEffect(() => void (saves && status.current?.focus()), [contact]);
   const choose = html`<${IfWriting} overview=${overview}><${Choose} contact=${contact} save=${save} /><//>`;
   // Only the server of a web address is shown, since its path is a secret.
   return html`<${Card} id="alerts" title="Alerts">
     <${Problem} error=${error} />
-    <div role="status">
+    <div role="status" tabindex="-1" ref=${status}>
       ${settings && (contact ? html`Alerts go to <b>${contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1")}</b>.`
         : "Nobody tells you yet when a monitor, a friend's board or this one is down.")}
     </div>

@@ -37,6 +37,7 @@ export function ColdKey({ overview }) {
     </p>
     ${own && !key && html`<${IfWriting} overview=${overview}>
       ${made ? steps(made) : html`<form class="stack" onSubmit=${submitting(run, async (values) => setMade(await ask("v1/cold-key", values)))}>
+        <input hidden autocomplete="username" value="hypernode" />
         <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />
         <button class="primary" aria-disabled=${isBusy}>Make a cold key</button>
       </form>`}

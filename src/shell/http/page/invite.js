@@ -11,31 +11,30 @@ import { Card, Copyable, Problem, html, useState } from "./ui.js";
 /** @typedef {{state: string | null, number: number, local_ip: string | null, router_ip: string | null, is_mapped: boolean}} Port */
 /** @typedef {{key: string, until: number, until_hour: number, used_by: string | null}} Open */
 
-/** @param {{made: Invitation}} props */
-function Line({ made: { invitation: text, until, is_private, endpoints } }) {
+/** @param {{made: Invitation & {key: string}}} props */
+function Line({ made: { invitation: text, key, until, is_private, endpoints } }) {
   const body = encodeURIComponent(text);
   // Browsers offer `share` only with TLS. It fails when the user cancels.
   const share = "share" in navigator ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
     : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
   return html`
-    <p>Send this line to one friend, who pastes it into the page of a new board. It works once, until ${moment(until * 1000)}.</p>
+    <p>Send this to one friend, who pastes it into the page of a new board. It is no. ${key.slice(0, 4)}, and works once, until ${moment(until * 1000)}.</p>
     ${is_private && html`<p class="note warn">
-      It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open your router, enter your public address below, and invite again.
+      It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
     </p>`}
-    <${Copyable} label="The invitation" rows=${4} text=${text} />
-    <div class="fields">${share}</div>
+    <${Copyable} label="The invitation" rows=${4} text=${text}>${share}<//>
     <details id="line-code"><summary class="opens">Show it as a QR code</summary><${QrCode} text=${text} label="QR code of the invitation" /></details>
   `;
 }
 
 /** @param {{port: Port}} props */
 function Router({ port: { state, number, local_ip, router_ip, is_mapped } }) {
-  if (state === "open") return html`<p class="soft small">Friends can reach this board: its port is open.</p>`;
+  if (state === "open") return html`<p>Friends can reach this board: its port is open.</p>`;
   const why = state === "other_node" ? `Your router leads port ${number} to another board.` : state ? "Your router lets nobody through to this board."
     : is_mapped ? "Your router has agreed to let friends in, but nobody has tried it yet." : "Your router may keep friends from reaching this board.";
-  return html`<p class=${state ? "note warn" : "soft"}>${why} One member with an open port is enough.</p>
+  return html`<p class=${state ? "note warn" : ""}>${why} One member with an open port is enough.</p>
     <details id="router" open=${!!state}>
-      <summary class="opens">Open the port in your router</summary>
+      <summary class="opens">How to open the port</summary>
       <ol class="todo">
         <li>Log in to your router${router_ip && html` at <a href="http://${router_ip}" target="_blank" rel="noreferrer">${router_ip}</a>`}. Its password is often on its label.</li>
         <li>Find <i>port forwarding</i>, also called <i>port sharing</i> or <i>virtual server</i>.</li>
@@ -45,14 +44,13 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped } }) {
     </details>`;
 }
 
-/** @param {{open: Open, revoke: ((open: Open) => void) | null}} props */
+/** @param {{open: Open, revoke: (open: Open) => void}} props */
 function Row({ open, revoke }) {
-  const until = moment(open.until * 1000);
   return html`<li class="item">
-    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br /><span class="soft small">No. ${open.key.slice(0, 4)}, until ${until}</span></p>
-    ${revoke && html`<${Confirm} text="Revoke" label="Revoke no. ${open.key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
+    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br /><span class="soft small">No. ${open.key.slice(0, 4)}, until ${moment(open.until * 1000)}</span></p>
+    <${Confirm} text="Revoke" label="Revoke no. ${open.key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
       <p>${open.used_by ? `This ends the request of ${open.used_by}.` : "Nobody can join with it then."}</p>
-    <//>`}
+    <//>
   </li>`;
 }
 
@@ -62,7 +60,7 @@ export function Invite({ overview }) {
   const [isRevoked, setRevoked] = useState(false);
   const { isBusy, error, run } = useAction();
   const revoking = useAction();
-  const listed = useAnswer("v1/invitations", `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`);
+  const listed = useAnswer(overview.access === "write" ? "v1/invitations" : null, `${every(overview, 3)} ${isBusy} ${revoking.isBusy}`);
   /** @type {{invitations: Open[], port?: Port}} */
   const { invitations, port } = listed.answer ?? { invitations: [] };
   /** @param {Record<string, string>} values */
@@ -92,10 +90,11 @@ export function Invite({ overview }) {
         </details>
       </form>
     <//>
-    ${port && html`<${Router} port=${port} />`}
-    ${invitations.length > 0 && html`<h3>Open invitations</h3>`}
-    <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${overview.access === "write" ? revoke : null} />`)}</ul>
+  <//>
+  ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}
+  ${(invitations.length > 0 || isRevoked) && html`<${Card} id="invitations" title="Open invitations">
+    <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${revoke} />`)}</ul>
     <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
-    <${Problem} error=${revoking.error ?? listed.error} />
-  <//>`;
+  <//>`}
+  <${Problem} error=${revoking.error ?? listed.error} />`;
 }

@@ -54,7 +54,7 @@ function FileForm({ button, work, children }) {
     }
   }
   // A result must not stand beside another file than its own.
-  return html`<form class="stack" onSubmit=${submitting(run, start)} onInput=${() => (cancel(), show(null))}>
+  return html`<form class="stack" onSubmit=${submitting(run, start)} onInput=${() => (cancel(), show(""))}>
     ${children}
     <div class="fields">
       <button class=${shown && !isBusy ? "" : "primary"} aria-disabled=${isBusy}>${button}</button>
