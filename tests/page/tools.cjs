@@ -164,6 +164,7 @@ const ANNA = {
     const line = await valueOf(tab, "#invite textarea");
     fs.writeFileSync(`${directory}/line`, line);
     fs.renameSync(`${directory}/line`, `${directory}/invitation`);
+    await tab.sees(`#invite a[href^=mailto][href$="body=${line}"]`);
     await tab.press("#line-code summary");
     assert.equal(await scan(tab, "#invite .qr"), line);
     await tab.sees("#invitations li", "Used by ben");

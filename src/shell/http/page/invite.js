@@ -22,7 +22,8 @@ function Line({ made: { invitation: text, key, until, is_private, endpoints } })
     ${is_private && html`<p class="note warn">
       It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
     </p>`}
-    <${Copyable} label="The invitation" rows=${4} text=${text}>${share}<//>
+    <${Copyable} label="The invitation" rows=${4} text=${text} />
+    <div class="fields">${share}</div>
     <details id="line-code"><summary class="opens">Show it as a QR code</summary><${QrCode} text=${text} label="QR code of the invitation" /></details>
   `;
 }
