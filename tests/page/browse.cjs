@@ -262,7 +262,7 @@ const STEPS = {
     await tab.fill("[name=value]", HOSTILE);
     await tab.press("#keys form button");
     await tab.sees("#keys form", "Written in revision 3");
-    await tab.sees("#keys li", HOSTILE, "revision 3");
+    await tab.sees("#keys li", HOSTILE, "revision\u00a03");
     await tab.sees("#spaces li", "kv1:default runs", "the same at", "node-1, node-2");
     await checkNoMarkup(tab);
     await tab.look("keys");

@@ -142,7 +142,7 @@ class Network:
 
 
 def print_ends_of_logs(directory):
-    for log in sorted(directory.rglob("*.log")):
+    for log in sorted(it for it in directory.rglob("*.log") if "chromium" not in it.parts):
         print(f"-- {log}", *log.read_text(errors="replace").splitlines()[-8:], sep="\n")
 
 
@@ -186,6 +186,13 @@ class Board:
         words = ["network", "new", "--for", "friends", "--name", "village", "--as", self.name, "--clock", "local"]
         self._set_up(*words, *([] if self.network.has_defaults else short), *options)
 
+    def start_empty(self):
+        """Starts as a new card does: the board waits for its owner on its page. `start_watch` follows once it is set up."""
+        short = [] if self.network.has_defaults else ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS)]
+        words = ["setup", "--dir", self.directory, "--http", f"home:{HTTP_PORT}", "--clock", "local", *short]
+        self.node = self.network.spawn(self.machine, self.name, self.program, *words)
+        wait(f"the page of {self}", 60, lambda: self.fetch("/")[0] == 200)
+
     def invite(self, *options):
         return self.ask("invite", *options)["invitation"]
 
@@ -204,7 +211,7 @@ class Board:
         lines = [f"{key} = {json.dumps(value)}\n" for key, value in self.settings.items()]
         (self.directory / "conf.d/test.toml").write_text("".join(lines))
         self._start_node(*words, "--contact", Ntfy.contact(self.name), "--dir", self.directory)
-        self._start_watch()
+        self.start_watch()
 
     # What happens to a board
 
@@ -217,7 +224,7 @@ class Board:
     def start(self, *, with_watch=True):
         self._start_node("run", "--config", self.directory)
         if with_watch:
-            self._start_watch()
+            self.start_watch()
 
     def cut_power(self):
         """The cable goes first, so that no peer hears a connection close."""
@@ -246,7 +253,7 @@ class Board:
         self.node = self.network.spawn(self.machine, self.name, self.program, *words)
         wait(f"the node of {self} to answer", 60, lambda: self.ask("status"))
 
-    def _start_watch(self):
+    def start_watch(self):
         options = ["--on-change", REPOSITORY / "systemd/tell", "--check-program"]
         options += ["--remember", self.directory / "watch.json", "--config", self.directory]
         self.watch = self.network.spawn(self.machine, f"{self.name}-watch", self.program, "watch", *options)

@@ -25,7 +25,7 @@ const ADVICE = {
   first_seal: { title: "The network is starting", text: "Its first round is under way." },
   first_vote: { title: "This board is getting ready", text: "It has not voted since its start. That normally takes two rounds." },
   listening: { title: "This board is getting ready", text: `It first makes sure that no other board uses its key. ${BY_ITSELF}` },
-  clock: { title: "The clock of this board is not right", text: `It needs the internet to set its clock. ${CABLE}` },
+  clock: { title: "The clock of this board may be wrong", text: `It needs the internet to set its clock. ${CABLE}` },
   sign_state: { title: "This board has stopped voting", text: "Its card may be a copy, or restored from a backup. Make sure that no second board runs with the same key. The rest takes a terminal." },
   halted: { title: "This board has halted", text: "It saw the network contradict itself, and has stopped to be safe. Tell the other members, and keep its card as it is." },
   storage: { title: "The disk of this board has failed", text: "The board keeps trying. The disk may be full, loose or worn out." },
@@ -61,7 +61,7 @@ const ADVICE = {
 export function advise({ code, health, text }) {
   // While a node starts, it is normal that it has no peers, and that its network has not begun.
   if (health === "starting" && code === "no_peers") return { code, title: "This board is starting", text: "It is looking for the other homes." };
-  if (health === "starting" && code === "clock") return { code, title: "This board is starting", text: "It waits for the right time.", detail: text };
+  if (health === "starting" && code === "clock") return { code, title: "This board is starting", text: "It waits for its clock, or for the first round.", detail: text };
   const advice = ADVICE[code] ?? { title: "This board needs attention" };
   return { code, kind: "task", ...advice, text: advice.text ?? text, detail: advice.text && text };
 }

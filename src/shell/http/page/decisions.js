@@ -94,14 +94,14 @@ function admits(decision, request) {
   return decision.decision?.admit?.public_key === request.public_key && decision.name === request.name && decision.weight === 1;
 }
 
-/** The decisions that belong to no request. @param {Membership} membership */
+/** Those without a request, and without the switch of rules that a founder has just won alone. @param {Membership} membership */
 function otherDecisions({ requests, decisions }) {
-  return decisions.filter((decision) => !requests.some((request) => admits(decision, request)));
+  return decisions.filter((it) => !requests.some((request) => admits(it, request)) && !(it.kind === "upgrade" && it.percent === 100));
 }
 
-/** How many requests and decisions lack this member's vote. @param {Membership} membership */
-export function awaitedVotes(membership) {
-  return [...membership.requests, ...otherDecisions(membership)].filter((it) => !it.voted).length;
+/** @param {Membership} membership */
+export function openVotes(membership) {
+  return [...membership.requests, ...otherDecisions(membership)];
 }
 
 /** The first vote for newer rules, before there is a decision to list. @param {{send: NonNullable<Send>}} props */

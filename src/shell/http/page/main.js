@@ -45,8 +45,8 @@ function Page({ route, token }) {
   const [first, ...rest] = route.split("/");
   const named = tabs.find((it) => Object.hasOwn(it.views, first));
   const [tab, view] = named ? [named, first] : [tabs[0], firstView(tabs[0])];
-  // A node whose disk has failed cannot look up its name.
-  const name = overview?.name || "hypernode";
+  // A board that is not a member, or whose disk has failed, has no name.
+  const name = overview?.members.find((it) => it.own)?.name ?? "hypernode";
   const title = overview ? `${name} on ${overview.network}` : name;
   useEffect(() => {
     document.title = title;
@@ -74,7 +74,7 @@ function Page({ route, token }) {
         ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
       </nav>`}
     </header>
-    <main tabindex="-1" ref=${main}>
+    <main class=${["home", "monitors", "node", "settings"].includes(view) ? "" : "narrow"} tabindex="-1" ref=${main}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
       ${overview && view === "home"
         ? html`<${Home} live=${live} overview=${overview} />`
@@ -89,7 +89,7 @@ function Page({ route, token }) {
 function View({ tab, view, route, live, overview }) {
   const views = Object.entries(tab.views);
   const Shown = view === "round" ? RoundCard : overview.access === "none" ? LogIn : PRIVATE_VIEWS[view];
-  return html`<div class="view ${live.error ? "old" : ""} ${["monitors", "node", "settings"].includes(view) ? "" : "narrow"}">
+  return html`<div class="view ${live.error ? "old" : ""}">
     ${views.length > 1 &&
     html`<nav class="switch" aria-label=${tab.title}>
       ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}

@@ -123,7 +123,7 @@ export function MonitorForm({ monitor }) {
   );
   return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
     ${!monitor && html`<div class="switch" role="group" aria-label="What to watch">${kinds}</div>`}
-    <form onSubmit=${submit}>
+    <form class="stack" onSubmit=${submit}>
       <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
       <p class="soft small">
         Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.

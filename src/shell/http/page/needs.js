@@ -2,11 +2,10 @@
 
 import { advise } from "./advice.js";
 import { ask } from "./api.js";
-import { Decisions, UpgradeVote, awaitedVotes } from "./decisions.js";
+import { Decisions, UpgradeVote, openVotes } from "./decisions.js";
 import { moment } from "./format.js";
 import { Details } from "./health.js";
-import { useAction } from "./live.js";
-import { Card, Problem, html, sentence } from "./ui.js";
+import { Card, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Facts, Overview } from "./types.js" */
 /** @typedef {ReturnType<typeof advise>} Need */
@@ -40,8 +39,8 @@ export function findNeeds(overview, { status, update, membership }, asksForConta
   const hints = overview.reasons.filter((it) => it.health === "healthy" && it.code !== "applicants").map(advise);
   const all = [...updateNeeds(update), ...alertNeeds(status, asksForContact), ...hints.filter((it) => it.kind !== "progress")];
   const [tasks, tips] = [all.filter((it) => it.kind !== "tip"), all.filter((it) => it.kind === "tip")];
-  const isEmpty = all.length === 0 && !membership?.requests.length && !membership?.decisions.length;
-  return { tasks, tips, isEmpty, total: tasks.length + (membership ? awaitedVotes(membership) : 0) };
+  const votes = membership ? openVotes(membership) : [];
+  return { tasks, tips, isEmpty: all.length + votes.length === 0, total: tasks.length + votes.filter((it) => !it.voted).length };
 }
 
 /** @param {{need: Need, send: import("./decisions.js").Send}} props */
@@ -57,9 +56,10 @@ function Row({ need: { code, title, text, link, detail }, send }) {
 
 /** @param {{overview: Overview, needs: ReturnType<typeof findNeeds>, membership: Facts["membership"], onVote: () => void}} props */
 export function Needs({ overview, needs: { tasks, tips, total }, membership, onVote }) {
-  const { error, run } = useAction();
+  // Not `useAction`, which would ignore a quick second vote.
+  const [error, setError] = useState(null);
   /** @type {import("./decisions.js").Send} */
-  const send = overview.access === "write" ? (path, body) => run(() => ask(path, body).then(onVote)) : null;
+  const send = overview.access === "write" ? (path, body) => ask(path, body).then(() => null, (it) => it).then(setError).then(onVote) : null;
   const rows = (/** @type {Need[]} */ some) => html`<ul class="rows">${some.map((it) => html`<${Row} need=${it} send=${send} />`)}</ul>`;
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;
   return html`<${Card} id="needs" title="Needs you" aside=${aside}>

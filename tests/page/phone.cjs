@@ -1,0 +1,47 @@
+// A phone for `tests/system/test_page_village.py`. Each line of its input is an order in JSON, such as
+// `["tap", "#send"]`, and gets a line with the answer. It ends with an error if an order cannot be carried out.
+
+const readline = require("node:readline");
+const { until } = require("./devnet.cjs");
+const { inBrowser } = require("./tab.cjs");
+
+inBrowser(async (tab) => {
+  const { page } = tab;
+  await page.setViewport({ width: 390, height: 844, isMobile: true, hasTouch: true });
+  page.setDefaultTimeout(60_000);
+
+  /** Scrolls to a control, and touches it once it is visible and nothing covers it. @param {string} selector */
+  async function tap(selector) {
+    const { x, y } = await until(`${selector} to be in reach`, () =>
+      page.evaluate((selector) => {
+        const control = [...document.querySelectorAll(selector)].find((it) => it.checkVisibility() && it.ariaDisabled !== "true");
+        control?.scrollIntoView({ block: "center" });
+        const box = control?.getClientRects()[0];
+        const point = box && { x: box.x + box.width / 2, y: box.y + box.height / 2 };
+        return point && control.contains(document.elementFromPoint(point.x, point.y)) ? point : null;
+      }, selector),
+    );
+    await page.touchscreen.tap(x, y);
+  }
+
+  /** @type {Record<string, (...words: string[]) => Promise<unknown>>} */
+  const orders = {
+    open: (address) => page.goto(address).then(() => null),
+    tap,
+    async type(selector, text) {
+      await tap(selector);
+      await tab.fill(selector, text);
+    },
+    // While the browser goes from one page to the next, it shows nothing.
+    read: (selector) =>
+      page.$$eval(selector, (all) => all.map((it) => (it instanceof HTMLTextAreaElement ? it.value : it.textContent))).catch(() => []),
+    async look(name) {
+      await tab.checkAccessibility(name);
+      if (tab.pictures) await page.screenshot({ path: `${tab.pictures}/${name}.png` });
+    },
+  };
+  for await (const line of readline.createInterface(process.stdin)) {
+    const [order, ...words] = JSON.parse(line);
+    console.log(JSON.stringify((await orders[order](...words)) ?? null));
+  }
+});
