@@ -7,5 +7,6 @@ pub mod api;
 pub mod client;
 pub(crate) mod contact;
 pub mod document;
-pub(crate) mod login;
 mod page;
+
+pub(crate) use api::login;

@@ -62,7 +62,7 @@ fn every_key_is_shown_with_its_value_and_where_it_comes_from() {
     ] {
         assert_eq!(row(expected["key"].as_str().unwrap()), expected);
     }
-    assert_eq!(said["settings"].as_array().unwrap().len(), 21);
+    assert_eq!(said["settings"].as_array().unwrap().len(), 23);
     let text = shown(&[]);
     let line = text.lines().find(|line| line.starts_with("log ")).unwrap();
     assert_eq!(
@@ -136,7 +136,7 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
     fs::write(&config, EXAMPLE).unwrap();
     assert!(good(&["config", "check", "--config", &config]).ends_with(": valid\n"));
     // The example must also be valid with its commented lines enabled.
-    let whole = ["contact", "http_names", "ledger", "lives_with", "peers", "public"]
+    let whole = ["contact", "http_names", "ledger", "lives_with", "local_page", "peers", "public"]
         .iter()
         .fold(EXAMPLE.to_owned(), |text, key| {
             text.replace(&format!("# {key} ="), &format!("{key} ="))

@@ -15,7 +15,7 @@ use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::network_file;
 use crate::base::text::date;
 use crate::base::text::output::{Output, escape_path};
-use crate::shell::http::document::VerifiedDocument;
+use crate::shell::http::document::Verified;
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has
 /// founded the network.
@@ -74,7 +74,7 @@ impl Verify {
 
     fn print(&self, network: &Network, proven: &Proven, out: &mut Output) -> Result<(), Failure> {
         if self.json {
-            return out.json("verified", &VerifiedDocument::new(network, proven));
+            return out.json("verified", &Verified::new(network, proven));
         }
         let address = network.address_of(&proven.writer).to_string();
         let seal = match proven.signed {

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::contact::Contact;
+use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
@@ -28,6 +29,8 @@ pub(crate) struct Settings {
     pub allowed_update: Option<String>,
     /// Whether the owner has voted to drop this node. The chain does not keep who wanted a drop.
     pub has_asked_to_leave: bool,
+    /// The name that the page goes on showing, since a node loses its name when it has left.
+    pub name_before_leaving: Option<Name>,
 }
 
 impl SettingsFile {

@@ -44,6 +44,7 @@ pub(crate) mod exchange;
 mod figures;
 mod history;
 mod invitations;
+pub(crate) mod login;
 mod logins;
 mod members;
 mod metrics;
@@ -73,7 +74,7 @@ use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
 use monitor_task::MonitorTask;
 pub(crate) use monitor_task::{MonitorFrame, MonitorOptions};
-pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig, is_in_home_network};
+pub(crate) use port::{DEFAULT_PORT as HTTP_PORT, HttpPortConfig};
 use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
 pub(crate) use store::DEFAULT_KEY_SPACE;
@@ -88,7 +89,7 @@ pub const MEMORY_BYTES: usize = 2
     + stream::ALL_STREAMS_MEMORY_BYTES
     + store::BUFFER_MEMORY_BYTES_MAX
     + service::monitor_host::MEMORY_BYTES
-    + super::login::MEMORY_BYTES;
+    + login::MEMORY_BYTES;
 /// The most connections of one listener, not counting long-lived ones. An answer takes
 /// milliseconds, so a connection that is evicted is one whose client does not send or read.
 const CONNECTIONS_MAX: usize = 32;

@@ -68,7 +68,7 @@ pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
 pub(crate) use space::{RootDocument, SpaceDocument, SpacesDocument};
-pub(crate) use stamp::VerifiedDocument;
+pub(crate) use stamp::Verified;
 pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};

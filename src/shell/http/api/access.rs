@@ -15,11 +15,11 @@ use hypernode_runner::access::is_runner_only_record;
 use serde::Serialize;
 
 use super::error::ApiError;
+use super::login::{self, Visitor};
 use super::port::{HttpPortConfig, outside_home_network_error};
 use super::service::ApiState;
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::document::NewRecord;
-use crate::shell::http::login::{self, Visitor};
 
 /// The listener on which a client has connected.
 pub(crate) enum Listener {

@@ -10,11 +10,11 @@ use serde::Serialize;
 
 use super::ApiError;
 use super::answer::{ApiResult, ok};
+use super::login::PasswordOrder;
 use super::request::ApiRequest;
 use crate::shell::disk::cold_key_file;
 use crate::shell::host::random;
 use crate::shell::http::document::{MembersDocument, NewRecord};
-use crate::shell::http::login::PasswordOrder;
 
 /// A cold key that does not count yet (`hypernode.cold_key/1`).
 #[derive(Serialize)]

@@ -3,8 +3,8 @@
 use serde::Deserialize;
 
 use super::answer::{ApiResult, ok};
+use super::login::PasswordOrder;
 use super::request::ApiRequest;
-use crate::shell::http::login::PasswordOrder;
 
 const SESSION_SCHEMA: &str = "hypernode.session/1";
 

@@ -142,7 +142,7 @@ pub(crate) fn forget_old_wish_to_leave(service: &ApiState) {
         let own_drop = Decision::Drop { member: node.address() };
         let now = service.context.clock.now();
         let own_votes = node.ballots(now).remove(&node.public_key()).unwrap_or_default();
-        node.sealed_state().member(&node.address()).is_some()
+        node.sealed_state().registered(&node.address()).is_some()
             && !own_votes.iter().any(|it| it.decision == own_drop)
     };
     let has_asked = service.settings.saved().has_asked_to_leave;
@@ -152,8 +152,12 @@ pub(crate) fn forget_old_wish_to_leave(service: &ApiState) {
 }
 
 fn note_wish_to_leave(service: &ApiState, has_asked: bool) {
-    // The note only chooses the words of the health report, so the vote counts without it.
-    let _ = service.settings.change(&service.context, |it| it.has_asked_to_leave = has_asked);
+    let own_name = |node: &Node| node.sealed_state().name_of(&node.address());
+    let name = service.context.engine.borrow().node().ok().and_then(own_name);
+    // The note only chooses the words of reports, so the vote counts without it.
+    let _ = service.settings.change(&service.context, |it| {
+        (it.has_asked_to_leave, it.name_before_leaving) = (has_asked, name.filter(|_| has_asked));
+    });
 }
 
 /// Checks that there is an upgrade to vote on. With `needs_all`, it also fails while a member would

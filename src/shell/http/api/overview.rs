@@ -56,7 +56,7 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
         })
     };
     let known = engine.node().ok().map(read).transpose().map_err(redact_storage_error)?;
-    let known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
+    let mut known = known.unwrap_or_else(|| OverviewDocument::without_database(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(request.service, access));
     let mut tasks = request.service.tasks.reports();
     tasks.retain(|it| it.describe().is_some());
@@ -68,6 +68,10 @@ pub(crate) fn serve_overview(request: &ApiRequest<'_>) -> ApiResult {
     }
     let status = engine.has_asked_to_leave().then(|| engine.status(now).ok()).flatten();
     let leaving = status.and_then(|status| Leaving::of(&engine, &status));
+    let former_name = request.service.settings.saved().name_before_leaving;
+    if let Some(name) = former_name.filter(|_| leaving != Some(Leaving::Asked)) {
+        known.name = name.to_string();
+    }
     let document =
         Overview { version, access, verdict, known, leaving, tasks, last_id: traffic.last_id() };
     ok("hypernode.overview/1", document)

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use super::{ApiError, chain, records, writing};
-use crate::shell::http::document::{NewRecord, VerifiedDocument};
+use crate::shell::http::document::{NewRecord, Verified};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -65,7 +65,7 @@ pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.verified/1", request.service.compute(move || check(&order, &network)).await?)
 }
 
-fn check(order: &VerifyOrder, network: &Network) -> Result<VerifiedDocument, ApiError> {
+fn check(order: &VerifyOrder, network: &Network) -> Result<Verified, ApiError> {
     let (proof, _) = Proof::find(&order.proof).map_err(|error| {
         let action = "choose the file that ends in .proof, or ask for it again as an attachment";
         ApiError::unprocessable("not_proven", format!("this is no proof: {error}"), action)
@@ -85,5 +85,5 @@ fn check(order: &VerifyOrder, network: &Network) -> Result<VerifiedDocument, Api
             "choose the file that it is of",
         ));
     }
-    Ok(VerifiedDocument::new(network, &proven))
+    Ok(Verified::new(network, &proven))
 }

@@ -26,7 +26,7 @@ const UNREDACTED_WORD_LENGTH_MAX: usize = 24;
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct OverviewDocument {
     network: String,
-    name: String,
+    pub name: String,
     time: Timestamp,
     slot_ms: u64,
     round_ms: u64,

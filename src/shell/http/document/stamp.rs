@@ -15,7 +15,7 @@ const TOPIC: &str = "stamp";
 
 /// What a proof shows (`hypernode.verified/1`).
 #[derive(Serialize)]
-pub(crate) struct VerifiedDocument {
+pub(crate) struct Verified {
     /// When the hash of the file was written down, in Unix milliseconds.
     timestamp: Timestamp,
     writer: PublicKey,
@@ -35,9 +35,9 @@ pub(crate) struct VerifiedDocument {
     voters: Option<usize>,
 }
 
-impl VerifiedDocument {
-    pub(crate) fn new(network: &Network, proven: &Proven) -> VerifiedDocument {
-        VerifiedDocument {
+impl Verified {
+    pub(crate) fn new(network: &Network, proven: &Proven) -> Verified {
+        Verified {
             timestamp: proven.at,
             writer: proven.writer,
             writer_address: network.address_of(&proven.writer).to_string(),

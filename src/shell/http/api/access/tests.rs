@@ -17,8 +17,8 @@ use crate::shell::disk::tokens::Token;
 use crate::shell::engine::Engine;
 use crate::shell::engine::tests::parts;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::api::login::{Login, LoginFile};
 use crate::shell::http::api::{ApiContext, exchange, route};
-use crate::shell::http::login::{Login, LoginFile};
 
 const HOME: &str = "192.168.1.20";
 const NEIGHBOUR: &str = "192.168.1.21";

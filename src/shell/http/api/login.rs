@@ -13,7 +13,8 @@ use hypernode_core::types::clock::{Monotonic, words};
 use hypernode_http::RequestSender;
 use serde::{Deserialize, Serialize};
 
-use super::api::{ApiError, client_id, is_in_home_network};
+use super::port::is_in_home_network;
+use super::{ApiError, client_id};
 pub(crate) use crate::shell::disk::login_file::LoginFile;
 use crate::shell::disk::login_file::LoginRecord;
 use crate::shell::disk::tokens::TokenFile;
