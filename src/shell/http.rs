@@ -8,3 +8,5 @@ pub mod client;
 pub(crate) mod contact;
 pub mod document;
 mod page;
+
+pub(crate) use api::login;

@@ -38,11 +38,14 @@ use crate::shell::net::tcp;
 mod access;
 mod answer;
 mod chain;
+mod cold_key;
 mod error;
-mod exchange;
+pub(crate) mod exchange;
 mod figures;
 mod history;
 mod invitations;
+pub(crate) mod login;
+mod logins;
 mod members;
 mod metrics;
 mod monitor_task;
@@ -54,12 +57,15 @@ mod records;
 mod request;
 mod route;
 mod service;
+mod settings;
 mod socket;
 mod spaces;
+mod stamps;
 mod store;
 mod stream;
 mod tokens;
 mod troubles;
+mod updates;
 mod writing;
 
 use access::Listener;
@@ -82,7 +88,8 @@ pub const MEMORY_BYTES: usize = 2
     + 3 * service::CONCURRENT_LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::ALL_STREAMS_MEMORY_BYTES
     + store::BUFFER_MEMORY_BYTES_MAX
-    + service::monitor_host::MEMORY_BYTES;
+    + service::monitor_host::MEMORY_BYTES
+    + login::MEMORY_BYTES;
 /// The most connections of one listener, not counting long-lived ones. An answer takes
 /// milliseconds, so a connection that is evicted is one whose client does not send or read.
 const CONNECTIONS_MAX: usize = 32;
@@ -195,9 +202,8 @@ impl Api {
             // megabytes.
             let _ = stream.set_nodelay(true);
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
-            let is_client_allowed =
-                stream.local_addr().is_ok_and(|own| port.allows_client(client.ip(), own.ip()));
-            let via = Listener::Port { port: Rc::clone(&port), is_client_allowed };
+            let own = stream.local_addr().map_or(port.at.ip, |own| own.ip());
+            let via = Listener::Port { port: Rc::clone(&port), client: client.ip(), own };
             Ok(((stream, via), client_id(client.ip())))
         };
         self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
@@ -277,6 +283,7 @@ impl Api {
         }
         self.last_socket_check = now;
         store::start_if_used(&self.service);
+        members::forget_old_wish_to_leave(&self.service);
         troubles::update_health_problems(&self.service);
         let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
         if self.socket_exists {
@@ -319,7 +326,7 @@ impl Drop for Api {
 
 /// The id under which a client's connections are counted. All addresses of an IPv6 /64 share one
 /// id, since a single client can use any of them.
-fn client_id(ip: IpAddr) -> u32 {
+pub(crate) fn client_id(ip: IpAddr) -> u32 {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_bits(),
         IpAddr::V6(ip) => u32::from_be_bytes(

@@ -85,11 +85,11 @@ function Fields({ values, set, isNew }) {
       ${kind === "http" && [
         text("status", "Accepted statuses"),
         choice("certificate_days", "Warn before the certificate ends", [0, 3, 7, 14, 30], (days) => (days ? interval(days * DAY) : "never")),
-        text("headers", "Headers, one a line. They stay on this node, so only it probes.", { placeholder: "Name: value" }, "textarea"),
+        text("headers", "Headers, one a line. They stay on this board, so only it probes.", { placeholder: "Name: value" }, "textarea"),
         values.has_headers && flag("drops_headers", "Remove the stored headers, which are not shown here"),
         flag("insecure", "Accept any certificate"),
       ]}
-      ${flag("home", "Probe only from this node (automatic for private addresses)")}
+      ${flag("home", "Probe only from this board (automatic for private addresses)")}
     </details>`;
 }
 
@@ -123,7 +123,7 @@ export function MonitorForm({ monitor }) {
   );
   return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
     ${!monitor && html`<div class="switch" role="group" aria-label="What to watch">${kinds}</div>`}
-    <form onSubmit=${submit}>
+    <form class="stack" onSubmit=${submit}>
       <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
       <p class="soft small">
         Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.

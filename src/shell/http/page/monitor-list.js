@@ -21,11 +21,23 @@ export function countStates(monitors) {
   return amounts.flatMap((amount, index) => (amount ? `${amount} ${STATES[index]}` : [])).join(" · ");
 }
 
-/** @param {Period[]} periods */
-function uptime(periods) {
+/**
+ * The node's reason for a state, without the command that it names when no probes are made.
+ * @param {string} reason
+ */
+export function inOwnWords(reason) {
+  return reason.replace(/: `hypernode watch`.*/, " at present");
+}
+
+/**
+ * Says how long the target was watched, unless that is nearly all of the time.
+ * @param {Period[]} periods @param {number} now
+ */
+function uptime(periods, now) {
   const up = periods.reduce((sum, it) => sum + it.up_seconds, 0);
   const known = periods.reduce((sum, it) => sum + it.down_seconds, up);
-  return known ? `${percent(up / known)} up in ${duration(known * 1000)} watched` : "not watched";
+  if (!known) return "not watched";
+  return `${percent(up / known)} up${known * 1000 > 0.95 * (now - periods[0].from) ? "" : ` in ${duration(known * 1000)}`}`;
 }
 
 /**
@@ -39,13 +51,13 @@ export function Bar({ periods, unit, now }) {
     /** @param {string} tone @param {number} seconds */
     const part = (tone, seconds) =>
       seconds > 0 && html`<i class=${tone} style=${{ height: `${(100 * seconds) / Math.max(elapsed, up + down)}%` }} />`;
-    return html`<span title="${unit === "day" ? day(from, "UTC") : moment(from)}: ${uptime([period])}">
+    return html`<span title="${unit === "day" ? day(from, "UTC") : moment(from)}: ${uptime([period], from + elapsed * 1000)}">
       ${part("bad", down)}${part("good", up)}
     </span>`;
   });
   return html`<div class="uptime">
     <div class="bar" aria-hidden="true">${columns}</div>
-    <p class="spread soft small"><span>${uptime(periods)}</span><span>last ${count(periods.length, unit)}</span></p>
+    <p class="spread soft small"><span>${uptime(periods, now)}</span><span>last ${count(periods.length, unit)}</span></p>
   </div>`;
 }
 
@@ -93,7 +105,7 @@ function Row({ monitor, now }) {
       <p class="clipped soft small">
         ${[!full?.own && member, full?.definition.public && "public", full && (full.target || "job")].filter(Boolean).join(" · ")}
       </p>
-      ${remark && html`<p class="content small ${state === "down" ? "over" : ""}">${sentence(remark)}</p>`}
+      ${remark && html`<p class="content small ${state === "down" ? "over" : ""}">${sentence(inOwnWords(remark))}</p>`}
     </div>
     <${Bar} periods=${days} unit="day" now=${now} />
     ${full && full.times.length > 0 && html`<${Sparkline} monitor=${full} />`}
@@ -104,9 +116,9 @@ function Row({ monitor, now }) {
 
 /**
  * Lists what is down first. A full monitor links to its view; a public summary has its incidents.
- * @param {{monitors: (Monitor | MonitorSummary)[], now: number}} props
+ * @param {{monitors: (Monitor | MonitorSummary)[], now: number, limit?: number}} props
  */
-export function MonitorList({ monitors, now }) {
+export function MonitorList({ monitors, now, limit }) {
   const sorted = [...monitors].sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state) || byName(a, b));
-  return html`<ul class="rows monitors">${sorted.map((it) => html`<${Row} key=${linkTo(it)} monitor=${it} now=${now} />`)}</ul>`;
+  return html`<ul class="rows monitors">${sorted.slice(0, limit).map((it) => html`<${Row} key=${linkTo(it)} monitor=${it} now=${now} />`)}</ul>`;
 }

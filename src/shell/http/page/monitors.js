@@ -4,19 +4,18 @@ import { ask } from "./api.js";
 import { delay, duration, interval, moment, when } from "./format.js";
 import { every, useAction, useAnswer } from "./live.js";
 import { MonitorForm } from "./monitor-form.js";
-import { Bar, Incidents, MonitorList, countStates, linkTo } from "./monitor-list.js";
+import { Bar, Incidents, MonitorList, countStates, inOwnWords, linkTo } from "./monitor-list.js";
 import { Plot } from "./plot.js";
-import { Card, Copyable, LogIn, Problem, html, sentence, useState } from "./ui.js";
+import { Card, Copyable, Problem, html, sentence, useState } from "./ui.js";
 
 /** @import { Monitor, Overview } from "./types.js" */
 
+/** More than so many get a search field. */
+const FEW_MONITORS = 10;
 const TONES = { up: "good", down: "bad", unknown: "idle", paused: "idle" };
 
 /** @param {{overview: Overview, route: string[]}} props */
 export function Monitors({ overview, route }) {
-  if (overview.access === "none") {
-    return html`<${LogIn} what="the monitors" /><p class="soft">The <a href="status">status page</a> shows the public ones.</p>`;
-  }
   const [member, name, action] = route;
   if (name) {
     const path = `v1/monitors/${name}?member=${member}`;
@@ -29,30 +28,40 @@ export function Monitors({ overview, route }) {
  * This member's monitors and those of the others, kept up to date.
  * @param {{overview: Overview}} props
  */
-export function MonitorCards({ overview }) {
+function MonitorCards({ overview }) {
   const { answer, error } = useAnswer("v1/monitors", every(overview, 5));
   /** @type {Monitor[]} */
   const all = answer?.monitors ?? [];
   const [own, others] = [all.filter((it) => it.own), all.filter((it) => !it.own)];
+  const [wanted, setWanted] = useState("");
+  /** @param {Monitor[]} some */
+  function listed(some) {
+    const found = some.filter((it) => `${it.name} ${it.member} ${it.target}`.toLowerCase().includes(wanted.trim().toLowerCase()));
+    if (some.length > 0 && found.length === 0) return html`<p class="soft">None of these has that name, owner or target.</p>`;
+    return html`<${MonitorList} monitors=${found} now=${overview.time} />`;
+  }
   const aside = (/** @type {Monitor[]} */ some) => html`<span class="soft small">${countStates(some)}</span>`;
   return html`<${Problem} error=${error} />
     ${answer &&
     html`<div class="view ${error ? "old" : ""}">
       <${Card} id="monitors" title="Your monitors" aside=${aside(own)}>
         ${own.length === 0 &&
-        html`<p class="soft">None yet. The members can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`}
+        html`<p class="soft">None yet. The homes can watch a website, a device or a nightly job for you, and tell you when it fails.</p>`}
         <p class="spread">
           ${overview.access === "write" && html`<a class="button primary" href="#/monitors/add">Add a monitor</a>`}
           ${all.some((it) => it.definition.public) && html`<a href="status">Status page</a>`}
         </p>
         ${own.length > 0 && !answer.is_probing &&
-        html`<p class="note warn">This node makes no probes at present. <code>hypernode watch --on-change</code> makes them.</p>`}
+        html`<p class="note warn">This board makes no probes, because its alert service does not run. If this lasts, restart the board.</p>`}
         ${own.length > 0 && !answer.has_contact &&
-        html`<p class="note warn">You get no alerts, because you have no contact. <code>hypernode watch --help</code> says how to set one.</p>`}
-        <${MonitorList} monitors=${own} now=${overview.time} />
+        html`<p class="note warn">Nobody tells you when a monitor fails. <a href="#/settings/alerts">Set up alerts</a></p>`}
+        ${(all.length > FEW_MONITORS || wanted) &&
+        html`<input type="search" name="find" aria-label="Find a monitor" placeholder="Find a monitor…" value=${wanted}
+          onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setWanted(event.target.value)} />`}
+        ${listed(own)}
       <//>
       ${others.length > 0 &&
-      html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}><${MonitorList} monitors=${others} now=${overview.time} /><//>`}
+      html`<${Card} id="others" title="Other members' monitors" aside=${aside(others)}>${listed(others)}<//>`}
     </div>`}`;
 }
 
@@ -96,7 +105,7 @@ function Facts({ monitor }) {
   };
   const verdict = monitor.is_checking && state === "unknown"
     ? html`<b>Checking…</b>`
-    : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${reason}.`}`;
+    : html`<b>${state[0].toUpperCase()}${state.slice(1)}${down_since && ` since ${when(down_since)}`}</b>${reason && `: ${inOwnWords(reason)}.`}`;
   return html`<p class="verdict content note ${TONES[state]}" role="status">${verdict}</p>
     <dl class="facts">${Object.entries(facts).map(([term, fact]) => fact && html`<dt>${term}</dt><dd class="content">${fact}</dd>`)}</dl>
     ${ping_path &&
@@ -124,7 +133,7 @@ function Homes({ homes, now }) {
 function Details({ overview, path, isChanging }) {
   const [changes, setChanges] = useState(0);
   const { answer, error } = useAnswer(path, `${changes} ${every(overview, 2)}`);
-  const head = html`<p><a href="#/monitors">← All monitors</a></p><${Problem} error=${error} />`;
+  const head = html`<a class="back" href="#/monitors">← All monitors</a><${Problem} error=${error} />`;
   if (!answer || error?.status === 404) return head;
   /** @type {Monitor} */
   const monitor = answer;
