@@ -177,7 +177,8 @@ impl Page {
     }
 
     fn say_how_to_open_to_home(&self, at: Endpoint) {
-        if !at.ip.is_loopback() || self.url.is_some() {
+        if !at.ip.is_loopback() || self.url.is_some() || matches!(self.waiting_setup(), Ok(Some(_)))
+        {
             return;
         }
         // A file in `conf.d` would override the main one.

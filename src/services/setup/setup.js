@@ -54,6 +54,8 @@ let sent = null;
 /** What went wrong with the visitor's last action. @type {Problem | null} */
 let problem = null;
 let isChanging = false;
+/** Whether the visitor has moved on from the last wish, so that its failure is no longer shown. */
+let isFailureSeen = false;
 let isBusy = false;
 let isClockRight = false;
 let answeredAt = performance.now();
@@ -177,8 +179,8 @@ function render() {
   if (step === "door") renderDoor();
   if (step === "progress") renderProgress(isHandover);
 
-  const failed = progress?.state === "failed" && !isBusy ? { code: progress.code ?? "", message: progress.message ?? "" } : null;
-  const shown = problem ?? failed;
+  const { state, code = "", message = "" } = progress ?? {};
+  const shown = problem ?? (state === "failed" && !isBusy && !isFailureSeen ? { code, message } : null);
   say("problem", shown ? explain(shown) : "");
   part("problem").hidden = !shown;
   // The problem stands above the button, where a phone's keyboard does not hide it.
@@ -233,7 +235,7 @@ async function act(path, body) {
 /** @param {Wish} wish */
 async function send(wish) {
   const answer = await act("setup", wish);
-  if (answer) [sent, progress, isChanging] = [wish, answer.progress, false];
+  if (answer) [sent, progress, isChanging, isFailureSeen] = [wish, answer.progress, false, false];
   render();
 }
 
@@ -244,7 +246,7 @@ function choose(isJoining) {
   part("joining").hidden = part("joining").disabled = !isJoining;
   part("founding").hidden = part("founding").disabled = isJoining;
   say("send", isJoining ? "Ask to join" : "Start the network");
-  problem = null;
+  [problem, isFailureSeen] = [null, progress?.state === "failed"];
   render();
 }
 

@@ -39,13 +39,11 @@ impl LoginFile {
 
     /// Lets the next visitor from the home network set the password, for an hour. The present
     /// password works until then. A damaged file is replaced.
-    #[allow(dead_code, reason = "only tests open a claim so far")]
     pub(crate) fn open_claim(&self) -> io::Result<()> {
         self.write(&LoginRecord { claim_ms_left: CLAIM_MS, ..self.read().unwrap_or_default() })
     }
 
     /// Whether a password was ever set, or a claim opened.
-    #[allow(dead_code, reason = "only tests open a claim so far")]
     pub(crate) fn exists(&self) -> bool {
         self.path.try_exists().unwrap_or(true)
     }
