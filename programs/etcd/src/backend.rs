@@ -100,7 +100,7 @@ impl Backend for Space {
     }
 
     fn run(&self) -> Pin<Box<dyn Future<Output = Error> + '_>> {
-        Box::pin(self.stopped().or(expiry::run(self, expiry::new_reader(), Clock::start())))
+        Box::pin(self.stopped().or(expiry::run(self, expiry::new_query_reader(), Clock::start())))
     }
 
     fn call_numbered(&self, group: CallGroup) -> BoxFuture<'_, GroupResult> {

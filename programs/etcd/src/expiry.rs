@@ -40,7 +40,7 @@ impl Clock {
     }
 }
 
-pub(crate) fn new_reader() -> Arc<Reader> {
+pub(crate) fn new_query_reader() -> Arc<Reader> {
     Arc::new(Reader::new(LeaseTimers::new(getrandom::u64().unwrap_or_default())))
 }
 

@@ -46,7 +46,7 @@ impl LocalStore {
         let large_write_permits = Arc::new(Semaphore::new(LARGE_WRITES_IN_FLIGHT_MAX));
         LocalStore {
             space,
-            reader: expiry::new_reader(),
+            reader: expiry::new_query_reader(),
             clock: Clock::start(),
             medium_answer_permits,
             large_answer_permits,

@@ -17,7 +17,7 @@ use crate::base::text::table::Table;
 use crate::shell::http::document::{PeersDocument, WithReachability};
 
 /// The columns for tip hash and version, which are left out on a narrow terminal.
-const WIDE_TERMINAL_COLUMNS: Range<usize> = 4..6;
+const COLUMNS_HIDDEN_WHEN_NARROW: Range<usize> = 4..6;
 
 /// List the connections of a node, and why others ended.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -50,7 +50,7 @@ impl Peers {
         ];
         let narrow = out.is_narrow();
         if narrow {
-            titles.drain(WIDE_TERMINAL_COLUMNS);
+            titles.drain(COLUMNS_HIDDEN_WHEN_NARROW);
         }
         let mut table = Table::new(&titles);
         for peer in answer.peers {
@@ -78,7 +78,7 @@ impl Peers {
                 words(peer.connected_ms),
             ];
             if narrow {
-                row.drain(WIDE_TERMINAL_COLUMNS);
+                row.drain(COLUMNS_HIDDEN_WHEN_NARROW);
             }
             table.add_row(row);
         }

@@ -19,7 +19,7 @@ use crate::shell::disk::ledger::{DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
 
 /// The most blocks that one command may mine.
-const MINED_BLOCKS_MAX: u64 = 100_000;
+const POW_BLOCKS_PER_COMMAND_MAX: u64 = 100_000;
 
 /// Write a PoW ledger for a private network, without a PoW node: `devnet --ledger` makes one and
 /// mines on it.
@@ -213,8 +213,8 @@ impl New {
 
 impl Mine {
     fn run(self, out: &mut Output) -> CommandResult {
-        if self.blocks > MINED_BLOCKS_MAX {
-            let message = format!("--blocks: at most {MINED_BLOCKS_MAX} at once");
+        if self.blocks > POW_BLOCKS_PER_COMMAND_MAX {
+            let message = format!("--blocks: at most {POW_BLOCKS_PER_COMMAND_MAX} at once");
             return Err(Failure::usage(message));
         }
         let mut ledger = open(&self.file)?;

@@ -79,14 +79,14 @@ struct OldParameters {
 
 /// Whether this is an old network file: only those have a `magic`.
 pub(crate) fn is_old(path: &Path) -> bool {
-    path.is_file() && read(path).is_ok_and(|text| has_magic(&text))
+    path.is_file() && read(path).is_ok_and(|text| is_old_network_file(&text))
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
     file::read(path, network_file::FILE_BYTES_MAX, "network file")
 }
 
-fn has_magic(text: &str) -> bool {
+fn is_old_network_file(text: &str) -> bool {
     text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "magic")
 }
 
@@ -94,7 +94,7 @@ impl OldNetwork {
     /// Reads an old network file and derives its successor. `None` if the file is not old.
     pub(crate) fn read(path: &Path) -> Result<Option<OldNetwork>, Failure> {
         let text = read(path)?;
-        if !has_magic(&text) {
+        if !is_old_network_file(&text) {
             return Ok(None);
         }
         let wrong = |why: &str| {

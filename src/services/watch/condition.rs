@@ -84,7 +84,7 @@ pub(crate) enum IsolationLevel {
 #[derive(Debug, Default)]
 pub(crate) struct PollFindings {
     pub conditions: Vec<Condition>,
-    /// Slots of this node that are over, the oldest first.
+    /// This node's last finished slots, the oldest first. Earlier polls may have had them too.
     pub slots: Vec<Duty>,
     /// The members that are known to be online.
     pub there: Vec<String>,
@@ -186,7 +186,7 @@ impl PollFindings {
         members: &MembersDocument,
     ) {
         self.node_answered = true;
-        self.conditions.extend(watch.away.iter().map(away_condition));
+        self.conditions.extend(watch.away.iter().map(member_away_condition));
         self.there.clone_from(&watch.there);
         let title = |member: &MemberDocument| title(member.name, &member.address);
         self.members = members.members.iter().map(title).collect();
@@ -226,7 +226,7 @@ impl PollFindings {
     }
 }
 
-fn away_condition(away: &AwayDocument) -> Condition {
+fn member_away_condition(away: &AwayDocument) -> Condition {
     let AwayDocument { member, since, switched_off } = away;
     Condition {
         since: Some(since.0 / 1000),
