@@ -1,5 +1,5 @@
 // The first screen in states that a real network reaches slowly or never. A stand-in for the node gives the answers.
-// `docs/pictures/page.png` is the picture `request-1280-light.png`.
+// `docs/pictures/page.png` is the picture `well-1280-light.png`.
 
 const assert = require("node:assert/strict");
 const http = require("node:http");
@@ -103,7 +103,6 @@ const guest = (/** @type {object} */ login) => changed("overview", { access: "no
  */
 const STATES = {
   well: [village(), "", "All is well", "4 homes and 3 monitors are up"],
-  request: [changed("v1/members", { requests: [{ name: "eve", public_key: "c9".repeat(32), invited_by: "ben" }] }), "", "eve asks to join"],
   alone: [alone(), "", "Next steps", "1 of 4 done"],
   crowded: [crowded(), "", "2 of your monitors are down", "4 open", "dora wants to leave", "Version 0.3.1", "All 40 monitors"],
   "crowded-list": [crowded(), "#/monitors", "2 down · 1 unknown · 36 up · 1 paused"],

@@ -105,7 +105,7 @@ def invite(phone, count):
     lines = []
     for _ in range(count):
         phone.tap("#invite form button")
-        lines += wait("a new line", 60, lambda: [it for it in phone.order("read", "textarea.line") if it not in lines])
+        lines.extend(wait("a new line", 60, lambda: set(phone.order("read", "textarea.line")) - set(lines)))
         phone.tap("textarea.line + div button")
     phone.look("invitation")
     phone.tap("nav a[href='#/home']")
