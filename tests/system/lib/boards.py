@@ -187,7 +187,7 @@ class Board:
         self._set_up(*words, *([] if self.network.has_defaults else short), *options)
 
     def start_empty(self):
-        """Starts as a new card does: the board waits for its owner on its page. `start_watch` follows once it is set up."""
+        """Starts as a new card does, and waits for its owner on its page. Call `start_watch` once it is set up."""
         short = [] if self.network.has_defaults else ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS)]
         words = ["setup", "--dir", self.directory, "--http", f"home:{HTTP_PORT}", "--clock", "local", *short]
         self.node = self.network.spawn(self.machine, self.name, self.program, *words)
