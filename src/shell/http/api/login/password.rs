@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use argon2::password_hash::SaltString;
-use argon2::{Algorithm, Argon2, Params, PasswordHash, PasswordHasher, PasswordVerifier, Version};
+use argon2::password_hash::{Output, Salt, SaltString};
+use argon2::{Algorithm, Argon2, Block, Params, PasswordHash, Version};
 use smol::lock::Mutex;
 
 use crate::shell::host::worker::run_in_turn;
@@ -11,6 +11,10 @@ use crate::shell::host::worker::run_in_turn;
 /// Of the costs that OWASP recommends, those with the least memory, for boards with 512 MB.
 const MEMORY_KIB: u32 = 7 * 1024;
 const PASSES: u32 = 5;
+/// The blocks for which address space is reserved. glibc gives an allocation back to the system
+/// only if it has more than 32 MiB, and would otherwise keep another 7 MiB for each of the first
+/// logins. Pages that are not touched cost nothing.
+const RESERVED_BLOCKS: usize = 33 * 1024;
 /// The memory that hashing takes, in bytes.
 pub(crate) const MEMORY_BYTES: usize = MEMORY_KIB as usize * 1024;
 
@@ -27,10 +31,14 @@ impl Hasher {
         let hash = move || {
             let costs = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the costs are valid");
             let salt = SaltString::encode_b64(&salt).expect("16 bytes are a valid salt");
-            Argon2::new(Algorithm::Argon2id, Version::V0x13, costs)
-                .hash_password(password.as_bytes(), &salt)
-                .expect("a request is far shorter than the longest password")
-                .to_string()
+            let hash = PasswordHash {
+                algorithm: Algorithm::Argon2id.ident(),
+                version: Some(Version::V0x13.into()),
+                params: (&costs).try_into().expect("three numbers fit"),
+                salt: Some(salt.as_salt()),
+                hash: compute(&password, salt.as_salt(), costs),
+            };
+            hash.to_string()
         };
         run_in_turn(&self.turn, hash).await
     }
@@ -39,9 +47,40 @@ impl Hasher {
     pub(super) async fn matches(&self, password: &str, hash: &str) -> bool {
         let (password, hash) = (password.to_owned(), hash.to_owned());
         let matches = move || {
-            PasswordHash::new(&hash)
-                .is_ok_and(|it| Argon2::default().verify_password(password.as_bytes(), &it).is_ok())
+            let stored = PasswordHash::new(&hash).ok()?;
+            let computed = compute(&password, stored.salt?, Params::try_from(&stored).ok()?)?;
+            // Outputs are compared in constant time.
+            Some(computed == stored.hash?)
         };
-        run_in_turn(&self.turn, matches).await
+        run_in_turn(&self.turn, matches).await == Some(true)
+    }
+}
+
+/// The Argon2id hash of a password. `None` if the salt is not valid.
+fn compute(password: &str, salt: Salt<'_>, costs: Params) -> Option<Output> {
+    let (mut salt_bytes, mut hash) = ([0; Salt::MAX_LENGTH], [0; Params::DEFAULT_OUTPUT_LEN]);
+    let salt = salt.decode_b64(&mut salt_bytes).ok()?;
+    let mut blocks = Vec::with_capacity(RESERVED_BLOCKS);
+    blocks.resize(costs.block_count(), Block::default());
+    Argon2::new(Algorithm::Argon2id, Version::V0x13, costs)
+        .hash_password_into_with_memory(password.as_bytes(), salt, &mut hash, &mut blocks)
+        .ok()?;
+    Output::new(&hash).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use argon2::PasswordVerifier;
+
+    use super::*;
+
+    #[test]
+    fn hash_is_a_standard_phc_string_that_only_its_password_matches() {
+        let hasher = Hasher::default();
+        let hash = smol::block_on(hasher.hash("correct horse", [7; 16]));
+        let parsed = PasswordHash::new(&hash).unwrap();
+        assert!(Argon2::default().verify_password(b"correct horse", &parsed).is_ok());
+        let matches = |password| smol::block_on(hasher.matches(password, &hash));
+        assert!(matches("correct horse") && !matches("correct house"));
     }
 }
