@@ -46,11 +46,12 @@ class Truth:
     def present_outage(self):
         return next((it for it in self.outages if it.ended == math.inf), None)
 
-    def trouble_at(self, moment, margin=0):
-        """The outage that explains why things are not well at this time, or up to `margin` seconds later."""
-        return next((it for it in self.outages if it.began - margin <= moment <= it.settled), None)
+    def trouble_at(self, moment):
+        """The outage that explains why things are not well at this time."""
+        return next((it for it in self.outages if it.began <= moment <= it.settled), None)
 
     def may_miss_slot(self, viewer, juror, starts_at, slot_seconds):
         """Whether a board has a reason to show this slot as missed."""
-        outage = self.trouble_at(starts_at, margin=slot_seconds)
-        return outage is not None and (outage.member == juror or outage.isolates(viewer))
+        # One outage may begin in the slot in which the one before it has settled.
+        near = [it for it in self.outages if it.began - slot_seconds <= starts_at <= it.settled]
+        return any(it.member == juror or it.isolates(viewer) for it in near)
