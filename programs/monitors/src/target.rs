@@ -203,6 +203,8 @@ fn split_scheme(text: &str) -> (Option<String>, &str) {
 fn guess_kind(text: &str, previous: Option<MonitorKind>) -> MonitorKind {
     match (parse_host_port(text), previous) {
         (None, _) | (_, Some(MonitorKind::Http)) => MonitorKind::Http,
+        // Only a browser's address bar adds a slash.
+        _ if text.ends_with('/') => MonitorKind::Http,
         (Some((_, Some(_))), _) => MonitorKind::Tcp,
         (_, Some(kind)) if kind != MonitorKind::Job => kind,
         (Some((host, None)), _) if host.parse::<IpAddr>().is_ok() => MonitorKind::Ping,

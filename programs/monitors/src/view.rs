@@ -144,13 +144,17 @@ impl MonitorsView<'_> {
 
     fn why_unknown(&self, tracker: &Tracker) -> String {
         let Tracker { definition, owner, .. } = tracker;
-        let obstacle = tracker.heard.values().find_map(|it| match it.observation.outcome {
+        // The owner's own obstacle comes first, since that is the one which the owner can remove.
+        let mut heard = tracker.heard.get(owner).into_iter().chain(tracker.heard.values());
+        let obstacle = heard.find_map(|it| match it.observation.outcome {
             Outcome::Unable(obstacle) => Some(obstacle),
             Outcome::Up { .. } | Outcome::Down(_) => None,
         });
         let is_ours_at_home = definition.home && *owner == self.homes.own_key;
         if !self.homes.has_say() && !is_ours_at_home && !self.is_checking(tracker) {
             "this board reaches no other member".to_owned()
+        } else if definition.is_job() && tracker.lasting.reports.ended_at.is_some() {
+            "the members are comparing the job's reports".to_owned()
         } else if definition.is_job() {
             "the job has not reported yet".to_owned()
         } else if let Some(problem) = tracker.findings.latest_problem() {

@@ -138,6 +138,9 @@ impl Monitor {
         request: &MonitorRequest,
         out: &mut Output,
     ) -> Result<(), Failure> {
+        let may_drop_headers = request.action == MonitorAction::Change && request.target.is_some();
+        let had_headers = may_drop_headers
+            && api.fetch_json(&monitor_path(&request.name)).is_ok_and(|it| has_headers(&it));
         let mut text = retry_while_starting(|| api.post("/v1/monitors", request))?;
         let is_removed = request.action == MonitorAction::Remove;
         if !is_removed {
@@ -160,6 +163,9 @@ impl Monitor {
         out.flush()?;
         if request.target.is_some() || request.headers.is_some() {
             print_target_notes(&monitor);
+        }
+        if had_headers && !has_headers(&monitor) {
+            print_stderr("its headers are dropped, since they were for another target");
         }
         if let Some(all) = is_added.then(|| api.fetch_json(BRIEF_LIST_PATH).ok()).flatten() {
             // A job is added without a wait, so the node may still be starting its prober.
@@ -257,6 +263,10 @@ fn explain_old_node(api: &ApiClient, failure: Failure) -> Failure {
             .action("update it, and restart it");
     }
     failure
+}
+
+fn has_headers(monitor: &MonitorDocument) -> bool {
+    matches!(monitor.definition.check, Check::Http { has_headers: true, .. })
 }
 
 fn print_target_notes(monitor: &MonitorDocument) {

@@ -35,6 +35,7 @@ fn targets_are_read_as_people_type_them() {
         ("example.org/?to=http://a", "https://example.org/?to=http://a"),
         ("example.org:8443/@anna", "https://example.org:8443/@anna"),
         ("nas:8080/health", "http://nas:8080/health"),
+        ("192.168.1.30:8081/", "http://192.168.1.30:8081/"),
         ("http://2001:db8::1/a", "http://[2001:db8::1]/a"),
         ("2001:DB8:0::1", "ping://[2001:db8::1]"),
         ("[2001:db8::1]", "ping://[2001:db8::1]"),
