@@ -70,7 +70,9 @@ pub(crate) fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
     let change = request.parse_json_body("bad_invitation")?;
     if let InvitationChange::Make { key } = change {
-        return ok("hypernode.invitation/1", sign_and_remember(request.context, key).await?);
+        let document = sign(request.context, &key)?;
+        submit_order(request.context, remember_order(key, &document)).await?;
+        return ok("hypernode.invitation/1", document);
     }
     if let InvitationChange::Line { address } = &change {
         return create_full_invitation(
@@ -84,14 +86,10 @@ pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.revoked/1", ended)
 }
 
-async fn sign_and_remember(
-    context: &ApiContext,
-    key: PublicKey,
-) -> Result<InvitationDocument, ApiError> {
-    let document = sign(context, &key)?;
+/// The order with which the core remembers an invitation, so that it can be revoked.
+fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationOrder {
     let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
-    submit_order(context, InvitationOrder::Remember(OpenInvitation { key, until_hour })).await?;
-    Ok(document)
+    InvitationOrder::Remember(OpenInvitation { key, until_hour })
 }
 
 /// Makes a one-time key and answers with the complete invitation line, for clients that cannot make
@@ -101,12 +99,14 @@ async fn create_full_invitation(context: &ApiContext, address: &str) -> ApiResul
     let address = address.map_err(|why| ApiError::bad_request("bad_invitation", why))?;
     let secret = random::bytes()?;
     let key = one_time_key(&secret).public();
-    let line = sign_and_remember(context, key).await?.complete_with_secret(secret, address);
-    let line = line.ok_or_else(|| {
+    let document = sign(context, &key)?;
+    let remember = remember_order(key, &document);
+    let line = document.complete_with_secret(secret, address).ok_or_else(|| {
         let message = "this node does not know where others can reach it";
         let action = "give its address, such as 192.168.1.11:6969";
         ApiError::unprocessable("no_address", message, action)
     })?;
+    submit_order(context, remember).await?;
     let engine = context.engine.borrow();
     let port = PortDocument::new(&engine.status(context.clock.now())?.ports, engine.listen());
     ok("hypernode.invite/1", NewInvitation { line, key, port })

@@ -54,7 +54,7 @@ function Vote({ text, decision, voted, hasWarning, send }) {
 function Tally({ decision: { percent, needed, yes } }) {
   return html`
     <div class="tally" aria-hidden="true"><span style=${{ width: `${percent}%` }} /><i style=${{ left: `${needed}%` }} /></div>
-    <p class="soft small">${list(yes)} ${yes.length === 1 ? "is" : "are"} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.</p>
+    <p class="soft small">${list(yes)} ${yes.length === 1 ? "is" : "are"} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.${percent >= needed && " That is enough: it takes effect soon."}</p>
   `;
 }
 
@@ -94,9 +94,9 @@ function admits(decision, request) {
   return decision.decision?.admit?.public_key === request.public_key && decision.name === request.name && decision.weight === 1;
 }
 
-/** Those without a request, and without the switch of rules that a founder has just won alone. @param {Membership} membership */
+/** Those without a request, and without the new rules and parameters that a founder has just won alone. @param {Membership} membership */
 function otherDecisions({ requests, decisions }) {
-  return decisions.filter((it) => !requests.some((request) => admits(it, request)) && !(it.kind === "upgrade" && it.percent === 100));
+  return decisions.filter((it) => !requests.some((request) => admits(it, request)) && !(["upgrade", "parameter"].includes(it.kind) && it.percent === 100));
 }
 
 /** @param {Membership} membership */
