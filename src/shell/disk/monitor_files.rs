@@ -13,7 +13,7 @@ use hypernode_monitors::{SavedHistory, SavedState};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{directory, draft};
+use super::{directory, draft, json_file};
 
 const FOLDER: &str = "monitors";
 const STATE_FILE: &str = "state";
@@ -62,7 +62,7 @@ impl MonitorFiles {
     }
 
     pub(crate) fn write_secrets(&self, secrets: &[SavedSecrets]) -> io::Result<()> {
-        self.write(SECRETS_FILE, &serde_json::to_vec(secrets)?)
+        json_file::write(&self.folder.join(SECRETS_FILE), &secrets)
     }
 
     /// A file that cannot be used is moved aside, and the monitors go on without its contents.

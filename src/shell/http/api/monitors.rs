@@ -217,7 +217,7 @@ fn apply(
         (MonitorAction::Add, Some(_)) => {
             let (message, action) =
                 ("you have a monitor of this name", "change it, or choose another name");
-            return Err(ApiError::new(StatusCode::CONFLICT, "exists", message, action));
+            return Err(ApiError::conflict("exists", message, action));
         }
         (MonitorAction::Add, None) if !host.machine.has_room() => {
             let message = format!("a member can have {MONITORS_PER_MEMBER_MAX} monitors");
@@ -229,9 +229,7 @@ fn apply(
             return Err(ApiError::not_found("you have no monitor of this name").with_advice(advice));
         }
     }
-    let fresh_secret = random::bytes::<16>().map(|it| hex::encode(&it)).map_err(|_| {
-        ApiError::unavailable("no_random", "the system gives no random bytes", "try again")
-    })?;
+    let fresh_secret = hex::encode(&random::bytes::<16>()?);
     let old_secrets = host.secrets_of(id).cloned().unwrap_or_default();
     let applied = order.apply(old.map(|it| (it, &old_secrets)), request.now().wall, &fresh_secret);
     applied.map_err(|RequestError { message, action }| {
