@@ -38,6 +38,7 @@ pub mod proposals;
 mod rate_limit;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod verification_queue;
 pub mod voter_votes;
 pub mod votes;
@@ -50,7 +51,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::status::QuickSealStatus;
 use crate::contract::status::{RegistryMismatch, SealStatus};
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::finality::certificates::Certificates;
 use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::Peers;
@@ -67,7 +68,9 @@ use crate::types::sign::{ProtectionState, SignState};
 
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 
+use instance::timeout_ms;
 use open_instance::OpenInstance;
+use timing::SealTiming;
 use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
 
 /// The parts of the node that consensus reads during an event.
@@ -80,6 +83,8 @@ pub(crate) struct VoterInputs<'a> {
     pub may_sign: bool,
     /// Whether the mempool holds a record that waits for a block.
     pub has_waiting_record: bool,
+    /// Whether proposers forge (§24), our tip is final, and the next block could take a record.
+    pub has_record_for_proposer: bool,
     /// Whether a member is known to be away (§15).
     pub is_away: &'a dyn Fn(&PublicKey) -> bool,
 }
@@ -95,6 +100,9 @@ pub(crate) enum ConsensusOutcome {
     Entered { index: u64, view: u32 },
     /// A voter signed two different votes, or two different proposals, for one step of a view.
     Equivocation(Vote, Vote),
+    /// We are the proposer, and need a new block on the final one. The node answers with
+    /// `Consensus::set_own_block`.
+    NeedsBlock,
     /// This peer sent a vote or a proposal with an invalid signature.
     Ban(PeerId),
 }
@@ -105,6 +113,7 @@ pub(crate) struct Consensus {
     verifier: Verifier,
     key: SecretKey,
     open: Option<OpenInstance>,
+    timing: SealTiming,
     verification_queue: VerificationQueue,
     /// Votes and proposals for an instance that is about to open here, and the indices for which
     /// they are kept. Quick seals follow each other faster than lost votes are repeated.
@@ -125,6 +134,7 @@ impl Consensus {
             verifier,
             key,
             open: None,
+            timing: SealTiming::default(),
             verification_queue: VerificationQueue::default(),
             next_instance_queue: VerificationQueue::default(),
             next_instance_indices: 0..0,
@@ -137,6 +147,25 @@ impl Consensus {
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Monotonic {
         self.due
+    }
+
+    /// Whether the voting on the next seal has begun here.
+    pub(crate) fn is_voting(&self) -> bool {
+        self.open.as_ref().is_some_and(OpenInstance::is_running)
+    }
+
+    /// Answers [`ConsensusOutcome::NeedsBlock`] with the block that is now stored, if there is one.
+    pub(crate) fn set_own_block(&mut self, block: Option<Point>) {
+        if let Some(open) = &mut self.open {
+            open.set_own_block(block);
+        }
+        self.wake();
+    }
+
+    /// A voter has sent us a vote over its own connection, so it is worth waiting for. The vote
+    /// itself may come too late to be verified.
+    pub(crate) fn on_voter_heard(&mut self, voter: &PublicKey) {
+        self.timing.record_vote(voter);
     }
 
     /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could
@@ -214,15 +243,21 @@ impl Consensus {
     }
 
     /// The block that the chain must fetch and keep, even if no better chain leads through it: the
-    /// one that is proposed as the step of a late view, or else the one with the highest prepare
-    /// quorum, since voters may be locked on it. A step comes with its proposer, who has the block.
-    pub(crate) fn wanted_block(&self, chain: &Chain) -> Option<(Point, Option<PublicKey>)> {
+    /// one that is proposed as a step, or else the one with the highest prepare quorum, since voters
+    /// may be locked on it. Steps are proposed in late views, and in any view where proposers forge.
+    /// A step comes with its proposer, who has the block.
+    pub(crate) fn wanted_block(
+        &self,
+        now: Now,
+        chain: &Chain,
+    ) -> Option<(Point, Option<PublicKey>)> {
         let open = self.open.as_ref()?;
-        let late = open.proposal().filter(|it| {
-            it.vote.view >= FIRST_SINGLE_BLOCK_VIEW && chain.rule_set().late_views_seal_one_block()
+        let step = open.proposal().filter(|it| {
+            let is_late = it.vote.view >= FIRST_SINGLE_BLOCK_VIEW
+                && chain.rule_set().late_views_seal_one_block();
+            it.checkpoint.height == chain.newest_adopted_seal().height.next()
+                && (is_late || chain.proposers_forge_at(now.wall))
         });
-        let step =
-            late.filter(|it| it.checkpoint.height == chain.newest_adopted_seal().height.next());
         let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
         step.or(open.highest_prepare_quorum().map(|quorum| (quorum.checkpoint.point(), None)))
     }
@@ -262,10 +297,14 @@ impl Consensus {
             if checked.signatures == SignatureCheck::Forged {
                 self.verification_queue.remove_peer(checked.from);
             }
+            if let Some(signer) = checked.valid_signer() {
+                self.timing.record_vote(&signer);
+            }
             open.handle_checked(ctx, inputs, checked, &mut outcomes);
         }
         ctx.budget.spend(most - left);
-        open.advance(ctx, inputs, &mut outcomes);
+        open.advance(ctx, inputs, &mut self.timing, &mut outcomes);
+        outcomes.extend(open.needs_own_block(inputs).then_some(ConsensusOutcome::NeedsBlock));
         if inputs.may_sign && !ctx.out.writes_sign_state() {
             open.sign_and_send_next_vote(
                 ctx,
@@ -278,9 +317,8 @@ impl Consensus {
         }
         outcomes.extend(open.decided());
         open.resend_if_stalled(ctx, inputs);
-        open.expire_useless_timers(ctx.now.mono, inputs);
         self.due = if self.verification_queue.is_empty() {
-            open.due(ctx.now, inputs)
+            open.due(ctx.now, inputs, &self.timing)
         } else {
             ctx.now.mono
         };
@@ -352,15 +390,18 @@ impl Consensus {
             return;
         }
         self.verification_queue.clear();
-        // Delete the prepare quorums of finished instances.
-        let this = tables::index_key(index);
-        while let Some((over, _)) = ctx.db.next(Table::Prepared, &[]).filter(|it| it.0 < this) {
-            ctx.db.delete(Table::Prepared, over);
+        if let Some(closed) = &self.open {
+            closed.record_timing(ctx.now.mono, &mut self.timing);
         }
         self.open = ready.then(|| {
             let electorate = inputs.certificates.electorate().clone();
             let own = may_vote.then(|| self.key.public());
-            OpenInstance::new(inputs.chain, electorate, own, signed.vote, ctx.now, &ctx.db)
+            let mut open =
+                OpenInstance::new(inputs.chain, electorate, own, signed.vote, ctx.now, &ctx.db);
+            let base_ms = timeout_ms(self.network.clock.slot_ms, 0);
+            open.earliest_start =
+                self.timing.begin_instance(ctx.now.mono, base_ms, inputs, &ctx.db);
+            open
         });
         let next = inputs.chain.certified_index() + 1;
         let kept =
@@ -383,5 +424,14 @@ impl Consensus {
 
     fn wake(&mut self) {
         self.due = Monotonic(0);
+    }
+}
+
+/// Deletes the prepare quorums of the instances up to this index. Call it in the event that stores
+/// their certificate, so that it costs no flush of its own.
+pub(crate) fn delete_prepare_quorums(db: &mut Overlay, up_to: u64) {
+    let last = tables::index_key(up_to);
+    while let Some((over, _)) = db.next(Table::Prepared, &[]).filter(|it| it.0 <= last) {
+        db.delete(Table::Prepared, over);
     }
 }

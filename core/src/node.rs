@@ -202,6 +202,9 @@ impl Node {
     /// key is not routine, because it concerns double-sign protection, too.
     fn is_fast_path_input(&self, input: &Input) -> bool {
         let Input::Event(Event::Received { message, .. }) = input else { return false };
+        if let Message::NewBlock { header, .. } = &**message {
+            return self.replica.blocks.is_offer_for_later(header);
+        }
         let is_vote = matches!(**message, Message::Vote(_) | Message::Proposal(_));
         matches!(**message, Message::Ping { .. } | Message::Pong { .. })
             || matches!(&**message, Message::Space(it) if it.is_fresh_read())

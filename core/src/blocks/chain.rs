@@ -18,8 +18,9 @@
 //!
 //! The other files: `path.rs` compares chains and walks between blocks; `sealed.rs` computes sealed
 //! states; `early.rs` takes back blocks from the future; `surplus.rs` limits the blocks of one
-//! slot; `quick.rs` supports quick seals; `load.rs` opens the chain. What to fetch is decided in
-//! `fetch`, which marks the headers that it still needs (`pins.rs`).
+//! slot; `quick.rs` supports quick seals; `proposed.rs` keeps proposers' blocks apart; `load.rs`
+//! opens the chain. What to fetch is decided in `fetch`, which marks the headers that it still
+//! needs (`pins.rs`).
 
 mod advance;
 mod declined;
@@ -29,6 +30,7 @@ mod finality;
 mod load;
 mod path;
 mod pins;
+mod proposed;
 mod quick;
 mod sealed;
 mod surplus;
@@ -95,7 +97,8 @@ pub enum HeaderVerdict {
     /// The header is already in the tree or in the database.
     Known,
     /// The header cannot be checked yet. Its parent is missing, or a sealed block with which it may
-    /// conflict is missing, or it is a further block (§19) whose parent is not sealed here.
+    /// conflict is missing, or it needs a final parent (§19, §24). Or it is a proposer's block that
+    /// the voting does not name.
     Orphan,
     /// The header's slot has not begun by our clock.
     Future,
@@ -306,25 +309,34 @@ impl Chain {
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
         }
-        if let Some(verdict) = self.check_same_slot_block(fields, &parent, db) {
+        if let Some(verdict) = self.check_place(&point, fields, &parent, db) {
             return verdict;
         }
-        if self.is_surplus(&header) && !is_wanted {
-            return HeaderVerdict::Surplus;
-        }
-        let slot = self.forged_slot(fields);
-        self.first_headers.note(slot, point.hash);
-        let same_slot = self.tree.forged_in_slot(&fields.forger, fields.round, fields.slot);
-        let same_slot: Vec<&Entry> =
-            same_slot.filter(|entry| self.forged_slot(&entry.header.header) == slot).collect();
-        if let [first] = same_slot[..] {
-            self.equivocations.extend(Evidence::of_blocks(&first.header, &header));
+        let anchor = parent.as_parent().anchor_of(fields.round);
+        if !(fields.is_further() && self.is_by_proposers(&anchor)) {
+            if self.is_surplus(&header) && !is_wanted {
+                return HeaderVerdict::Surplus;
+            }
+            self.note_jurors_header(&header, point.hash);
         }
         self.insert(point, header, &parent, false, now.mono, db);
         if self.awaits_seal() {
             self.enforce_if_sealed(&point, db);
         }
         HeaderVerdict::Added
+    }
+
+    /// Counts a header against its juror's slot. If it is the second there, the two are evidence.
+    fn note_jurors_header(&mut self, header: &SignedHeader, hash: BlockHash) {
+        let fields = &header.header;
+        let slot = self.forged_slot(fields);
+        self.first_headers.note(slot, hash);
+        let same_slot = self.tree.forged_in_slot(&fields.forger, fields.round, fields.slot);
+        let same_slot: Vec<&Entry> =
+            same_slot.filter(|entry| self.forged_slot(&entry.header.header) == slot).collect();
+        if let [first] = same_slot[..] {
+            self.equivocations.extend(Evidence::of_blocks(&first.header, header));
+        }
     }
 
     /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or
@@ -342,7 +354,9 @@ impl Chain {
         let anchor = parent.as_parent().anchor_of(fields.round);
         let is_duty = self.beat_schedule_at_seal(&anchor).has(fields.round)
             && self.network.clock.is_forging(fields.slot);
-        let counts = is_duty && !self.forger_has_block_in_round(parent, fields, db);
+        let counts = is_duty
+            && !self.is_marked(fields, &anchor)
+            && !self.forger_has_block_in_round(parent, fields, db);
         let weight = parent.weight + u64::from(counts);
         let (stored, full) = (false, false);
         self.revision += 1;

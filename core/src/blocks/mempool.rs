@@ -297,6 +297,30 @@ impl Mempool {
         !self.records.is_empty()
     }
 
+    /// Whether a message that is no record waits for a block.
+    pub(crate) fn has_waiting_statement(&self) -> bool {
+        !self.waiting_heartbeats.ids.is_empty() || !self.waiting_others.ids.is_empty()
+    }
+
+    /// Whether a block of this round could take a waiting record, after a chain with this state.
+    pub(crate) fn has_record_for_block(
+        &self,
+        round: Round,
+        state: &ChainState,
+        rules: &Rules,
+    ) -> bool {
+        let mut next = self.records.next_of_each_sender(|sender| state.last_record(sender));
+        next.any(|id| {
+            self.txs.get(&id).is_some_and(|PooledTx { tx, bytes, .. }| {
+                let used = state.record_bytes_used_in(round, &tx.sender);
+                (tx.first_round()..=tx.round.next()).contains(&round)
+                    && rules
+                        .record_quota_bytes(tx, state)
+                        .is_ok_and(|it| used + *bytes as u64 <= it)
+            })
+        })
+    }
+
     /// Number and bytes of the messages that wait for a block.
     pub fn status(&self) -> PoolStatus {
         let (messages, bytes) = self.waiting_size(Priority::Records);

@@ -19,6 +19,7 @@ mod inbound;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
 
 use super::mempool::Mempool;
 use crate::contract::event::PeerId;
@@ -337,7 +338,11 @@ impl Relay {
     fn flush_announcements(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &Peers) {
         self.flush_at = None;
         let mut unannounced = std::mem::take(&mut self.unannounced);
-        unannounced.retain(|id| mempool.contains(id));
+        // A record that is in a block already has been announced with that block.
+        let is_record = |tx: &Rc<Tx>| matches!(tx.body, Body::Record(_));
+        unannounced.retain(|id| {
+            mempool.get(id).is_some_and(|tx| !is_record(tx) || mempool.waiting_tx(id).is_some())
+        });
         for batch in unannounced.chunks(IDS_MAX) {
             let holders: Vec<_> = batch.iter().map(|id| self.holders.get(id)).collect();
             // Most peers lack the same messages, and can be sent the same frame. So peers are

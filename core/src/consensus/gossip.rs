@@ -4,11 +4,10 @@
 //! from every peer. So they forward it to a few random peers. That leaves out some nodes for each
 //! vote, and those request it without waiting for a time-out.
 //!
-//! A node that is connected with all voters passes votes on only to peers that have asked it for
-//! some: the others get them first hand.
+//! A node that is connected with all voters passes votes on only to peers that have lately asked it
+//! for some: the others get them first hand.
 
 use crate::contract::event::PeerId;
-use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
@@ -36,20 +35,8 @@ impl VoteGossip {
         VoteGossip { rng: Rng::new(&seed), last_asked: None, vote_request_timer: None }
     }
 
-    /// Picks the members to which we forward a vote that we got from the peer `from`.
-    pub(crate) fn pick_recipients(
-        &mut self,
-        peers: &Peers,
-        from: PeerId,
-        voter: &PublicKey,
-        voters: usize,
-    ) -> Vec<PeerId> {
-        let members = || peers.ready().filter(|it| it.masternode);
-        let reaches_all = members().count() + 1 >= voters;
-        let others = members()
-            .filter(|it| it.id != from && it.key.as_ref() != Some(voter))
-            .filter(|it| it.has_asked_for_votes || !reaches_all);
-        let mut others: Vec<PeerId> = others.map(|peer| peer.id).collect();
+    /// Picks those of these members to which we forward a vote.
+    pub(crate) fn pick_recipients(&mut self, mut others: Vec<PeerId>) -> Vec<PeerId> {
         while others.len() > FANOUT {
             others.swap_remove(self.rng.index(others.len()));
         }

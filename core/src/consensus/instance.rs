@@ -170,7 +170,21 @@ impl Instance {
         if let Some(condition) = self.store_input(input, &mut outputs) {
             self.apply_rule(&condition, &mut outputs);
         }
-        while self.conditions().iter().any(|condition| self.apply_rule(condition, &mut outputs)) {}
+        self.apply_all_rules(&mut outputs);
+        outputs
+    }
+
+    /// Like [`Input::Judged`], but for the proposal of one view. The same value can be acceptable
+    /// from one proposer and not from another.
+    pub(crate) fn judge_in_view(
+        &mut self,
+        view: u32,
+        value: Hash,
+        verdict: Verdict,
+    ) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        self.proposals.judge_in_view(view, value, verdict);
+        self.apply_all_rules(&mut outputs);
         outputs
     }
 
@@ -303,6 +317,10 @@ impl Instance {
         if self.state.valid_value.as_ref().is_none_or(|valid| valid.view < view) {
             self.state.valid_value = Some(agreement);
         }
+    }
+
+    fn apply_all_rules(&mut self, outputs: &mut Vec<Output>) {
+        while self.conditions().iter().any(|condition| self.apply_rule(condition, outputs)) {}
     }
 
     fn conditions(&self) -> Vec<RuleCondition> {

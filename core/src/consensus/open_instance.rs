@@ -12,12 +12,16 @@
 //! 4. `decided` and `resend_if_stalled`.
 //!
 //! All of them tell the algorithm through `feed_input` what has happened, and `perform_outputs`
-//! does what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`.
+//! does what it answers. Which votes are worth verifying at all is in `open_instance/admission.rs`,
+//! how long a step waits in `open_instance/timeouts.rs`, and the block that we forge as proposer in
+//! `open_instance/own_block.rs`.
 
 mod admission;
 mod broadcast;
+mod own_block;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -29,6 +33,7 @@ use super::outgoing_votes::{OutgoingVotes, UnsignedVote};
 use super::proposal_check::{ProposalCheck, ProposalCheckInputs, SealCandidate, VerdictCacheKey};
 use super::proposals::Verdict;
 use super::rate_limit::FutureVoteLimiter;
+use super::timing::SealTiming;
 use super::verification_queue::{CheckedItem, ConsensusItem, SignatureCheck};
 use super::voter_votes::IndexedVote;
 use super::votes::Agreement;
@@ -48,6 +53,7 @@ use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::network::RuleSet;
+use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::VoteRecord;
 
@@ -81,6 +87,16 @@ pub(crate) struct OpenInstance {
     instance: Instance,
     /// When this node entered the first view of the instance.
     started: Option<Monotonic>,
+    /// When this node entered the current view.
+    view_entered_at: Monotonic,
+    /// A record that waits for a proposer's block starts the instance only from this time on.
+    pub earliest_start: Monotonic,
+    /// Whether proposers forge in the present round (§24), as of the last `advance`.
+    proposers_forge: bool,
+    /// The last view for which we have tried to forge a block, and that block.
+    own_block: Option<(u32, Option<Point>)>,
+    /// The proposed block that we have sent or passed on last.
+    last_sent_block: Option<Point>,
     /// When the algorithm last told us to do something. Only the status reads it, to see whether
     /// the voting stands still.
     last_progress_at: Monotonic,
@@ -94,6 +110,7 @@ pub(crate) struct OpenInstance {
     proposals: BTreeMap<u32, Proposal>,
     /// The prepare quorum of the highest view that we know in this instance.
     highest_prepare_quorum: Option<Quorum>,
+    /// When each running timer was started.
     timers: BTreeMap<(u32, Step), Monotonic>,
     rate_limit: FutureVoteLimiter,
     /// Voters whose equivocation we have reported. One report for each is enough.
@@ -126,6 +143,11 @@ impl OpenInstance {
             cached_proposer: Cell::new(None),
             instance: Instance::new(index, electorate.clone(), own),
             started: None,
+            view_entered_at: now.mono,
+            earliest_start: now.mono,
+            proposers_forge: false,
+            own_block: None,
+            last_sent_block: None,
             last_progress_at: now.mono,
             certificate: None,
             proposal_check: ProposalCheck::default(),
@@ -202,12 +224,9 @@ impl OpenInstance {
                 }
                 self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
                 if self.instance.holds(&indexed) {
-                    let drawn = self.gossip.pick_recipients(
-                        inputs.peers,
-                        checked.from,
-                        &vote.voter,
-                        self.electorate.voters().len(),
-                    );
+                    let others =
+                        self.members_out_of_reach(inputs, Some((checked.from, vote.voter)));
+                    let drawn = self.gossip.pick_recipients(others);
                     ctx.out.broadcast(drawn, Message::Vote(vote));
                 }
             }
@@ -275,11 +294,25 @@ impl OpenInstance {
             }
         }
         if !was_held || is_fuller {
-            ctx.out.broadcast(
-                connected_members(inputs, Some(from)),
-                Message::Proposal(Box::new(proposal)),
-            );
+            let peers = match self.proposers_forge {
+                true => self.members_out_of_reach(inputs, Some((from, proposal.vote.voter))),
+                false => connected_members(inputs, Some(from)),
+            };
+            ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
         }
+    }
+
+    /// The members to which we pass on what others have signed, without the peer that has `sent` it
+    /// and its signer.
+    fn members_out_of_reach(
+        &self,
+        inputs: &VoterInputs,
+        sent: Option<(PeerId, PublicKey)>,
+    ) -> Vec<PeerId> {
+        let members = inputs.peers.members_out_of_reach(self.index, self.electorate.voters().len());
+        let others = members
+            .filter(|it| sent.is_none_or(|(from, signer)| it.id != from && it.key != Some(signer)));
+        others.map(|peer| peer.id).collect()
     }
 
     /// Starts the instance when there is something to seal, judges proposals again if our chain has
@@ -288,6 +321,7 @@ impl OpenInstance {
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
+        timing: &mut SealTiming,
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         while self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
@@ -298,9 +332,11 @@ impl OpenInstance {
             // something left to do.
             return;
         }
-        let cache_key = VerdictCacheKey::new(ctx.now, inputs.chain, inputs.ledger);
-        let cache_key = cache_key.with_waiting_record(inputs.has_waiting_record, inputs.chain);
-        let cache_key = cache_key.with_view(self.instance.view(), inputs.chain);
+        self.proposers_forge = inputs.chain.proposers_forge_at(ctx.now.wall);
+        if self.start_for_record_at(inputs).is_some_and(|at| at <= ctx.now.mono) {
+            self.feed_input(ctx.now, Input::Start, outcomes);
+        }
+        let cache_key = self.current_cache_key(ctx.now, inputs);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger
         // (`VerdictCacheKey`). It can also change while the state of our own candidate is being
         // computed. That takes several events, and goes on only when we ask.
@@ -308,21 +344,47 @@ impl OpenInstance {
             || self.proposal_check.is_computing_state()
         {
             if self.started.is_none() && self.candidate(ctx, inputs).is_some() {
-                self.started = Some(ctx.now.mono);
                 self.feed_input(ctx.now, Input::Start, outcomes);
             }
             self.recheck_proposals(ctx, inputs, outcomes);
         }
-        while let Some((at, step)) = self.expired_timer(ctx.now.mono) {
-            self.timers.remove(&(at, step));
-            self.feed_input(ctx.now, Input::TimeOut { view: at, step }, outcomes);
-        }
+        self.fire_timeouts(ctx.now, inputs, timing, outcomes);
         // A time-out may have moved us into a late view, where other proposals are acceptable.
-        let later = cache_key.with_view(self.instance.view(), inputs.chain);
+        let later = self.current_cache_key(ctx.now, inputs);
         if self.verdict_cache_key.replace(later) != Some(later) {
             self.recheck_proposals(ctx, inputs, outcomes);
         }
         self.offer_candidate(ctx, inputs, outcomes);
+        self.pass_on_proposed_block(ctx, inputs);
+    }
+
+    /// When a record that waits for a proposer's block starts the instance, if one does.
+    fn start_for_record_at(&self, inputs: &VoterInputs) -> Option<Monotonic> {
+        (self.started.is_none() && inputs.has_record_for_proposer).then_some(self.earliest_start)
+    }
+
+    fn current_cache_key(&self, now: Now, inputs: &VoterInputs) -> VerdictCacheKey {
+        // An instance that runs must be able to end, whether or not we hold the record for it.
+        let needs_block = inputs.has_waiting_record || self.proposers_forge && self.is_running();
+        VerdictCacheKey::new(now, inputs.chain, inputs.ledger)
+            .with_need_for_block(needs_block, inputs.chain)
+            .with_view(self.instance.view(), inputs.chain)
+    }
+
+    /// Whether the voting has begun here, and has not ended.
+    pub(crate) fn is_running(&self) -> bool {
+        self.started.is_some() && !self.is_decided()
+    }
+
+    /// Tells `timing` how this instance went, now that it is closed.
+    pub(crate) fn record_timing(&self, now: Monotonic, timing: &mut SealTiming) {
+        let Some(started) = self.started else { return };
+        let decided = self.certificate.as_ref().filter(|it| it.checkpoint.is_quick());
+        timing.record_instance(
+            self.index,
+            started,
+            decided.map(|_| now.since(self.view_entered_at)),
+        );
     }
 
     /// The decision, if there is one. To make a seal of it, the node may need the state after its
@@ -349,12 +411,13 @@ impl OpenInstance {
             .collect();
         for (view, has_quorum, checkpoint) in known {
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, view, has_quorum);
-            self.feed_input(ctx.now, Input::Judged { value: checkpoint.id(), verdict }, outcomes);
+            let outputs = self.instance.judge_in_view(view, checkpoint.id(), verdict);
+            self.handle_outputs(ctx.now, outputs, outcomes);
         }
     }
 
     /// When there is something to do next.
-    pub(crate) fn due(&self, now: Now, inputs: &VoterInputs) -> Monotonic {
+    pub(crate) fn due(&self, now: Now, inputs: &VoterInputs, timing: &SealTiming) -> Monotonic {
         if self.is_decided() {
             return now.mono.plus(DECISION_RETRY_MS);
         }
@@ -363,7 +426,8 @@ impl OpenInstance {
         {
             return now.mono;
         }
-        let timers = self.timers.values().copied().chain(self.gossip.due());
+        let timers = self.deadlines(inputs, timing).map(|(_, at)| at);
+        let timers = timers.chain(self.gossip.due()).chain(self.start_for_record_at(inputs));
         let due = timers.chain(self.outgoing.resend_at().filter(|_| self.started.is_some())).min();
         due.unwrap_or(Monotonic(u64::MAX))
     }
@@ -375,6 +439,15 @@ impl OpenInstance {
     /// Feeds an input to the consensus algorithm and carries out its outputs.
     fn feed_input(&mut self, now: Now, input: Input, outcomes: &mut Vec<ConsensusOutcome>) {
         let outputs = self.instance.step(input);
+        self.handle_outputs(now, outputs, outcomes);
+    }
+
+    fn handle_outputs(
+        &mut self,
+        now: Now,
+        outputs: Vec<Output>,
+        outcomes: &mut Vec<ConsensusOutcome>,
+    ) {
         self.perform_outputs(now, outputs, outcomes);
         // We keep the highest prepare quorum that the algorithm knows. Our lock rests on it, and we
         // repeat it to our peers.
@@ -398,6 +471,7 @@ impl OpenInstance {
             match output {
                 Output::Entered { view } => {
                     self.started.get_or_insert(now.mono);
+                    self.view_entered_at = now.mono;
                     self.timers.clear();
                     self.proposals = self.proposals.split_off(&view);
                     // This delays only the resending of old votes. A new vote is sent at once.
@@ -405,8 +479,7 @@ impl OpenInstance {
                     outcomes.push(ConsensusOutcome::Entered { index: self.index, view });
                 }
                 Output::Schedule { view, step } => {
-                    let at = now.mono.plus(timeout_ms(self.slot_ms, view).max(1));
-                    self.timers.insert((view, step), at);
+                    self.timers.insert((view, step), now.mono);
                 }
                 Output::Sign { record, prepared } => {
                     self.outgoing.schedule_resend(now.mono.plus(self.base_timeout_ms()));
@@ -437,18 +510,24 @@ impl OpenInstance {
         inputs: &VoterInputs,
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
-        let Some(at) = self.instance.view() else { return };
-        if !self.instance.may_propose() || self.own_voter_index.is_none() {
-            return;
-        }
-        if self.proposer(inputs.chain.network(), at) != self.own_voter_index {
-            return;
-        }
-        let candidate =
-            self.candidate(ctx, inputs).map(|candidate| candidate.checkpoint_for_view(at));
+        let Some(at) = self.own_turn(inputs) else { return };
+        let candidate = self
+            .candidate(ctx, inputs)
+            .map(|candidate| candidate.checkpoint_for_view(at))
+            .or_else(|| self.own_block_checkpoint(ctx, inputs, at));
         candidate.iter().for_each(|checkpoint| self.remember_checkpoint(*checkpoint));
         let value = candidate.map(|checkpoint| checkpoint.id());
         self.feed_input(ctx.now, Input::Candidate { view: at, value }, outcomes);
+    }
+
+    /// The current view, if we are its proposer and have still to propose.
+    fn own_turn(&self, inputs: &VoterInputs) -> Option<u32> {
+        let view = self.instance.view().filter(|_| self.instance.may_propose())?;
+        (self.proposer(inputs.chain.network(), view)? == self.own_voter_index?).then_some(view)
+    }
+
+    fn proposer_key(&self, network: &Network, view: u32) -> Option<PublicKey> {
+        Some(self.electorate.voter(self.proposer(network, view)?)?.public_key)
     }
 
     fn proposer(&self, network: &Network, view: u32) -> Option<u16> {
@@ -475,19 +554,18 @@ impl OpenInstance {
         has_quorum: bool,
     ) -> Verdict {
         let Some(cache_key) = self.verdict_cache_key else { return Verdict::Unknown };
-        let verdict =
-            self.proposal_check.verdict(checkpoint, &cache_key, proposal_check_inputs(ctx, inputs));
+        let proposer = self.proposer_key(inputs.chain.network(), view);
+        let check_inputs = proposal_check_inputs(ctx, inputs);
+        let verdict = self.proposal_check.verdict(checkpoint, proposer, &cache_key, check_inputs);
         // `Sound` means that nothing is wrong with the block, but that it is not what we would
         // seal. Then the algorithm votes for the proposal only if it has a prepare quorum, and
         // otherwise against it. But in every view after the first, a peer may have removed the
         // quorum on the way. So we wait for the whole proposal, and vote against this one at the
-        // time-out.
-        let may_lack = !has_quorum && view > 0;
+        // time-out. After our prepare there is nothing to wait for, and we must be able to commit.
+        let has_prepared =
+            self.instance.view() == Some(view) && self.instance.stage() != Step::Propose;
+        let may_lack = !has_quorum && view > 0 && !has_prepared;
         if may_lack && verdict == Verdict::Sound { Verdict::Unknown } else { verdict }
-    }
-
-    fn expired_timer(&self, now: Monotonic) -> Option<(u32, Step)> {
-        self.timers.iter().find(|(_, at)| **at <= now).map(|(timer, _)| *timer)
     }
 
     fn is_decided(&self) -> bool {
@@ -519,25 +597,6 @@ impl OpenInstance {
     fn update_prepare_quorum(&mut self, quorum: &Quorum) {
         if self.is_quorum_newer(quorum) {
             self.highest_prepare_quorum = Some(quorum.clone());
-        }
-    }
-
-    /// Under rules 2, expires a time-out now if the proposer is away or a quorum has committed to
-    /// nil, so that a dead proposer costs writers little (§19). Time-outs never affect safety, and
-    /// late views keep their full length, so liveness does not depend on this either.
-    pub(crate) fn expire_useless_timers(&mut self, now: Monotonic, inputs: &VoterInputs) {
-        let view = self.instance.view().filter(|it| {
-            *it < FIRST_SINGLE_BLOCK_VIEW && inputs.chain.rule_set().late_views_seal_one_block()
-        });
-        let Some(view) = view else { return };
-        let proposer = self.proposer(inputs.chain.network(), view);
-        let proposer = proposer.and_then(|at| self.electorate.voter(at));
-        let is_away = proposer.is_some_and(|it| (inputs.is_away)(&it.public_key));
-        let is_over = self.instance.votes().quorum(Step::Commit) == Some(None);
-        let ended =
-            [(Step::Propose, is_away && self.proposal().is_none()), (Step::Commit, is_over)];
-        for (step, _) in ended.into_iter().filter(|(_, is_ended)| *is_ended) {
-            self.timers.entry((view, step)).and_modify(|at| *at = now);
         }
     }
 

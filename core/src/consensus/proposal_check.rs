@@ -38,7 +38,10 @@ use crate::rules::sealed::SealedState;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Now, Round};
+use crate::types::key::PublicKey;
 use crate::types::point::Point;
+
+pub(super) use quick::proposers_block_checkpoint;
 
 /// The most computed states that are cached. Each takes up to 2 MiB.
 const CACHED_STATES_MAX: usize = 6;
@@ -60,8 +63,9 @@ pub(crate) struct VerdictCacheKey {
     ledger_revision: u64,
     /// Whether the network has rules 2, and we are in a late view.
     is_late_view: bool,
-    /// Whether records are sealed at once, and one waits while our tip is not final yet.
-    has_record_awaiting_seal: bool,
+    /// Whether records are sealed at once, and the blocks up to our tip need a seal although none
+    /// of them may have a record.
+    is_tip_in_the_way: bool,
 }
 
 /// The time and the parts of the node against which a proposal is checked.
@@ -93,7 +97,7 @@ pub(crate) struct ProposalCheck {
     is_computing_state: bool,
     /// Why we did not accept the registry that was proposed last.
     mismatch: Option<RegistryMismatch>,
-    /// The last block that was checked for a late view, and whether it is valid.
+    /// The last block off our chain that was checked, and whether it is valid.
     last_validated: Option<(Point, bool)>,
 }
 
@@ -114,18 +118,15 @@ impl VerdictCacheKey {
             last_finished_round: last_finished_round(now, chain),
             ledger_revision: ledger.revision(),
             is_late_view: false,
-            has_record_awaiting_seal: false,
+            is_tip_in_the_way: false,
         }
     }
 
-    /// Returns a copy that takes into account whether the mempool holds a record.
-    pub(crate) fn with_waiting_record(self, has_record: bool, chain: &Chain) -> VerdictCacheKey {
-        VerdictCacheKey {
-            has_record_awaiting_seal: has_record
-                && chain.uses_quick_seals()
-                && self.tip != chain.newest_adopted_seal().point(),
-            ..self
-        }
+    /// Returns a copy that takes into account whether another block is needed. That one must stand
+    /// on a final block.
+    pub(crate) fn with_need_for_block(self, is_needed: bool, chain: &Chain) -> VerdictCacheKey {
+        let is_tip_in_the_way = is_needed && chain.uses_quick_seals() && !chain.is_tip_final();
+        VerdictCacheKey { is_tip_in_the_way, ..self }
     }
 
     /// Returns a copy that takes into account whether `view` is a late view.
@@ -258,10 +259,11 @@ impl ProposalCheck {
         self.mismatch
     }
 
-    /// What we think of a checkpoint that is proposed as the next seal.
+    /// What we think of a checkpoint that this voter proposes as the next seal.
     pub(crate) fn verdict(
         &mut self,
         checkpoint: &Checkpoint,
+        proposer: Option<PublicKey>,
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Verdict {
@@ -292,7 +294,7 @@ impl ProposalCheck {
             Some(_) => {}
         }
         if is_quick {
-            return self.quick_seal_verdict(checkpoint, cache_key, inputs);
+            return self.quick_seal_verdict(checkpoint, proposer, cache_key, inputs);
         }
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own
         // candidate. If that is still being computed, it may turn out to be the same, so we wait.

@@ -91,6 +91,14 @@ impl Proposals {
         }
     }
 
+    /// Gives the proposal of a value in one view another verdict.
+    pub(crate) fn judge_in_view(&mut self, view: u32, value: Hash, verdict: Verdict) {
+        let held = self.views.get_mut(&view).into_iter().flatten();
+        for (_, proposed) in held.filter(|(_, proposed)| proposed.value == value) {
+            proposed.verdict = verdict;
+        }
+    }
+
     /// The present view is `view` now: drops proposals that are too old.
     pub(crate) fn enter_view(&mut self, view: u32) {
         self.views.retain(|of, _| view.saturating_sub(*of) < PAST_VIEWS_KEPT);

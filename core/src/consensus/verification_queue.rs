@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 
 use crate::contract::event::PeerId;
 use crate::rules::quorum::Electorate;
-use crate::types::key::Verifier;
+use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::QUORUM_BYTES_MAX;
 use crate::types::network::Network;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
@@ -79,6 +79,18 @@ impl ConsensusItem {
             ConsensusItem::Proposal(proposal) => proposal.prepared.is_some(),
             ConsensusItem::Prepared(_) => true,
         }
+    }
+}
+
+impl CheckedItem {
+    /// Who has signed this vote or proposal, if its signature is valid.
+    pub(crate) fn valid_signer(&self) -> Option<PublicKey> {
+        let signer = match &self.item {
+            ConsensusItem::Vote(vote) => vote.voter,
+            ConsensusItem::Proposal(proposal) => proposal.vote.voter,
+            ConsensusItem::Prepared(_) => return None,
+        };
+        (self.signatures == SignatureCheck::Valid).then_some(signer)
     }
 }
 

@@ -453,6 +453,12 @@ impl<'a> Overlay<'a> {
         self.batch.0.len()
     }
 
+    /// Whether a value was written to this table. Deletions do not count.
+    pub(crate) fn has_written(&self, table: Table) -> bool {
+        let from_table = self.batch.0.range((table, Vec::new())..);
+        from_table.take_while(|((of, _), _)| *of == table).any(|(_, value)| value.is_some())
+    }
+
     /// Deletes a key.
     pub fn delete(&mut self, table: Table, key: Vec<u8>) {
         if table == Table::Bodies {

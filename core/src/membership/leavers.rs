@@ -127,13 +127,14 @@ impl StoredSeals<'_> {
         for height in (above.0 + 1..=seal.height.0).map(Height).take_while(|_| beats > 0) {
             let point = Point { height, hash: tables::main_hash(self.db, height)? };
             let header = tables::header(self.db, &point)?.header.header;
-            let has_forged = self.network.address_of(&header.forger) == address;
+            let has_forged =
+                !header.is_further() && self.network.address_of(&header.forger) == address;
             let is_own = |message: &Tx| message.sender_address(self.network) == address;
             let is_new = !rounds.contains(&header.round);
             if has_forged || is_new && tables::body(self.db, &point)?.iter().any(is_own) {
                 rounds.insert(header.round);
             }
-            let counts = !header.is_further() && self.network.clock.is_forging(header.slot);
+            let counts = self.network.clock.is_forging(header.slot);
             figures.blocks += u64::from(has_forged && counts);
             figures.slots += u64::from(has_forged && counts);
         }

@@ -9,6 +9,7 @@
 
 mod early;
 mod messages;
+mod offered;
 mod seals;
 mod standing;
 
@@ -46,10 +47,13 @@ use crate::types::tx::Tx;
 use crate::validator::duty::ForgedBlock;
 use crate::validator::evidence::EvidenceKeeper;
 use early::{AnnouncedBlock, EarlyBlocks};
+use offered::OfferedBlocks;
 use standing::OwnMembership;
 
 /// While old blocks are fetched, peers hear of our tip only this often.
 const TIP_ANNOUNCE_INTERVAL_MS: u64 = 10_000;
+/// How long after the seal of a proposer's block the voters are told of our tip.
+const VOTERS_TIP_DELAY_MS: u64 = 100;
 
 /// Owns the chain, the seals and the mempool, and keeps them in step with the peers.
 pub(super) struct Blocks {
@@ -66,6 +70,7 @@ pub(super) struct Blocks {
     relay: Relay,
     sync: Sync,
     early_blocks: EarlyBlocks,
+    offered_blocks: OfferedBlocks,
     /// Messages that clients have submitted, each with its round. Each has a row in `Table::Pool`
     /// until it expires.
     submitted_by_clients: BTreeMap<TxId, Round>,
@@ -74,6 +79,8 @@ pub(super) struct Blocks {
     /// The index of our newest certificate when we last announced our tip.
     announced_seal_index: u64,
     tip_announced_at: Monotonic,
+    /// When the voters that have not been told of our tip get it.
+    delayed_tip_at: Option<Monotonic>,
     /// How many blocks we have refused since the start, by the code of the reason.
     refused_blocks: BTreeMap<&'static str, u64>,
 }
@@ -112,10 +119,12 @@ impl Blocks {
             relay: Relay::new(network.clock.slot_ms),
             sync: Sync::new(network.clock.slot_ms, setup.limits.asked),
             early_blocks: EarlyBlocks::new(network.clock),
+            offered_blocks: OfferedBlocks::default(),
             submitted_by_clients: BTreeMap::new(),
             announced_tip: chain.tip().point,
             announced_seal_index: chain.certified_index(),
             tip_announced_at: now.mono,
+            delayed_tip_at: None,
             refused_blocks: BTreeMap::new(),
             chain,
         };
@@ -214,11 +223,12 @@ impl Blocks {
         if self.chain.has_work()
             || self.sync.has_unchecked_headers()
             || self.certificates.has_seals_to_verify()
+            || self.early_blocks.has_child_of_final_block(now, &self.chain)
         {
             return now.mono;
         }
         let fetching = self.sync.due().min(seals_wait_until.unwrap_or(self.certificates.due()));
-        [self.relay.due(), self.early_blocks.due(now)]
+        [self.relay.due(), self.early_blocks.due(now), self.delayed_tip_at]
             .into_iter()
             .flatten()
             .fold(fetching, Monotonic::min)
@@ -364,10 +374,42 @@ impl Blocks {
                 seal_index_at_last_check,
                 awaits_parent_seal: false,
             };
+            if self.is_offer(&block.header) {
+                return self.offered_blocks.keep(block);
+            }
             self.add_announced_block(ctx, peers, block);
+        }
+        // We may be too far behind to know that this is a proposer's block, and so not a tip.
+        if header.header.is_further() && self.chain.entry(&point.hash).is_none() {
+            return;
         }
         self.record_peer_tip(peers, from, header, point);
         self.sync.on_tip_moved(from);
+    }
+
+    /// Whether an announced header is that of a proposer's block.
+    fn is_offer(&self, header: &SignedHeader) -> bool {
+        let header = &header.header;
+        header.is_further() && self.chain.anchor_of(header.round).state.proposers_forge()
+    }
+
+    /// Whether an announced header is that of a proposer's block which nothing names yet.
+    pub(super) fn is_offer_for_later(&self, header: &SignedHeader) -> bool {
+        self.is_offer(header)
+            && !self.chain.awaits_seal()
+            && self.chain.wanted().is_none_or(|it| it.height != header.header.height)
+    }
+
+    /// Adds the offered block that the voting or the next certificate names, if there is one.
+    pub(super) fn take_offered_block(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        if self.offered_blocks.is_empty() {
+            return;
+        }
+        let certified = self.chain.seal_after(self.chain.newest_adopted_seal().index, &ctx.db);
+        let named = certified.map(|it| it.point()).or(self.chain.wanted());
+        if let Some(block) = named.and_then(|it| self.offered_blocks.take(&it)) {
+            self.add_announced_block(ctx, peers, block);
+        }
     }
 
     /// Adds the header of an announced block to the chain, or lets the block wait if it cannot be
@@ -407,7 +449,7 @@ impl Blocks {
             HeaderVerdict::Refused(why) => {
                 self.report_refused_block(ctx, peers, Some(block.from), point, why)
             }
-            HeaderVerdict::Orphan if header.header.is_further() && !block.awaits_parent_seal => {
+            HeaderVerdict::Orphan if self.may_await_seal(header) && !block.awaits_parent_seal => {
                 self.early_blocks.keep(
                     ctx.now,
                     peers,
@@ -416,6 +458,27 @@ impl Blocks {
             }
             HeaderVerdict::Orphan | HeaderVerdict::Surplus | HeaderVerdict::Invalid => {}
         }
+    }
+
+    /// Whether a header may be one that is taken only once its parent is final.
+    fn may_await_seal(&self, header: &SignedHeader) -> bool {
+        header.header.is_further() || self.chain.proposers_forge_in(header.header.round)
+    }
+
+    /// Stores the block that we have forged for our proposal. Returns false if the chain refuses its
+    /// header.
+    pub(super) fn add_own_proposers_block(
+        &mut self,
+        ctx: &mut EventContext,
+        forged: &ForgedBlock,
+    ) -> bool {
+        self.chain.want(Some(forged.point));
+        let is_added = self.add_own_block(ctx, forged);
+        if is_added {
+            ctx.out.note(Note::stored(forged.point, &forged.block.header, &forged.block.messages));
+        }
+        // After a restart we may forge the very same block again.
+        is_added || self.chain.knows(&forged.point, &ctx.db)
     }
 
     /// Stores the block that we have just forged. Returns false if the chain refuses its header.
@@ -510,6 +573,11 @@ impl Blocks {
     /// itself when it follows the tip that it announced last. In all other cases the tip is enough:
     /// whoever lacks the blocks asks for them.
     fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        if !self.chain.has_work() && self.delayed_tip_at.take_if(|at| *at <= ctx.now.mono).is_some()
+        {
+            let members = peers.masternodes().map(|peer| peer.id).collect();
+            ctx.out.broadcast(members, Message::Tip(self.own_tip(ctx.now)));
+        }
         let best = *self.chain.tip();
         let sealed = self.chain.certified_index() != self.announced_seal_index;
         if best.point == self.announced_tip && !sealed || self.chain.has_work() {
@@ -521,9 +589,15 @@ impl Blocks {
             return;
         }
         let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
-        let step =
-            self.header_to_announce(peers).and_then(|it| Some((it, ctx.db.body(&best.point)?)));
-        if let Some((header, body)) = step {
+        let step = || Some((self.header_to_announce(peers)?, ctx.db.body(&best.point)?));
+        if self.chain.is_proposers_block(&best.point, &ctx.db) && !self.chain.awaits_seal() {
+            // The block has come with its proposal. Those who take part in the voting are about to
+            // make the same certificate, and would only ask us for it.
+            let index = self.chain.certified_index();
+            let is_voting = |peer: &Peer| peer.voted_on_seal.is_some_and(|it| it >= index - 1);
+            to.retain(|peer| !peers.get(*peer).is_some_and(is_voting));
+            self.delayed_tip_at.get_or_insert(ctx.now.mono.plus(VOTERS_TIP_DELAY_MS));
+        } else if let Some((header, body)) = step() {
             let ids = body.ids().to_vec();
             let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
             // Peers that hold the block already must learn that we share their tip, so that they
@@ -685,7 +759,8 @@ impl Blocks {
     fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
         let entry = self.chain.entry(&self.chain.tip().point.hash)?;
         let step = entry.header.header.previous == self.announced_tip.hash;
-        (step && self.is_masternode(peers)).then(|| entry.header.clone())
+        (step && self.is_masternode(peers) && !self.is_offer(&entry.header))
+            .then(|| entry.header.clone())
     }
 }
 

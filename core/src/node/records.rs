@@ -142,12 +142,14 @@ impl Records {
             return;
         }
         let sender = replica.key.public();
+        let (mut signed, mut is_finished) = (Vec::new(), true);
         for number in self.own_records.numbers_after(last) {
             if replica.blocks.mempool().contains_key(&TxKey::Record { sender, number }) {
                 continue;
             }
             if ctx.budget.left_for(SignatureConsumer::Messages) == 0 {
-                return;
+                is_finished = false;
+                break;
             }
             let (mark, body) = (
                 self.own_records.idempotency_key(number),
@@ -162,8 +164,12 @@ impl Records {
                 // some messages.
                 break;
             }
+            signed.push(tx);
         }
-        self.own_records.sent(round, last);
+        replica.blocks.push_records(ctx, &replica.peers, signed);
+        if is_finished {
+            self.own_records.sent(round, last);
+        }
     }
 
     /// Whether records of clients wait to be signed, and we may sign them now.

@@ -25,7 +25,7 @@ impl Node {
             Input::Event(event) => self.route_event(ctx, event),
             Input::Received { peer, message, bytes } => {
                 if self.replica.peers.charge_extension_frame(ctx, peer, bytes) {
-                    self.route_extension(ctx, peer, &message);
+                    self.route_extension(ctx, peer, &message, bytes);
                 }
             }
             Input::Relayed { peer, ticket, channel } => {
@@ -45,6 +45,7 @@ impl Node {
         ctx: &mut EventContext,
         from: PeerId,
         message: &ExtensionMessage,
+        bytes: u32,
     ) {
         let Node { replica, monitoring, .. } = self;
         match message {
@@ -57,6 +58,9 @@ impl Node {
                 self.reserve.on_peer_refused_writers(from, *refused)
             }
             ExtensionMessage::Monitor(_) => {}
+            ExtensionMessage::Records(list) => {
+                replica.blocks.on_records_pushed(ctx, &mut replica.peers, from, list, bytes)
+            }
         }
     }
 

@@ -7,7 +7,7 @@
 
 use super::replica::Replica;
 use super::setup::Setup;
-use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
+use crate::consensus::{self, Consensus, ConsensusOutcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
@@ -167,8 +167,15 @@ impl Signing {
         ctx: &mut EventContext,
         replica: &Replica,
     ) -> Option<ForgedBlock> {
+        let inputs = self.forge_inputs(ctx, replica);
+        let forged = self.duty.tick(ctx, &inputs, &self.sign_state)?;
+        self.sign_state = forged.signed;
+        Some(forged)
+    }
+
+    fn forge_inputs<'a>(&self, ctx: &EventContext, replica: &'a Replica) -> duty::ForgeInputs<'a> {
         let chain = replica.chain();
-        let inputs = duty::ForgeInputs {
+        duty::ForgeInputs {
             network: &replica.network,
             chain,
             peers: &replica.peers,
@@ -183,10 +190,8 @@ impl Signing {
             signing_blocked: self.reason_not_to_forge(ctx, replica),
             has_run_for_a_slot: ctx.now.mono.since(replica.started_at)
                 >= replica.network.clock.slot_ms,
-        };
-        let forged = self.duty.tick(ctx, &inputs, &self.sign_state)?;
-        self.sign_state = forged.signed;
-        Some(forged)
+            is_voting: self.consensus.is_voting(),
+        }
     }
 
     /// Records whether our own chain has accepted the block that we have just forged.
@@ -290,7 +295,7 @@ impl Signing {
     ) {
         let Message::WantVotes { index, view, prepares, commits } = request else { return };
         if let Some(peer) = replica.peers.peer_mut(to) {
-            peer.has_asked_for_votes = true;
+            peer.asked_for_votes_on_seal = Some(replica.blocks.chain().certified_index() + 1);
         }
         self.consensus.serve_votes(ctx, to, *index, *view, prepares, commits);
     }
@@ -299,13 +304,17 @@ impl Signing {
     /// forward votes, so other peers are ignored.
     pub(super) fn on_votes(
         &mut self,
-        replica: &Replica,
+        replica: &mut Replica,
         now: Monotonic,
         from: PeerId,
         message: &Message,
     ) {
-        if !replica.is_masternode_peer(from) {
+        let Some(peer) = replica.peers.peer_mut(from).filter(|peer| peer.masternode) else {
             return;
+        };
+        if let Some(own) = message.votes().iter().find(|vote| Some(vote.voter) == peer.key) {
+            peer.voted_on_seal = Some(own.index);
+            self.consensus.on_voter_heard(&own.voter);
         }
         if let Message::Proposal(proposal) = message {
             self.consensus.handle_proposal(now, from, proposal);
@@ -316,7 +325,8 @@ impl Signing {
         }
     }
 
-    /// Advances the voting on seals, and handles the decisions and offences that it reports.
+    /// Advances the voting on seals. It may ask for a block, which is then forged or taken from a
+    /// peer's offer, and goes on in the same event.
     pub(super) fn advance_consensus(
         &mut self,
         ctx: &mut EventContext,
@@ -324,20 +334,54 @@ impl Signing {
         presence: &Presence,
         ledger: &LedgerFollower,
     ) {
+        loop {
+            let outcomes = self.tick_consensus(ctx, replica, presence, ledger);
+            let wanted = self.consensus.wanted_block(ctx.now, replica.blocks.chain());
+            let (wanted, proposer) = wanted.unzip();
+            replica.blocks.want_block(wanted, proposer.flatten());
+            let revision = replica.chain().revision();
+            self.handle_outcomes(ctx, replica, outcomes);
+            replica.blocks.take_offered_block(ctx, &mut replica.peers);
+            // This ends, since a view has only one block of ours, and an offer is taken only once.
+            if replica.chain().revision() == revision {
+                return;
+            }
+        }
+    }
+
+    fn tick_consensus(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        presence: &Presence,
+        ledger: &LedgerFollower,
+    ) -> Vec<ConsensusOutcome> {
+        let (chain, mempool) = (replica.chain(), replica.blocks.mempool());
+        let round = replica.voting_round(ctx.now);
+        let has_waiting_record = mempool.has_waiting_record();
         let inputs = VoterInputs {
-            chain: replica.blocks.chain(),
+            chain,
             ledger,
             peers: &replica.peers,
             certificates: replica.blocks.certificates(),
-            may_sign: self.is_clock_trusted()
-                && !self.is_blocked(replica)
-                && !replica.blocks.chain().needs_update(),
-            has_waiting_record: replica.blocks.mempool().has_waiting_record(),
+            may_sign: self.is_clock_trusted() && !self.is_blocked(replica) && !chain.needs_update(),
+            has_waiting_record,
+            has_record_for_proposer: has_waiting_record
+                && chain.is_tip_final()
+                && chain.proposers_forge_in(round)
+                && mempool.has_record_for_block(round, chain.state(), &chain.rules()),
             is_away: &|member| presence.away(member).is_some(),
         };
-        let outcomes = self.consensus.tick(ctx, &inputs, &mut self.sign_state);
-        let (wanted, proposer) = self.consensus.wanted_block(replica.blocks.chain()).unzip();
-        replica.blocks.want_block(wanted, proposer.flatten());
+        self.consensus.tick(ctx, &inputs, &mut self.sign_state)
+    }
+
+    /// Handles the decisions, offences and requests that consensus reports.
+    fn handle_outcomes(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        outcomes: Vec<ConsensusOutcome>,
+    ) {
         for outcome in outcomes {
             match outcome {
                 ConsensusOutcome::Decided(certificate, state) => {
@@ -354,6 +398,13 @@ impl Signing {
                 }
                 ConsensusOutcome::Equivocation(first, second) => {
                     on_double_vote(ctx, replica, first, second)
+                }
+                ConsensusOutcome::NeedsBlock => {
+                    let inputs = self.forge_inputs(ctx, replica);
+                    let forged = duty::forge_as_proposer(ctx, &inputs, &self.sign_state);
+                    let stored =
+                        forged.filter(|it| replica.blocks.add_own_proposers_block(ctx, it));
+                    self.consensus.set_own_block(stored.map(|it| it.point));
                 }
                 ConsensusOutcome::Ban(peer) => replica.peers.ban(ctx, peer, ByeReason::Invalid),
             }
@@ -380,6 +431,7 @@ impl Signing {
         for index in first..=replica.blocks.certificates().last().index {
             let Some(certificate) = replica.blocks.certify(index, &ctx.db) else { break };
             self.find_own_vote_in_certificate(ctx, replica, &certificate);
+            consensus::delete_prepare_quorums(&mut ctx.db, index);
             let checkpoint = &certificate.checkpoint;
             if checkpoint.is_quick() {
                 replica.peers.top_up_budgets_after_seal();
@@ -403,6 +455,14 @@ impl Signing {
         let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind };
         let beats = Beats::of(replica.sealed_state(), &replica.network);
         self.double_sign.set_rules(beats, replica.chain().uses_quick_seals());
+        // A node that is behind cannot tell whether a later seal comes after the switch.
+        let has_switch = replica.sealed_state().has_switch();
+        let open_index = replica.chain().newest_adopted_seal().index + 1;
+        self.double_sign.set_last_seal_with_guarded_proposals(if has_switch {
+            0
+        } else {
+            open_index
+        });
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
     }
 
@@ -525,7 +585,8 @@ impl Signing {
 /// masternodes once, because some may have seen only one of them.
 fn on_double_vote(ctx: &mut EventContext, replica: &mut Replica, first: Vote, second: Vote) {
     let Some(evidence) = Evidence::of_votes(&first, &second) else { return };
-    if replica.blocks.keep_evidence(ctx, evidence) {
+    let is_allowed = evidence.is_of_proposer() && replica.chain().allows_double_proposals(&ctx.db);
+    if !is_allowed && replica.blocks.keep_evidence(ctx, evidence) {
         let peers: Vec<PeerId> = replica.member_peers().map(|peer| peer.id).collect();
         for vote in [first, second] {
             ctx.out.broadcast(peers.clone(), Message::Vote(vote));

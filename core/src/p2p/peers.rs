@@ -54,6 +54,8 @@ pub use eviction::{MemberAddresses, before_identity};
 pub use peer::Peer;
 pub use reliability::{ClosedPeer, Lottery, answer_ms};
 
+/// For how many seals a peer that has asked us for votes gets those of others passed on.
+const VOTE_REQUEST_MEMORY_SEALS: u64 = 64;
 /// A new connection must send its hello within this time.
 const HELLO_TIMEOUT_MS: u64 = 10_000;
 /// A peer is pinged every half slot, within these bounds. A member that loses power sends no
@@ -162,6 +164,19 @@ impl Peers {
     /// The peers that have proven that they are members.
     pub(crate) fn masternodes(&self) -> impl Iterator<Item = &Peer> {
         self.ready().filter(|peer| peer.masternode)
+    }
+
+    /// The members that may not hear all voters first hand in the voting on this seal: those that
+    /// have lately asked us for votes, and all members if we lack a connection to a voter ourselves.
+    pub(crate) fn members_out_of_reach(
+        &self,
+        index: u64,
+        voter_count: usize,
+    ) -> impl Iterator<Item = &Peer> {
+        let reaches_all = self.masternodes().count() + 1 >= voter_count;
+        let is_recent = move |asked: u64| index <= asked.saturating_add(VOTE_REQUEST_MEMORY_SEALS);
+        self.masternodes()
+            .filter(move |it| !reaches_all || it.asked_for_votes_on_seal.is_some_and(is_recent))
     }
 
     pub(crate) fn ban_count(&self) -> usize {

@@ -68,17 +68,15 @@ impl MemberStatsCounter {
         self.round = round;
     }
 
-    /// Counts a block of the current round. Only the first block of a forging slot earns credit.
-    pub(crate) fn count_block(
-        &mut self,
-        header: &Header,
-        is_further: bool,
-        messages: &[Tx],
-        network: &Network,
-    ) {
+    /// Counts a juror's first block in a slot of the current round. Only forging slots earn credit.
+    pub(crate) fn count_block(&mut self, header: &Header, network: &Network) {
         self.member(network.address_of(&header.forger)).blocks +=
-            u64::from(!is_further && network.clock.is_forging(header.slot));
+            u64::from(network.clock.is_forging(header.slot));
         self.active_this_round.insert(header.forger);
+    }
+
+    /// Counts the messages of any block of the current round.
+    pub(crate) fn count_messages(&mut self, messages: &[Tx], network: &Network) {
         for message in messages {
             self.active_this_round.insert(message.sender);
             if let (Body::TestReports(list), Some(reports)) =

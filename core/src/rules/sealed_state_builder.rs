@@ -69,8 +69,8 @@ pub struct SealedStateBuilder {
     previous_seal: Rc<Anchor>,
     /// Round of the last block added.
     last_block_round: Round,
-    /// The round and slot of the last block added, or `None` before the first.
-    last_block_slot: Option<(Round, Slot)>,
+    /// The round and slot of the last juror's block added, or `None` before the first.
+    last_juror_slot: Option<(Round, Slot)>,
     beats: BlockBeats,
     /// Whether any block added so far is in a round that is a beat.
     has_block_in_beat_round: bool,
@@ -108,7 +108,7 @@ impl SealedStateBuilder {
             last_block_round: state.round,
             beats: BlockBeats::always(state.round),
             has_block_in_beat_round: false,
-            last_block_slot: None,
+            last_juror_slot: None,
             block_hash_tree: state.history.clone(),
             // The round seal before the last can be hundreds of indices older, and blocks may still
             // name it.
@@ -176,16 +176,18 @@ impl SealedStateBuilder {
         self.last_referenced_seal = header.seal;
         self.first_round.get_or_insert(header.round);
         self.last_seen_rounds.insert(header.forger, header.round);
+        // Before the switch every further block has the slot of its parent. After it a marked block
+        // may come first in its slot, and must not take the place of the juror's.
         let at = (header.round, header.slot);
-        let is_further = self.last_block_slot.replace(at) == Some(at);
+        let is_marked = header.is_further() && self.previous_seal.state.has_switch();
+        let is_jurors_first = !is_marked && self.last_juror_slot.replace(at) != Some(at);
         if self.beats.is_beat() {
             self.has_block_in_beat_round = true;
-            self.figures.count_block(header, is_further, messages, network);
-            header
-                .reveal
-                .iter()
-                .filter(|_| !is_further)
-                .for_each(|secret| self.beacon.add_revealed_secret(secret));
+            self.figures.count_messages(messages, network);
+            if is_jurors_first {
+                self.figures.count_block(header, network);
+                header.reveal.iter().for_each(|secret| self.beacon.add_revealed_secret(secret));
+            }
         }
         for message in messages {
             self.last_seen_rounds.insert(message.sender, header.round);

@@ -173,6 +173,11 @@ impl ChainState {
         written
     }
 
+    /// How many bytes of its quota a member has used before the next block in `round`.
+    pub(crate) fn record_bytes_used_in(&self, round: Round, member: &PublicKey) -> u64 {
+        if round > self.round { 0 } else { self.record_usage.bytes_used(member) }
+    }
+
     /// The commitment whose secret a block of this forger in this round must reveal. Nothing is due
     /// from a forger that has committed to nothing, nor in any but its first block of the round.
     pub fn due_reveal(&self, round: Round, forger: &PublicKey) -> Option<&Hash> {
@@ -188,12 +193,24 @@ impl ChainState {
 
     /// Like [`ChainState::apply`], but with a schedule of beats, as rules 2 need.
     pub fn apply_in(&mut self, beats: BlockBeats, header: &Header, messages: &[Tx]) -> Undo {
+        self.apply_with_mark(beats, header, messages, false)
+    }
+
+    /// Like [`ChainState::apply_in`]. After a block that `is_marked`, the secret of its forger is
+    /// still due.
+    pub(crate) fn apply_with_mark(
+        &mut self,
+        beats: BlockBeats,
+        header: &Header,
+        messages: &[Tx],
+        is_marked: bool,
+    ) -> Undo {
         let mut undo = self.empty_undo();
         if header.round > self.round {
             self.begin_round(header.round, &mut undo);
         }
         self.anchors.named = header.seal;
-        undo.first = self.forgers_this_round.insert(header.forger);
+        undo.first = !is_marked && self.forgers_this_round.insert(header.forger);
         for message in messages {
             match message.key() {
                 TxKey::Statement(statement) => {

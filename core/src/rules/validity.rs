@@ -106,7 +106,13 @@ impl Rules<'_> {
             return Err(Refusal::Parent);
         }
         let at = (header.round, header.slot);
-        let later = parent.at.is_none_or(|of| at > of || at == of && header.is_further());
+        // Whether a juror's block may follow another one of its slot depends on that block, too
+        // (`blocks/chain/proposed.rs`).
+        let may_share_slot = || {
+            let anchor = self.plans.anchor(&parent.anchor);
+            header.is_further() || anchor.is_some_and(|it| it.state.proposers_forge())
+        };
+        let later = parent.at.is_none_or(|of| at > of || at == of && may_share_slot());
         let exists = header.slot.0 < clock.slots + clock.seal_slots;
         if !later || header.round < self.network.first_round || !exists {
             return Err(Refusal::Slot);
@@ -120,27 +126,38 @@ impl Rules<'_> {
         }
         self.check_referenced_seal(header, parent)?;
         let anchor = self.anchor(&parent.anchor_of(header.round))?;
-        let is_further = parent.at == Some(at);
-        if (is_further || !clock.is_forging(header.slot))
-            && anchor.state.min_block_interval_ms().is_none()
-        {
-            return Err(Refusal::Slot);
-        }
-        if header.is_further()
-            && !is_further
-            && anchor.state.rule_set().allows_many_blocks_per_slot()
-        {
-            return Err(Refusal::Reveal);
-        }
-        let plan = self.plans.of(&anchor, header.round);
-        let forger = self.network.address_of(&header.forger);
-        if plan.juror(header.slot) != Some(&forger) {
-            return Err(Refusal::WrongJuror);
+        // A proposer's block may have any forger. The voters check who may forge it (§24).
+        if !(header.is_further() && anchor.state.proposers_forge()) {
+            self.check_juror(header, parent, &anchor)?;
         }
         if !signed.is_signed(self.network, self.verifier) {
             return Err(Refusal::Signature);
         }
         Ok(())
+    }
+
+    /// Whether the forger of a header is the juror of its slot, and may forge there.
+    fn check_juror(
+        &self,
+        header: &Header,
+        parent: &Parent,
+        anchor: &Rc<Anchor>,
+    ) -> Result<(), Refusal> {
+        let shares_slot = parent.at == Some((header.round, header.slot));
+        if (shares_slot || !self.network.clock.is_forging(header.slot))
+            && anchor.state.min_block_interval_ms().is_none()
+        {
+            return Err(Refusal::Slot);
+        }
+        if header.is_further()
+            && !shares_slot
+            && anchor.state.rule_set().allows_many_blocks_per_slot()
+        {
+            return Err(Refusal::Reveal);
+        }
+        let plan = self.plans.of(anchor, header.round);
+        let forger = self.network.address_of(&header.forger);
+        if plan.juror(header.slot) == Some(&forger) { Ok(()) } else { Err(Refusal::WrongJuror) }
     }
 
     /// The anchor of a round, with the state by which all of the round is judged. Refused when it
@@ -318,6 +335,10 @@ impl Rules<'_> {
                     // `Evidence` would blame the peer, which may honestly still be under rules 1.
                     return Err(Refusal::Expired);
                 }
+                let named = || self.plans.anchor(&block.seal);
+                if evidence.is_of_proposer() && named().is_some_and(|it| it.state.has_switch()) {
+                    return Err(Refusal::Expired);
+                }
             }
             Body::Ballot(decisions) => {
                 if !is_ballot(decisions, self.network.source) {
@@ -399,18 +420,29 @@ impl Rules<'_> {
         now: Timestamp,
         key: &SecretKey,
     ) -> Result<(Block, Vec<(TxId, Refusal)>), Refusal> {
+        let is_further = parent.at == self.network.clock.at(now);
+        self.build_block_with_mark(parent, state, candidates, now, key, is_further)
+    }
+
+    /// Like [`Rules::build_block`], but the caller says whether the block has the mark of further
+    /// blocks and proposers' blocks.
+    pub(crate) fn build_block_with_mark(
+        &self,
+        parent: &Parent,
+        state: &ChainState,
+        candidates: impl Iterator<Item = IdentifiedTx>,
+        now: Timestamp,
+        key: &SecretKey,
+        is_marked: bool,
+    ) -> Result<(Block, Vec<(TxId, Refusal)>), Refusal> {
         let (round, slot) = self.network.clock.at(now).ok_or(Refusal::Slot)?;
         let parameters = self.anchor(&state.anchor_of(round))?.state.parameters;
         let messages_max = parameters.messages_max as usize;
         let newest = self.plans.newest_anchor_up_to(parent.point.height).map(|anchor| anchor.seal);
         let seal = newest.filter(|seal| seal.index > parent.seal.index).unwrap_or(parent.seal);
         let block = BlockContext { round, seal };
-        let is_further = parent.at == Some((round, slot));
-        let reveal = if is_further {
-            Header::NOT_FIRST_IN_SLOT_MARK
-        } else {
-            self.secret_to_reveal(round, state, key)?
-        };
+        let reveal =
+            if is_marked { Header::MARK } else { self.secret_to_reveal(round, state, key)? };
         // An encoded list begins with its length, which takes up to 5 bytes.
         let mut bytes_left = BODY_BYTES_MAX - 5;
         let mut left_out = Vec::new();

@@ -32,6 +32,11 @@ impl Written {
         self.last_record_numbers.get(member).copied().unwrap_or(0)
     }
 
+    /// The bytes of a member's records in the blocks of the present round.
+    pub(crate) fn bytes_used(&self, member: &PublicKey) -> u64 {
+        self.bytes_this_round.get(member).copied().unwrap_or(0)
+    }
+
     /// Whether a record can come next. `share` is how many bytes its sender may have written in the
     /// present round.
     pub fn check(&self, record: &Tx, share: u64) -> Result<(), Refusal> {
@@ -39,7 +44,7 @@ impl Written {
         if number != self.last(&record.sender) + 1 {
             return Err(Refusal::RecordGap);
         }
-        let used = self.bytes_this_round.get(&record.sender).copied().unwrap_or(0);
+        let used = self.bytes_used(&record.sender);
         if used + encoded_len(record) > share { Err(Refusal::RecordShare) } else { Ok(()) }
     }
 

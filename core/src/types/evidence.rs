@@ -13,7 +13,7 @@ use super::clock::Round;
 use super::header::SignedHeader;
 use super::key::{PublicKey, Verifier};
 use super::network::Network;
-use super::seal::Vote;
+use super::seal::{Step, Vote};
 
 /// Two blocks or votes signed with one key, of which only one was allowed. The lower one comes
 /// first: blocks are ordered by their hashes, votes by their values.
@@ -87,6 +87,15 @@ impl Evidence {
     /// `Header::signing_position`.
     pub(crate) fn has_distinct_positions(&self) -> bool {
         matches!(self, Evidence::Blocks(low, high) if low.header.signing_position() != high.header.signing_position())
+    }
+
+    /// Whether these are two proposals, or one of them is a marked header. After the switch a
+    /// proposer may sign many of those (§24).
+    pub(crate) fn is_of_proposer(&self) -> bool {
+        match self {
+            Evidence::Blocks(low, high) => low.header.is_further() || high.header.is_further(),
+            Evidence::Votes(low, _) => low.step == Step::Propose,
+        }
     }
 
     /// Whether both signatures are valid on this network.

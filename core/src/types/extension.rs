@@ -11,6 +11,7 @@ pub mod reserve;
 
 use super::codec::{self, CodecError};
 use super::message::{FrameError, body_max, encode_frame};
+use super::tx::{Body, Tx};
 
 use join::JoinMessage;
 use outage::OutageMessage;
@@ -22,6 +23,12 @@ const OUTAGE_FRAME_KIND: u8 = 105;
 const JOIN_FRAME_KIND: u8 = 106;
 const RESERVE_FRAME_KIND: u8 = 107;
 const MONITOR_FRAME_KIND: u8 = 108;
+const RECORDS_FRAME_KIND: u8 = 109;
+
+/// The most records in one [`ExtensionMessage::Records`]: one event can verify that many.
+pub(crate) const PUSHED_RECORDS_MAX: usize = 32;
+/// The most bytes of records in one such frame. With their count they fit into a control frame.
+pub(crate) const PUSHED_BYTES_MAX: usize = 63 * 1024;
 
 /// What one peer says to another in a frame that release 0.2.0 does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,12 +45,14 @@ pub enum ExtensionMessage {
     /// What the monitors of two members tell each other (§23). The driver passes it on to them,
     /// and the core only counts it against the sender's budget.
     Monitor(Vec<u8>),
+    /// New records of the sender, which it sends to the voters unasked.
+    Records(Vec<Tx>),
 }
 
 impl ExtensionMessage {
     /// Whether frames of this kind are extensions that this version knows.
     pub fn is_known(kind: u8) -> bool {
-        matches!(kind, RELAY_FRAME_KIND..=MONITOR_FRAME_KIND)
+        matches!(kind, RELAY_FRAME_KIND..=RECORDS_FRAME_KIND)
     }
 
     /// The number that stands for this kind of message in a frame.
@@ -54,6 +63,7 @@ impl ExtensionMessage {
             ExtensionMessage::Join(_) => JOIN_FRAME_KIND,
             ExtensionMessage::Reserve(_) => RESERVE_FRAME_KIND,
             ExtensionMessage::Monitor(_) => MONITOR_FRAME_KIND,
+            ExtensionMessage::Records(_) => RECORDS_FRAME_KIND,
         }
     }
 
@@ -65,6 +75,7 @@ impl ExtensionMessage {
             ExtensionMessage::Join(message) => encode_frame(self.kind(), message),
             ExtensionMessage::Reserve(message) => encode_frame(self.kind(), message),
             ExtensionMessage::Monitor(bytes) => encode_frame(self.kind(), bytes),
+            ExtensionMessage::Records(list) => encode_frame(self.kind(), list),
         }
     }
 
@@ -77,6 +88,7 @@ impl ExtensionMessage {
             JOIN_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Join),
             RESERVE_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Reserve),
             MONITOR_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Monitor),
+            RECORDS_FRAME_KIND => codec::decode(body, max).map(ExtensionMessage::Records),
             _ => return Ok(None),
         };
         match decoded {
@@ -93,6 +105,10 @@ impl ExtensionMessage {
             | ExtensionMessage::Monitor(_) => true,
             ExtensionMessage::Outage(message) => message.is_within_limits(),
             ExtensionMessage::Join(message) => message.is_within_limits(),
+            ExtensionMessage::Records(list) => {
+                list.len() <= PUSHED_RECORDS_MAX
+                    && list.iter().all(|tx| matches!(tx.body, Body::Record(_)))
+            }
         }
     }
 }

@@ -34,13 +34,14 @@ pub struct SignedHeader {
 }
 
 impl Header {
-    /// The value of `reveal` that marks a *further block*: one that is not the first of its slot.
-    pub(crate) const NOT_FIRST_IN_SLOT_MARK: Option<Hash> = Some(Hash([0; 32]));
+    /// The value of `reveal` that marks a further block (§19) or a proposer's block (§24).
+    pub(crate) const MARK: Option<Hash> = Some(Hash([0; 32]));
 
-    /// Whether it is marked as a *further block*: one on a sealed block of its own slot (§19).
-    /// Under rules 1 this means nothing.
+    /// Whether it is marked as a *further block*, which stands on a sealed block of its own slot
+    /// (§19). Where proposers forge, the mark is that of their blocks (§24). Under rules 1 it means
+    /// nothing.
     pub fn is_further(&self) -> bool {
-        self.reveal == Header::NOT_FIRST_IN_SLOT_MARK
+        self.reveal == Header::MARK
     }
 
     /// Under rules 2 a juror may sign one header for each such position: the round, the slot and,

@@ -83,6 +83,9 @@ pub(crate) struct DoubleSignProtection {
     beats: Beats,
     /// Whether seal slots have jurors.
     seal_slots_have_jurors: bool,
+    /// Proposals for later seals than this one may be ours although the sign state lacks them, since
+    /// they are not written there after the switch (§24).
+    last_seal_with_guarded_proposals: u64,
     /// Whether we have changed the sign state and not written it to disk yet.
     is_sign_state_dirty: bool,
     /// The protection state that we last reported in a note.
@@ -144,6 +147,7 @@ impl DoubleSignProtection {
             listening_since: None,
             beats: Beats::ALWAYS,
             seal_slots_have_jurors: false,
+            last_seal_with_guarded_proposals: u64::MAX,
             is_sign_state_dirty: false,
             last_reported_state: ProtectionState::Proven,
             state_change_cause: None,
@@ -220,7 +224,7 @@ impl DoubleSignProtection {
         signed: &mut SignState,
     ) -> SignatureCheck {
         let fields = &header.header;
-        // The sign state records only the first block of a slot.
+        // The sign state records only a juror's first block of a slot.
         if fields.forger != self.own_key || fields.is_further() {
             return SignatureCheck::Skipped;
         }
@@ -253,7 +257,9 @@ impl DoubleSignProtection {
         vote: &Vote,
         signed: &mut SignState,
     ) -> SignatureCheck {
-        if vote.voter != self.own_key {
+        let is_unguarded =
+            vote.step == Step::Propose && vote.index > self.last_seal_with_guarded_proposals;
+        if vote.voter != self.own_key || is_unguarded {
             return SignatureCheck::Skipped;
         }
         let &Vote { index, view, step, value, .. } = vote;
@@ -481,6 +487,11 @@ impl DoubleSignProtection {
     /// Sets which rounds are beats, and whether seal slots have jurors.
     pub(crate) fn set_rules(&mut self, beats: Beats, is_paced: bool) {
         (self.beats, self.seal_slots_have_jurors) = (beats, is_paced);
+    }
+
+    /// Sets the last seal for which each proposal of ours is known to be in the sign state.
+    pub(crate) fn set_last_seal_with_guarded_proposals(&mut self, index: u64) {
+        self.last_seal_with_guarded_proposals = index;
     }
 
     /// Whether we have listened for two full rounds without a break.

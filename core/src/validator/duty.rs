@@ -16,6 +16,9 @@
 //! - *Missed* for any other reason: we still can forge, and do. The new record replaces the old
 //!   one.
 //!
+//! Where proposers forge the blocks for records (§24), a juror steps in only for records that have
+//! waited a whole slot, and takes turns with the voting so that its block is not lost.
+//!
 //! Not here: who is the juror (`rules/plan.rs`), what is in the block (`rules/validity.rs`), and
 //! how the node adds it to the chain.
 
@@ -51,7 +54,7 @@ use crate::types::tx::{Body, Tx};
 
 use super::evidence::EvidenceKeeper;
 use expected::UpcomingSlots;
-use needed::BlockDemandHistory;
+use needed::{BlockDemandHistory, RecordWait};
 
 /// We forge between `FORGE_FROM_SLOT_PERCENT` and `FORGE_UNTIL_SLOT_PERCENT` of our slot (§8).
 const FORGE_FROM_SLOT_PERCENT: u64 = 10;
@@ -89,6 +92,8 @@ pub(crate) struct ForgeInputs<'a> {
     pub signing_blocked: Option<MissReason>,
     /// Whether the node has run for a slot: by then the first attempts to connect have ended.
     pub has_run_for_a_slot: bool,
+    /// Whether the voting on the next seal has begun.
+    pub is_voting: bool,
 }
 
 /// A block that we forged, and the messages that could not go into it, with the reason.
@@ -109,6 +114,7 @@ pub(crate) struct DutyKeeper {
     last_failure: Option<MissReason>,
     upcoming: UpcomingSlots,
     block_demand: BlockDemandHistory,
+    record_wait: RecordWait,
     /// Our last block since the start, and when we may try to forge a further one on it.
     last_forged_block: Option<(Point, Timestamp)>,
     last_heartbeat_round: Option<Round>,
@@ -134,6 +140,7 @@ impl DutyKeeper {
             last_failure: None,
             upcoming: UpcomingSlots::default(),
             block_demand: BlockDemandHistory::default(),
+            record_wait: RecordWait::default(),
             last_forged_block: None,
             last_heartbeat_round: None,
             recent_duties: VecDeque::new(),
@@ -210,7 +217,9 @@ impl DutyKeeper {
     ) -> Option<ForgedBlock> {
         let clock = &inputs.network.clock;
         let at = clock.at(ctx.now.wall);
-        self.block_demand.update(ctx.now.wall, inputs);
+        let records_due_at = self.record_wait.update(ctx.now, inputs);
+        let has_record = records_due_at.is_some_and(|at| at <= ctx.now.wall);
+        self.block_demand.update(ctx.now.wall, inputs, has_record);
         debug_assert!(self.pending_own_slot.is_some() || self.last_failure.is_none());
         if let Some((round, slot)) = self.pending_own_slot.filter(|open| Some(*open) != at) {
             self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
@@ -228,9 +237,23 @@ impl DutyKeeper {
             (self.pending_own_slot, self.last_failure) = (None, None);
             return None;
         }
+        self.due = records_due_at.filter(|_| !has_record).map_or(self.due, |it| it.min(self.due));
+        self.tick_own_slot(ctx, inputs, signed, (round, slot), has_record)
+    }
+
+    /// The part of `tick` for a slot of ours. `has_record` says whether a record waits for a juror.
+    fn tick_own_slot(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &ForgeInputs,
+        signed: &SignState,
+        (round, slot): (Round, Slot),
+        has_record: bool,
+    ) -> Option<ForgedBlock> {
+        let clock = &inputs.network.clock;
         let start = clock.start_of(round, slot);
-        let pace_ms = inputs.chain.anchor_of(round).state.min_block_interval_ms();
-        let pace_ms = pace_ms.filter(|_| inputs.mempool.has_waiting_record());
+        let pace_ms =
+            inputs.chain.anchor_of(round).state.min_block_interval_ms().filter(|_| has_record);
         let (from, until) = pace_ms
             .map_or((FORGE_FROM_SLOT_PERCENT, FORGE_UNTIL_SLOT_PERCENT), |_| {
                 PACED_FORGE_WINDOW_PERCENT
@@ -247,7 +270,7 @@ impl DutyKeeper {
         let is_duty = match clock.is_forging(slot) {
             true => {
                 inputs.chain.beats(round).has(round)
-                    || is_in_time && is_block_needed(inputs, round, &ctx.db)
+                    || is_in_time && (has_record || is_block_needed(inputs, round, &ctx.db))
             }
             false => is_in_time && pace_ms.is_some(),
         };
@@ -262,8 +285,12 @@ impl DutyKeeper {
             return None;
         }
         self.pending_own_slot = Some((round, slot));
+        let from = match inputs.chain.proposers_forge_in(round) && !has_record {
+            true => time_beside_proposers(inputs, (round, slot), from, &ctx.db),
+            false => from,
+        };
         if ctx.now.wall < from {
-            self.due = from;
+            self.due = self.due.min(from);
             return None;
         }
         if ctx.now.wall >= until {
@@ -359,8 +386,11 @@ impl DutyKeeper {
         round: Round,
         slot: Slot,
     ) -> Result<ForgedBlock, MissReason> {
-        may_forge(ctx.now, inputs, (round, slot))?;
-        let (block, rejected_txs) = build_block(ctx.now, inputs, round)?;
+        may_forge(ctx.now, inputs, (round, slot), &ctx.db)?;
+        // The block before ours may be of this slot, by a proposer whose clock is ahead.
+        let parent_time = inputs.chain.timestamp_of(&inputs.chain.tip().point, &ctx.db);
+        let time = parent_time.map_or(ctx.now.wall, |it| it.max(ctx.now.wall));
+        let (block, rejected_txs) = build_block(time, inputs, round, false)?;
         let point = block.header.point();
         let record = SignRecord::Block(BlockRecord { round, slot, hash: point.hash });
         let Ok(signed) = signed.admit(record) else {
@@ -411,8 +441,9 @@ impl DutyKeeper {
         let is_last = self.last_forged_block.is_some_and(|(point, _)| point == tip.point);
         is_last
             && tip.at == Some(at)
-            && tip.point == chain.newest_adopted_seal().point()
+            && chain.is_tip_final()
             && !chain.is_behind()
+            && !chain.anchor_of(at.0).state.proposers_forge()
     }
 
     /// Forges another block in our slot, on our own sealed block, if the pace allows it and the
@@ -437,7 +468,7 @@ impl DutyKeeper {
             self.due = self.due.min(if now < from { from } else { now.plus(pace_ms) });
             return None;
         }
-        let built = build_block(ctx.now, inputs, inputs.chain.tip().at?.0).ok();
+        let built = build_block(now, inputs, inputs.chain.tip().at?.0, true).ok();
         let Some((block, rejected_txs)) =
             built.filter(|(block, _)| block.messages.iter().any(|it| record_number(it).is_some()))
         else {
@@ -451,11 +482,44 @@ impl DutyKeeper {
     }
 }
 
+/// Forges a proposer's block on our tip, which must be final. It is not written to the sign state.
+pub(crate) fn forge_as_proposer(
+    ctx: &EventContext,
+    inputs: &ForgeInputs,
+    signed: &SignState,
+) -> Option<ForgedBlock> {
+    let time = inputs.chain.next_block_time(ctx.now.wall, &ctx.db);
+    let (round, _) = inputs.network.clock.at(time)?;
+    let (block, rejected_txs) = build_block(time, inputs, round, true).ok()?;
+    Some(ForgedBlock { point: block.header.point(), block, signed: *signed, rejected_txs })
+}
+
+/// From when on we forge in our slot where proposers forge, too. A block would lose against a
+/// proposal that is under way or about to come, so we wait for the pause that the voters make for
+/// us. Without a quorum that never comes.
+fn time_beside_proposers(
+    inputs: &ForgeInputs,
+    at: (Round, Slot),
+    usual: Timestamp,
+    db: &dyn Reader,
+) -> Timestamp {
+    let clock = &inputs.network.clock;
+    let start = clock.start_of(at.0, at.1);
+    if inputs.chain.awaited_juror(db).is_some_and(|(_, slot)| slot == at) {
+        start
+    } else if inputs.is_voting || inputs.mempool.has_waiting_record() {
+        start.plus(clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100)
+    } else {
+        usual
+    }
+}
+
 /// Builds and signs a block on our tip.
 fn build_block(
-    now: Now,
+    time: Timestamp,
     inputs: &ForgeInputs,
     round: Round,
+    is_marked: bool,
 ) -> Result<(Block, Vec<(TxId, Refusal)>), MissReason> {
     let state = inputs.chain.state();
     // Evidence that somebody signed twice goes in before ordinary messages.
@@ -465,12 +529,13 @@ fn build_block(
         let tx = Tx::sign(round, body, inputs.key, inputs.network, inputs.verifier);
         IdentifiedTx { id: tx.id(), tx }
     });
-    let built = inputs.chain.rules().build_block(
+    let built = inputs.chain.rules().build_block_with_mark(
         &inputs.chain.tip().as_parent(),
         state,
         ours.chain(inputs.mempool.candidates()),
-        now.wall,
+        time,
         inputs.key,
+        is_marked,
     );
     built.map_err(|why| match why {
         Refusal::TooFew => MissReason::Messages,
@@ -494,17 +559,22 @@ fn is_outcome_final(ctx: &EventContext, round: Round, slot: Slot, until: Timesta
     is_final || ctx.now.wall >= until
 }
 
-/// Whether there is a reason for a block outside a beat.
+/// Whether there is a reason for a block outside a beat, apart from records.
 fn is_block_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
     let chain = inputs.chain;
-    inputs.mempool.waiting().next().is_some()
+    inputs.mempool.has_waiting_statement()
         || inputs.evidence.due(chain.state(), round, chain.sealed().seal).next().is_some()
         || chain.has_unnamed_change()
         || chain.has_unsealed_message(db)
 }
 
 /// Whether we may forge now, or what stands against it.
-fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), MissReason> {
+fn may_forge(
+    now: Now,
+    inputs: &ForgeInputs,
+    at: (Round, Slot),
+    db: &dyn Reader,
+) -> Result<(), MissReason> {
     if let Some(why) = inputs.signing_blocked {
         return Err(why);
     }
@@ -512,7 +582,8 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
         return Err(MissReason::Clock(distrust));
     }
     let best = inputs.chain.tip();
-    if best.at.is_some_and(|last| last >= at) {
+    let is_tip_proposed = inputs.chain.is_proposers_block(&best.point, db);
+    if best.at.is_some_and(|last| last > at || last == at && !is_tip_proposed) {
         return Err(MissReason::SlotTaken);
     }
     let clock = &inputs.network.clock;
@@ -550,8 +621,8 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     }
     // With half of the others on our tip we are a majority, since we are on it, too. In the second
     // half of the slot we forge all the same: tips can differ for good, and then only a new block
-    // brings the nodes together.
-    if patient && (sharing < least || sharing * 2 < connected) {
+    // brings the nodes together. A proposer's block is our tip only once a quorum has it.
+    if patient && !is_tip_proposed && (sharing < least || sharing * 2 < connected) {
         return Err(MissReason::TipsDiffer);
     }
     Ok(())

@@ -21,9 +21,11 @@ use crate::blocks::history;
 use crate::contract::event_context::{SignatureBudget, SignatureConsumer};
 use crate::contract::tables::{self, MainRecord, Overlay, Reader, Table};
 use crate::rules::refusal::Refusal;
+use crate::rules::state::Undo;
 use crate::types::block::BlockBody;
 use crate::types::header::Header;
 use crate::types::point::Point;
+use crate::types::tx::Tx;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
 const BLOCKS_PER_EVENT_MAX: usize = 128;
@@ -158,12 +160,18 @@ impl Chain {
         body: Rc<BlockBody>,
         db: &mut Overlay,
     ) -> Moved {
-        let undo = self.state.apply_in(self.block_beats(header.round), header, &body.messages);
+        let undo = self.apply_to_state(header, &body.messages);
         let record = MainRecord { hash: tip.point.hash, undo };
         db.put(Table::Main, tables::height_key(tip.point.height), &record);
         history::add(db, tip.point.height);
         self.tip = tip;
         Moved { point: tip.point, body }
+    }
+
+    /// Moves the state on by the next block of the best chain.
+    pub(super) fn apply_to_state(&mut self, header: &Header, messages: &[Tx]) -> Undo {
+        let is_marked = self.is_marked(header, &self.state.anchor_of(header.round));
+        self.state.apply_with_mark(self.block_beats(header.round), header, messages, is_marked)
     }
 
     /// Undoes the last block of the best chain. `None` when that is sealed, or a record of it
@@ -239,6 +247,9 @@ impl Chain {
     /// when there is none.
     pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn Reader) {
         let Some(entry) = self.tree.get(&point.hash) else { return };
+        if self.awaits_certificate(entry, db) {
+            return;
+        }
         let candidate = entry.as_tip();
         let other = match &self.reorg_target {
             Some(target) => self.tip_at(target, db).unwrap_or(self.tip),

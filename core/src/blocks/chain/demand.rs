@@ -51,8 +51,7 @@ impl Chain {
     /// The schedule of beats in a seal's state. If the seal is not adopted yet, the newest state is
     /// used. All chains above a header that names it may then have the same error in weight.
     pub(super) fn beat_schedule_at_seal(&self, seal: &SealRef) -> Beats {
-        let anchor = self.plans.anchor(seal);
-        Beats::of(&anchor.as_ref().unwrap_or(self.sealed()).state, &self.network)
+        Beats::of(&self.anchor_or_newest(seal).state, &self.network)
     }
 
     /// Whether an unsealed block has a message. Blocks go on until it is sealed, so that forks end.

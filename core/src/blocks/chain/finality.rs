@@ -354,6 +354,9 @@ impl Chain {
             }
         }
         self.drop_conflicting(seal, path.as_ref(), db);
+        if !is_followed {
+            self.admit_certified(seal.point(), db);
+        }
         // Trim only after the conflicting blocks are gone: the sealed block's chain may have been
         // the lightest of all.
         self.trim_tree();

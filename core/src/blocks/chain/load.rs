@@ -168,7 +168,7 @@ impl Chain {
             let point = self.main_at(height, db).ok_or("a record of table main")?;
             let (signed, body) = self.read_block(&point, db).ok_or("a block of the best chain")?;
             let header = &signed.header;
-            self.state.apply_in(self.block_beats(header.round), header, &body);
+            self.apply_to_state(header, &body);
             // The builder cannot go back, and will first be asked for the end of a finished round.
             // So the last round, which may still go on, is left out.
             //

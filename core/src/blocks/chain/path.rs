@@ -93,8 +93,8 @@ impl Chain {
         }
     }
 
-    /// Whether the forger of a header has an earlier block in the same round of this chain. Then it
-    /// adds nothing to the weight.
+    /// Whether the forger of a header has an earlier unmarked block in the same round of this
+    /// chain. Then it adds nothing to the weight.
     pub(super) fn forger_has_block_in_round(
         &self,
         parent: &ChainTip,
@@ -102,10 +102,10 @@ impl Chain {
         db: &dyn Reader,
     ) -> bool {
         let mut point = parent.point;
-        let mut at = parent.at;
+        let (mut at, anchor) = (parent.at, parent.anchor);
         while at.is_some_and(|(round, _)| round == header.round) {
             let Some(below) = self.header_at(&point, db) else { return false };
-            if below.header.forger == header.forger {
+            if below.header.forger == header.forger && !self.is_marked(&below.header, &anchor) {
                 return true;
             }
             let Some(parent) = self.parent_of(&below.header, db) else { return false };

@@ -106,8 +106,15 @@ impl Chain {
             return Some(true);
         }
         let (header, messages) = self.read_block(point, db)?;
-        let state = self.state_at_final_block(db)?;
-        Some(self.rules().check_body(&header.header, &BlockBody::from(messages), &state).is_ok())
+        let undone;
+        let state = match self.is_tip_final() {
+            true => &self.state,
+            false => {
+                undone = self.state_at_final_block(db)?;
+                &undone
+            }
+        };
+        Some(self.rules().check_body(&header.header, &BlockBody::from(messages), state).is_ok())
     }
 
     /// The state after the last final block, found by undoing the bounded number above it.

@@ -51,9 +51,18 @@ impl WaitingRecords {
         self.unrefused_queues().next().is_none()
     }
 
-    fn unrefused_queues(&self) -> impl Iterator<Item = &SenderQueue> {
+    /// For each sender that is not refused, the record that follows its `last` one, if it waits.
+    pub(crate) fn next_of_each_sender(
+        &self,
+        last: impl Fn(&PublicKey) -> u64,
+    ) -> impl Iterator<Item = TxId> {
+        self.unrefused_queues()
+            .filter_map(move |(sender, queue)| Some(queue.records.get(&(last(sender) + 1))?.1))
+    }
+
+    fn unrefused_queues(&self) -> impl Iterator<Item = (&PublicKey, &SenderQueue)> {
         let is_refused = |sender| self.refused.iter().any(|it| it.applies_to_writer(sender));
-        self.senders.iter().filter(move |(sender, _)| !is_refused(sender)).map(|(_, queue)| queue)
+        self.senders.iter().filter(move |(sender, _)| !is_refused(sender))
     }
 
     /// Number and bytes of all waiting records.
@@ -80,7 +89,7 @@ impl WaitingRecords {
     pub(crate) fn round_robin(&self) -> Vec<TxId> {
         let mut turns: Vec<(usize, TxId)> = self
             .unrefused_queues()
-            .flat_map(|queue| queue.records.values().map(|(_, id)| *id).enumerate())
+            .flat_map(|(_, queue)| queue.records.values().map(|(_, id)| *id).enumerate())
             .collect();
         turns.sort_by_key(|(turn, _)| *turn);
         turns.into_iter().map(|(_, id)| id).collect()

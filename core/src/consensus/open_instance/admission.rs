@@ -31,9 +31,12 @@ impl OpenInstance {
             None if Some(indexed.view) > self.instance.view() => {
                 self.may_admit_future_vote(now, &indexed)
             }
-            None => {
-                self.instance.view() == Some(indexed.view) || votes.is_past_vote_useful(&indexed)
+            // A prepare beyond the quorum adds nothing, and would cost each write a signature check.
+            None if self.instance.view() == Some(indexed.view) => {
+                let has_quorum = || votes.quorum(Step::Prepare).is_some();
+                !(self.proposers_forge && vote.step == Step::Prepare && has_quorum())
             }
+            None => votes.is_past_vote_useful(&indexed),
         }
     }
 

@@ -17,7 +17,7 @@ use crate::types::sign::{SignRecord, SignState, VoteRecord};
 
 impl OpenInstance {
     /// Signs the next of our votes. It is written to disk first, then sent, and then counted like
-    /// everybody's.
+    /// everybody's. After the switch a proposal is not written, since a second one is no offence.
     pub(crate) fn sign_and_send_next_vote(
         &mut self,
         ctx: &mut EventContext,
@@ -46,35 +46,19 @@ impl OpenInstance {
         if let Some(quorum) = &quorum {
             self.update_prepare_quorum(quorum);
         }
-        let prepared_view = quorum.as_ref().map(|quorum| quorum.view);
-        let needed = prepared_view.max(record.lock.map(|lock| lock.view));
-        let kept = self.stored_quorum_view(ctx);
-        // The quorum on which this vote rests has to be on disk before the vote is noted: after a
-        // crash between the two we would be locked on a value without being able to prove why. In
-        // one event the sign state is written first, so the quorum is written in this event and the
-        // vote is signed in the next. When we do not have the quorum, since it was lost with an old
-        // database, the lock binds us all the same, and others may still hold the quorum.
-        let held = self
-            .highest_prepare_quorum
-            .as_ref()
-            .filter(|it| Some(it.view) >= needed && needed > kept);
-        if let Some(held) = held {
-            ctx.db.put(Table::Prepared, tables::index_key(self.index), held);
-            self.outgoing.put_back(UnsignedVote { record, prepared });
-            return;
-        }
-        let asked = SignRecord::Vote(record);
-        match signed.admit(asked) {
-            Ok(state) => {
-                *signed = state;
-                self.signed = signed.vote;
+        let needs_guard =
+            record.step != Step::Propose || !inputs.chain.allows_double_proposals(&ctx.db);
+        if needs_guard {
+            if self.store_grounds(ctx, &record, quorum.as_ref()) {
+                return self.outgoing.put_back(UnsignedVote { record, prepared });
             }
-            Err(_) => {
-                ctx.out.note(Note::SignatureRefused { asked });
-                return;
-            }
+            let asked = SignRecord::Vote(record);
+            let Ok(state) = signed.admit(asked) else {
+                return ctx.out.note(Note::SignatureRefused { asked });
+            };
+            (*signed, self.signed) = (state, state.vote);
+            ctx.out.guard(asked);
         }
-        ctx.out.guard(asked);
         let position = (record.index, record.view, record.step);
         let vote = Vote::sign(position, record.value, key, inputs.chain.network(), verifier);
         let indexed = IndexedVote::of(&vote, &self.electorate);
@@ -92,6 +76,7 @@ impl OpenInstance {
             self.proposals.insert(record.view, proposal.clone());
             let has_quorum = proposal.prepared.is_some();
             let verdict = self.verdict_on(ctx, inputs, &checkpoint, record.view, has_quorum);
+            self.send_proposers_block(ctx, inputs, checkpoint.point(), peers.clone());
             ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
             let Some(indexed) = indexed else { return };
             let input = Input::Proposal { vote: indexed, prepared, verdict };
@@ -108,6 +93,31 @@ impl OpenInstance {
                 self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
             }
         }
+    }
+
+    /// Sees to it that what a vote rests on is on disk before the vote is noted. In one event the
+    /// sign state is written first, so this returns true if the vote has to wait for the next event.
+    /// After a crash between the two:
+    ///
+    /// - a lock without its prepare quorum could not be justified to anybody;
+    /// - a prepare without its block could give a quorum to a block that nobody has;
+    /// - a vote without the certificate before it would have replaced our lock on that seal.
+    ///
+    /// When we do not have the quorum, since it was lost with an old database, the lock binds us all
+    /// the same, and others may still hold the quorum.
+    fn store_grounds(
+        &self,
+        ctx: &mut EventContext,
+        record: &VoteRecord,
+        quorum: Option<&Quorum>,
+    ) -> bool {
+        let needed = quorum.map(|it| it.view).max(record.lock.map(|lock| lock.view));
+        let held = self.highest_prepare_quorum.as_ref().filter(|it| Some(it.view) >= needed);
+        if let Some(held) = held.filter(|_| needed > self.stored_quorum_view(ctx)) {
+            ctx.db.put(Table::Prepared, tables::index_key(self.index), held);
+            return true;
+        }
+        ctx.db.has_written(Table::Headers) || ctx.db.has_written(Table::Seals)
     }
 
     /// Whether we would still cast this vote. Only for a prepare of a value can this have changed

@@ -48,6 +48,7 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let inputs = VoterInputs {
         has_waiting_record: false,
+        has_record_for_proposer: false,
         is_away: &|_| false,
         chain: &chain,
         ledger: &ledger,
@@ -101,6 +102,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
         certificates,
         may_sign: false,
         has_waiting_record: false,
+        has_record_for_proposer: false,
         is_away: &|_| false,
     };
     let mut outcomes = Vec::new();
@@ -122,7 +124,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
         let proposal = Proposal { vote, checkpoint, prepared: None };
         open.handle_proposal(&mut ctx, &inputs, PeerId(1), proposal, &mut outcomes);
     }
-    open.advance(&mut ctx, &inputs, &mut outcomes);
+    open.advance(&mut ctx, &inputs, &mut Default::default(), &mut outcomes);
     assert_eq!(open.checkpoints.len(), CACHED_CHECKPOINTS_MAX);
     // Two proposals of a view are kept, and take the places of the two oldest.
     let is_known = |byte| open.checkpoint(&fixture::checkpoint(1, byte).id()).is_some();

@@ -3,6 +3,9 @@
 //! In early views a voter prepares only what is on its best chain, so a seal needs the forks to
 //! converge. In late views it prepares any valid *step*, whatever its chain: a seal of one more
 //! block, or of the final block's round. Then one honest proposer and one fetched block are enough.
+//!
+//! A proposer's block (§24) is a step in any view, since it is on nobody's best chain before its
+//! seal.
 
 #[cfg(test)]
 mod tests;
@@ -11,9 +14,11 @@ use super::{ProposalCheck, ProposalCheckInputs, SealCandidate, VerdictCacheKey};
 use crate::blocks::chain::Chain;
 use crate::consensus::proposals::Verdict;
 use crate::contract::tables::Reader;
+use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Now, Timestamp};
+use crate::types::key::PublicKey;
 use crate::types::point::Point;
 
 impl ProposalCheck {
@@ -47,6 +52,7 @@ impl ProposalCheck {
     pub(super) fn quick_seal_verdict(
         &mut self,
         seal: &Checkpoint,
+        proposer: Option<PublicKey>,
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Verdict {
@@ -60,15 +66,15 @@ impl ProposalCheck {
         let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late_view;
         let time = Some(forged).filter(|it| is_vouched && is_within(slot_ms, *it, now));
         let is_right = chain.quick_seal_checkpoint(&point, time, db) == Some(*seal);
-        let is_ours = match cache_key.is_late_view {
-            true => {
-                is_right
-                    && point.height == chain.newest_adopted_seal().height.next()
-                    && !chain.is_declined(&point)
-                    && self.is_valid(point, chain, db)
-            }
-            false => is_right && chain.uses_quick_seals() && chain.is_main(&point, db),
-        };
+        let is_ours = is_right
+            && match chain.is_proposers_block(&point, db) {
+                true => {
+                    may_prepare_proposers_block(&point, proposer, cache_key, inputs)
+                        && self.is_valid_step(point, chain, db)
+                }
+                false if cache_key.is_late_view => self.is_valid_step(point, chain, db),
+                false => chain.uses_quick_seals() && chain.is_main(&point, db),
+            };
         match is_ours {
             true => Verdict::Acceptable,
             // The block may be about to join our chain.
@@ -77,7 +83,11 @@ impl ProposalCheck {
         }
     }
 
-    fn is_valid(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
+    /// Whether a block is a valid child of the final one, and has no record that we refuse.
+    fn is_valid_step(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
+        if child.height != chain.newest_adopted_seal().height.next() || chain.is_declined(&child) {
+            return false;
+        }
         let known = self.last_validated.filter(|(of, _)| *of == child);
         self.last_validated =
             known.or_else(|| Some((child, chain.is_valid_child_of_final(&child, db)?)));
@@ -85,8 +95,26 @@ impl ProposalCheck {
     }
 }
 
-/// The quick seal that we would propose in an early view. It omits the block's time if that is more
-/// than half a slot from now, because the voters might refuse to vouch for it.
+/// Whether a proposer's block has the right forger and time, and may take the place of our tip.
+/// None of this counts once the block has a prepare quorum.
+fn may_prepare_proposers_block(
+    point: &Point,
+    proposer: Option<PublicKey>,
+    cache_key: &VerdictCacheKey,
+    inputs: ProposalCheckInputs,
+) -> bool {
+    let ProposalCheckInputs { now, chain, db, .. } = inputs;
+    let Some(block) = chain.header_at(point, db) else { return false };
+    let forged = block.header.timestamp;
+    let latest = chain.next_block_time(now.wall.plus(CLOCK_SKEW_MS_MAX), db);
+    Some(block.header.forger) == proposer
+        && forged <= latest
+        && now.wall.since(forged) <= chain.network().clock.slot_ms
+        // Otherwise any proposer could drop the jurors' blocks of a beat, with their secrets.
+        && (cache_key.is_late_view || chain.is_tip_final())
+}
+
+/// The quick seal of jurors' blocks that we would propose in an early view.
 pub(super) fn early_view_candidate(
     cache_key: &VerdictCacheKey,
     inputs: ProposalCheckInputs,
@@ -94,11 +122,29 @@ pub(super) fn early_view_candidate(
     let ProposalCheckInputs { now, chain, db, .. } = inputs;
     let point = chain
         .uses_quick_seals()
-        .then(|| chain.quick_seal_candidate(cache_key.has_record_awaiting_seal, db))??;
-    let is_fresh = |it: &Timestamp| is_within(chain.network().clock.slot_ms / 2, *it, now);
-    let present =
-        chain.quick_seal_checkpoint(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
+        .then(|| chain.quick_seal_candidate(cache_key.is_tip_in_the_way, db))??;
+    let present = chain.quick_seal_checkpoint(&point, fresh_time(&point, now, chain, db), db)?;
     Some(SealCandidate { present, with_new_registry: None })
+}
+
+/// The quick seal that we propose for a block which we have forged for this view.
+pub(in crate::consensus) fn proposers_block_checkpoint(
+    point: &Point,
+    view: u32,
+    now: Now,
+    chain: &Chain,
+    db: &dyn Reader,
+) -> Option<Checkpoint> {
+    let time = fresh_time(point, now, chain, db).filter(|_| view < FIRST_SINGLE_BLOCK_VIEW);
+    chain.quick_seal_checkpoint(point, time, db)
+}
+
+/// The time of a block, unless that is more than half a slot from now: the voters might refuse to
+/// vouch for it then.
+fn fresh_time(point: &Point, now: Now, chain: &Chain, db: &dyn Reader) -> Option<Timestamp> {
+    chain
+        .timestamp_of(point, db)
+        .filter(|it| is_within(chain.network().clock.slot_ms / 2, *it, now))
 }
 
 fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {

@@ -63,6 +63,7 @@ impl Fixture {
             certificates,
             may_sign: false,
             has_waiting_record: false,
+            has_record_for_proposer: false,
             is_away: &|_| false,
         };
         self.consensus.tick(&mut ctx, &inputs, &mut SignState::default())

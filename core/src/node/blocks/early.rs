@@ -27,8 +27,8 @@ pub(super) struct AnnouncedBlock {
     pub(super) message_ids: Vec<TxId>,
     /// The index of the newest seal that we had adopted when we last looked at the block.
     pub(super) seal_index_at_last_check: u64,
-    /// Whether the block waits for the seal of its parent, as each block after the first of a slot
-    /// does.
+    /// Whether the block waits for the seal of its parent, as a further block does, and one on a
+    /// proposer's block.
     pub(super) awaits_parent_seal: bool,
 }
 
@@ -72,6 +72,17 @@ impl EarlyBlocks {
         Some(now.mono.plus(start.since(now.wall.plus(CLOCK_SKEW_MS_MAX)).max(1)))
     }
 
+    /// Whether a block waits for the seal of its parent, which has come.
+    pub(super) fn has_child_of_final_block(&self, now: Now, chain: &Chain) -> bool {
+        let parent = chain.newest_adopted_seal().block;
+        let round_seal = chain.sealed().checkpoint.index;
+        self.blocks.iter().any(|it| {
+            let header = &it.header.header;
+            let is_ready = header.seal.index <= round_seal && self.has_slot_begun(it, now);
+            it.awaits_parent_seal && header.previous == parent && is_ready
+        })
+    }
+
     /// Removes and returns the blocks that are worth checking again.
     pub(super) fn take_ready(
         &mut self,
@@ -86,9 +97,8 @@ impl EarlyBlocks {
             let (header, seen) = (&block.header.header, block.seal_index_at_last_check);
             let lacks_parent = block.awaits_parent_seal
                 && header.height > chain.newest_adopted_seal().height.next();
-            let has_begun = self.slot_start(block) <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;
-            !lacks_parent && has_begun && may_have_seal
+            !lacks_parent && self.has_slot_begun(block, now) && may_have_seal
         });
         self.blocks = waiting;
         ready
@@ -98,6 +108,10 @@ impl EarlyBlocks {
     pub(super) fn put_back(&mut self, block: AnnouncedBlock) {
         self.blocks.push_back(block);
         debug_assert!(self.blocks.len() <= EARLY_BLOCKS_MAX);
+    }
+
+    fn has_slot_begun(&self, block: &AnnouncedBlock, now: Now) -> bool {
+        self.slot_start(block) <= now.wall.plus(CLOCK_SKEW_MS_MAX)
     }
 
     fn slot_start(&self, block: &AnnouncedBlock) -> Timestamp {

@@ -1,18 +1,23 @@
 //! Takes signed messages from peers, from clients and from this node into the mempool, where they
 //! wait for a block.
 
+use std::mem::take;
+
 use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
-use crate::p2p::peers::Peers;
+use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};
+use crate::types::codec;
+use crate::types::extension::{ExtensionMessage, PUSHED_BYTES_MAX, PUSHED_RECORDS_MAX};
 use crate::types::hash::TxId;
 use crate::types::message::ByeReason;
 use crate::types::network::RuleSet;
 use crate::types::tx::{Body, Tx};
+use crate::types::version::FIRST_WITH_EXTENSIONS;
 
 /// How many submitted messages are kept on disk at most. One masternode can send far fewer in two
 /// rounds.
@@ -48,6 +53,70 @@ impl Blocks {
             return;
         }
         peers.answered(from, true, bytes);
+        self.accept_from_peer(ctx, peers, from, &ids, list);
+    }
+
+    /// Takes the records that a member has sent unasked. Their bytes are free only if all are new
+    /// and valid, since the writer's quota then limits them.
+    pub(in crate::node) fn on_records_pushed(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        list: &[Tx],
+        bytes: u32,
+    ) {
+        if !peers.get(from).is_some_and(|peer| peer.masternode) {
+            return;
+        }
+        let ids: Vec<TxId> = list.iter().map(Tx::id).collect();
+        let were_new = ids.iter().all(|id| !self.mempool.contains(id));
+        self.accept_from_peer(ctx, peers, from, &ids, list);
+        peers.answered(from, were_new && ids.iter().all(|id| self.mempool.contains(id)), bytes);
+    }
+
+    /// Sends our new records to the voters unasked, which saves two hops. A peer of release 0.2.0
+    /// gets only the announcement, as does any member that is no voter.
+    pub(in crate::node) fn push_records(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        records: Vec<Tx>,
+    ) {
+        if records.is_empty() || !self.chain.uses_quick_seals() || !self.is_masternode(peers) {
+            return;
+        }
+        let (state, voters) = (&self.chain.sealed().state, self.certificates.electorate());
+        let is_voter = |key| voters.position(&key).is_some() && state.may_read(&key, &self.network);
+        let (to, others): (Vec<&Peer>, Vec<&Peer>) = peers.masternodes().partition(|it| {
+            it.version >= Some(FIRST_WITH_EXTENSIONS) && it.key.is_some_and(is_voter)
+        });
+        if !others.is_empty() {
+            self.relay.announce_now(ctx.now.mono);
+        }
+        let to: Vec<PeerId> = to.iter().map(|peer| peer.id).collect();
+        let (mut frame, mut frame_bytes) = (Vec::new(), 0);
+        for tx in records {
+            let bytes = codec::encode(&tx).len();
+            if frame.len() == PUSHED_RECORDS_MAX || frame_bytes + bytes > PUSHED_BYTES_MAX {
+                ctx.out.send_extension(to.clone(), ExtensionMessage::Records(take(&mut frame)));
+                frame_bytes = 0;
+            }
+            frame.push(tx);
+            frame_bytes += bytes;
+        }
+        ctx.out.send_extension(to, ExtensionMessage::Records(frame));
+    }
+
+    /// Verifies a peer's messages, whose ids are given, and adds them to the mempool.
+    fn accept_from_peer(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        ids: &[TxId],
+        list: &[Tx],
+    ) {
         for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
             if ctx.budget.left_for(SignatureConsumer::Messages) < tx.signature_count() {
                 self.relay.request_again(ctx, &ids[at..]);
@@ -153,10 +222,19 @@ impl Blocks {
         ctx.out.note(Note::MessageAccepted { id });
         if self.is_masternode(peers) {
             self.relay.on_accepted(ctx.now.mono, id);
-            if self.chain.uses_quick_seals() && matches!(tx.body, Body::Record(_)) {
+            if matches!(tx.body, Body::Record(_)) && self.must_announce_records_at_once(peers) {
                 self.relay.announce_now(ctx.now.mono);
             }
         }
         Ok(())
+    }
+
+    /// Whether a record may be needed at once by a member to which its writer has not pushed it.
+    /// After the switch, all members have a version that pushes.
+    fn must_announce_records_at_once(&self, peers: &Peers) -> bool {
+        let (index, voters) = (self.chain.certified_index() + 1, self.certificates.electorate());
+        self.chain.uses_quick_seals()
+            && (!self.chain.sealed().state.has_switch()
+                || peers.members_out_of_reach(index, voters.voters().len()).next().is_some())
     }
 }

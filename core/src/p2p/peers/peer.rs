@@ -62,8 +62,11 @@ pub struct Peer {
     /// Whether the peer has sent a quorum with an invalid signature under our key. We then stop
     /// searching its quorums for our votes.
     pub shows_invalid_quorums: bool,
-    /// Whether the peer has asked us for votes, which shows that not all reach it directly.
-    pub(crate) has_asked_for_votes: bool,
+    /// The last seal for which the peer has asked us for votes. That shows that not all voters
+    /// reach it directly.
+    pub(crate) asked_for_votes_on_seal: Option<u64>,
+    /// The last seal for which the peer has sent us a vote of its own. The vote is not verified.
+    pub(crate) voted_on_seal: Option<u64>,
     /// The reason that the peer gave for closing the connection.
     pub bye: Option<ByeReason>,
     activity: Activity,
@@ -124,7 +127,8 @@ impl Peer {
             unanswered: 0,
             early_blocks: 0,
             shows_invalid_quorums: false,
-            has_asked_for_votes: false,
+            asked_for_votes_on_seal: None,
+            voted_on_seal: None,
             bye: None,
             activity: Activity {
                 connected_since: now,

@@ -8,7 +8,8 @@
 use std::collections::VecDeque;
 
 use super::ForgeInputs;
-use crate::types::clock::{Round, Slot, Timestamp};
+use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::point::Point;
 
 /// How many runs of slots are remembered. A client's write adds two at most.
 const SLOT_RUNS_MAX: usize = 2_048;
@@ -22,6 +23,8 @@ pub(crate) struct BlockDemandHistory {
     last_update_slot: Option<(Round, Slot)>,
     /// Since when the mempool has had a message for a block, without a break.
     txs_waiting_since: Option<Timestamp>,
+    /// Whether a record waited for a juror at the last update.
+    had_record: bool,
 }
 
 /// Slots in a row, of which all needed a block, or none.
@@ -32,6 +35,28 @@ struct SlotRun {
     was_block_needed: bool,
 }
 
+/// How long records have waited without a new block.
+#[derive(Debug, Default)]
+pub(crate) struct RecordWait {
+    /// The tip on which records wait, and since when they do.
+    since: Option<(Point, Monotonic)>,
+}
+
+impl RecordWait {
+    /// Returns from when on the waiting records are a juror's job, or `None` if none waits. Where
+    /// proposers forge, that is only after a whole slot, so that blocks go on without a quorum.
+    pub(crate) fn update(&mut self, now: Now, inputs: &ForgeInputs) -> Option<Timestamp> {
+        let tip = inputs.chain.tip().point;
+        let waited = self.since.filter(|(on, _)| *on == tip).unwrap_or((tip, now.mono));
+        self.since = inputs.mempool.has_waiting_record().then_some(waited);
+        let due = self.since?.1.plus(inputs.network.clock.slot_ms);
+        Some(match inputs.chain.proposers_forge_at(now.wall) {
+            true => now.wall.plus(due.since(now.mono)),
+            false => now.wall,
+        })
+    }
+}
+
 impl BlockDemandHistory {
     /// Whether the slot that began at this time needed a block. `None` if we did not see it.
     pub(crate) fn was_needed(&self, start: Timestamp) -> Option<bool> {
@@ -40,15 +65,16 @@ impl BlockDemandHistory {
     }
 
     /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
-    /// each event and at the end of each slot.
-    pub(crate) fn update(&mut self, now: Timestamp, inputs: &ForgeInputs) {
+    /// each event and at the end of each slot. `has_record` says whether a record waits for a juror.
+    pub(crate) fn update(&mut self, now: Timestamp, inputs: &ForgeInputs, has_record: bool) {
         let at = inputs.network.clock.at(now);
         if let Some(last) =
             std::mem::replace(&mut self.last_update_slot, at).filter(|last| Some(*last) != at)
         {
             self.record_finished_slots(last, now, inputs);
         }
-        let is_waiting = inputs.mempool.waiting().next().is_some();
+        self.had_record = has_record;
+        let is_waiting = has_record || inputs.mempool.has_waiting_statement();
         self.txs_waiting_since = is_waiting.then(|| self.txs_waiting_since.unwrap_or(now));
     }
 
@@ -71,15 +97,19 @@ impl BlockDemandHistory {
         if is_alone || has_slept || chain.is_behind() {
             return;
         }
+        let tip = chain.entry(&chain.tip().point.hash).map(|it| &it.header.header);
+        let is_proposed =
+            tip.is_some_and(|it| it.is_further() && chain.proposers_forge_in(it.round));
+        let jurors_tip_slot = chain.tip().at.filter(|_| !is_proposed);
         while let Some((round, slot)) = clock.at(from).filter(|_| from.plus(clock.slot_ms) <= now) {
             // A message that came in the second half may not have reached the juror in time.
             let has_waited =
                 self.txs_waiting_since.is_some_and(|it| it <= from.plus(clock.slot_ms / 2));
             let is_due = match clock.is_forging(slot) {
                 true => has_waited || chain.beats(round).has(round),
-                false => has_waited && inputs.mempool.has_waiting_record(),
+                false => has_waited && self.had_record,
             };
-            let was_block_needed = is_due || chain.tip().at == Some((round, slot));
+            let was_block_needed = is_due || jurors_tip_slot == Some((round, slot));
             let until = from.plus(clock.slot_ms);
             self.add(SlotRun { from, until, was_block_needed });
             from = until;

@@ -78,6 +78,7 @@ impl Fixture {
             key: &fixture::key(1),
             distrust: self.distrust,
             signing_blocked: self.signing_blocked,
+            is_voting: false,
             has_run_for_a_slot: self.settled,
         };
         let forged = self.duty.tick(&mut ctx, &inputs, &self.signed);

@@ -80,7 +80,7 @@ impl Voter {
         let (chain, ledger) = (&self.chain, &LedgerFollower::new(self.builder.network.clone()));
         let cache_key = VerdictCacheKey::new(self.now, chain, ledger).with_view(Some(view), chain);
         let inputs = ProposalCheckInputs { now: self.now, chain, ledger, db: &self.disk };
-        ProposalCheck::default().verdict(seal, &cache_key, inputs) == Verdict::Acceptable
+        ProposalCheck::default().verdict(seal, None, &cache_key, inputs) == Verdict::Acceptable
     }
 }
 

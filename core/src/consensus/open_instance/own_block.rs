@@ -1,0 +1,74 @@
+//! The block that we forge as proposer, and how proposers' blocks travel
+//! (`docs/protocol/24-proposers-blocks.md`).
+//!
+//! Consensus only reads the chain. So it says when it needs a block (`needs_own_block`), and the
+//! node forges and stores one, and reports it (`set_own_block`).
+
+use super::{OpenInstance, VoterInputs};
+use crate::consensus::proposal_check::proposers_block_checkpoint;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::message::Message;
+use crate::types::point::Point;
+
+impl OpenInstance {
+    /// Whether it is our turn to propose, and we have nothing to propose but a new block.
+    pub(crate) fn needs_own_block(&self, inputs: &VoterInputs) -> bool {
+        self.proposers_forge
+            && inputs.may_sign
+            && self.own_turn(inputs).is_some_and(|view| self.own_block.is_none_or(|it| it.0 < view))
+            && self.instance.prepared().is_none()
+            && !self.proposal_check.is_computing_state()
+            && inputs.chain.is_tip_final()
+    }
+
+    /// Records the block that we have forged for the current view, or that we could forge none.
+    pub(crate) fn set_own_block(&mut self, block: Option<Point>) {
+        self.own_block = self.instance.view().map(|view| (view, block));
+    }
+
+    /// The quick seal of the block that we have forged for this view.
+    pub(super) fn own_block_checkpoint(
+        &self,
+        ctx: &EventContext,
+        inputs: &VoterInputs,
+        view: u32,
+    ) -> Option<Checkpoint> {
+        let point = self.own_block.filter(|(of, _)| *of == view)?.1?;
+        proposers_block_checkpoint(&point, view, ctx.now, inputs.chain, &ctx.db)
+    }
+
+    /// Passes the block of the current proposal on, as soon as we have all of it, to the members
+    /// that may not hear its proposer.
+    pub(super) fn pass_on_proposed_block(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
+        let Some(point) = self.proposal().map(|it| it.checkpoint.point()) else { return };
+        let is_new = self.proposers_forge && self.last_sent_block != Some(point);
+        if is_new && inputs.chain.entry(&point.hash).is_some_and(|it| it.full) {
+            let peers = self.members_out_of_reach(inputs, None);
+            self.send_proposers_block(ctx, inputs, point, peers);
+        }
+    }
+
+    /// Sends the header and ids of a proposer's block to those of these peers that lack it. A
+    /// juror's block is announced as a tip, and not here.
+    pub(super) fn send_proposers_block(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &VoterInputs,
+        point: Point,
+        mut peers: Vec<PeerId>,
+    ) {
+        self.last_sent_block = Some(point);
+        peers.retain(|id| inputs.peers.get(*id).is_some_and(|it| !it.has_block(&point.hash)));
+        if peers.is_empty() || !inputs.chain.is_proposers_block(&point, &ctx.db) {
+            return;
+        }
+        if let Some((header, body)) =
+            inputs.chain.header_at(&point, &ctx.db).zip(ctx.db.body(&point))
+        {
+            let (header, ids) = ((*header).clone(), body.ids().to_vec());
+            ctx.out.broadcast(peers, Message::NewBlock { header, ids });
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! What earlier instances tell us about how long to wait in the next one
+//! (`docs/protocol/24-proposers-blocks.md`).
+//!
+//! The time-outs of the algorithm must be long enough for the worst network, and are a twelfth of
+//! a slot or more. A writer should not wait that long for a dead proposer. So early views use a
+//! short time-out, which follows the time that seals have really taken. A wrong guess costs one
+//! view, and never affects safety.
+
+use std::collections::BTreeSet;
+
+use super::VoterInputs;
+use crate::contract::tables::Reader;
+use crate::types::clock::Monotonic;
+use crate::types::key::PublicKey;
+
+/// The short time-out is this many times the average time of a seal.
+const SHORT_TIMEOUT_FACTOR: u64 = 3;
+/// The least short time-out. A busy machine can hold up a healthy proposer for about this long.
+const SHORT_TIMEOUT_MS_MIN: u64 = 250;
+/// A new measurement counts for one part in this many of the average.
+const AVERAGE_WEIGHT: u64 = 4;
+
+/// The times of recent instances, and who has missed a turn as proposer.
+#[derive(Debug, Default)]
+pub(crate) struct SealTiming {
+    /// How long the deciding views of quick seals have lately taken. `None` before the first.
+    average_seal_ms: Option<u64>,
+    /// The index of the last instance that has ended here, and when it had started.
+    last_instance: Option<(u64, Monotonic)>,
+    /// When the instance of the last proposer's block had started. The pace counts from then.
+    last_block_started_at: Option<Monotonic>,
+    /// The voters that have missed their turn as proposer, and have not voted since.
+    silent_voters: BTreeSet<PublicKey>,
+}
+
+impl SealTiming {
+    /// Records that an instance has ended. `took_ms` is given if it has decided a quick seal.
+    pub(crate) fn record_instance(&mut self, index: u64, started: Monotonic, took_ms: Option<u64>) {
+        self.last_instance = Some((index, started));
+        if let Some(took_ms) = took_ms {
+            let before = self.average_seal_ms.unwrap_or(took_ms);
+            self.average_seal_ms = Some((before * (AVERAGE_WEIGHT - 1) + took_ms) / AVERAGE_WEIGHT);
+        }
+    }
+
+    pub(crate) fn record_missed_turn(&mut self, proposer: PublicKey) {
+        self.silent_voters.insert(proposer);
+    }
+
+    pub(crate) fn record_vote(&mut self, voter: &PublicKey) {
+        self.silent_voters.remove(voter);
+    }
+
+    /// Whether it is useless to wait for this member.
+    pub(crate) fn is_absent(&self, member: &PublicKey, inputs: &VoterInputs) -> bool {
+        self.silent_voters.contains(member) || (inputs.is_away)(member)
+    }
+
+    /// The short time-out of a view. It is never longer than `full_ms`.
+    pub(crate) fn short_timeout_ms(&self, view: u32, full_ms: u64) -> u64 {
+        self.average_seal_ms.map_or(full_ms, |average| {
+            let first = (SHORT_TIMEOUT_FACTOR * average).max(SHORT_TIMEOUT_MS_MIN);
+            first.saturating_mul(2_u64.saturating_pow(view)).min(full_ms)
+        })
+    }
+
+    /// From when on a waiting record may start the instance that opens now: when the pace allows
+    /// another block, and an awaited juror has had its chance.
+    pub(crate) fn begin_instance(
+        &mut self,
+        now: Monotonic,
+        base_timeout_ms: u64,
+        inputs: &VoterInputs,
+        db: &dyn Reader,
+    ) -> Monotonic {
+        let chain = inputs.chain;
+        let seal = chain.newest_adopted_seal();
+        let ended = self.last_instance.take().filter(|(index, _)| *index == seal.index);
+        if let Some((_, started)) = ended {
+            if seal.is_quick() && chain.is_proposers_block(&seal.point(), db) {
+                self.last_block_started_at = Some(started);
+            }
+        }
+        let pace_ms = chain.sealed().state.min_block_interval_ms().unwrap_or(0);
+        let paced = self.last_block_started_at.map(|it| it.plus(pace_ms));
+        let juror = chain.awaited_juror(db).filter(|(juror, _)| !self.is_absent(juror, inputs));
+        let for_juror = juror.map(|_| now.plus(self.short_timeout_ms(0, base_timeout_ms)));
+        paced.max(for_juror).unwrap_or(now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_timeout_follows_recent_seals_between_its_floor_and_the_full_one() {
+        let mut timing = SealTiming::default();
+        assert_eq!(timing.short_timeout_ms(0, 833), 833, "nothing is measured yet");
+        timing.record_instance(1, Monotonic(0), Some(200));
+        assert_eq!(timing.short_timeout_ms(0, 833), 600);
+        assert_eq!(timing.short_timeout_ms(1, 1_666), 1_200);
+        timing.record_instance(2, Monotonic(0), Some(1_000));
+        assert_eq!(timing.short_timeout_ms(0, 833), 833);
+        (3..40).for_each(|index| timing.record_instance(index, Monotonic(0), Some(5)));
+        assert_eq!(timing.short_timeout_ms(0, 833), SHORT_TIMEOUT_MS_MIN);
+    }
+}

@@ -1,0 +1,40 @@
+//! Holds the proposers' blocks that members have announced, until the voting names one (§24).
+//!
+//! A block is announced just before its proposal, and often while we still decide the seal before
+//! it. It cannot be checked then, and the chain takes none on a peer's word.
+
+use std::collections::VecDeque;
+
+use super::early::AnnouncedBlock;
+use crate::types::point::Point;
+
+/// How many blocks may wait. Each has up to 64 KiB of ids. One that is dropped here can be fetched.
+const OFFERED_BLOCKS_MAX: usize = 16;
+/// How many of them may be from one peer, so that no peer can crowd out the others.
+const BLOCKS_PER_PEER_MAX: usize = 2;
+
+/// The newest announcements of proposers' blocks, oldest first.
+#[derive(Default)]
+pub(super) struct OfferedBlocks(VecDeque<AnnouncedBlock>);
+
+impl OfferedBlocks {
+    /// Keeps a block. If there is no room, the oldest of its peer or of all is dropped.
+    pub(super) fn keep(&mut self, block: AnnouncedBlock) {
+        let is_of_peer = |it: &AnnouncedBlock| it.from == block.from;
+        if self.0.iter().filter(|it| is_of_peer(it)).count() == BLOCKS_PER_PEER_MAX {
+            self.0.iter().position(is_of_peer).map(|oldest| self.0.remove(oldest));
+        } else if self.0.len() == OFFERED_BLOCKS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back(block);
+    }
+
+    /// Removes and returns the announcement of this block.
+    pub(super) fn take(&mut self, point: &Point) -> Option<AnnouncedBlock> {
+        self.0.remove(self.0.iter().position(|it| it.point == *point)?)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
