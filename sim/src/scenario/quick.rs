@@ -8,7 +8,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::message::Message;
-use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
+use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, SWITCH_PARAMETER_ID, Setting};
 use hypernode_core::types::rng::Rng;
 
 use super::quiet::{NODES, assert_no_violations, health, network_with_settings, run_to};
@@ -28,6 +28,18 @@ pub(crate) fn paced_network(
         slot_seconds,
         &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting),
     )
+}
+
+/// Like `paced_network`, after the switch: proposers forge the blocks for records.
+pub(crate) fn switched_network(
+    seed: &str,
+    slot_seconds: u64,
+    beat_rounds: u64,
+    pace_ms: u64,
+) -> World {
+    let settings = [(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms), (SWITCH_PARAMETER_ID, 1)];
+    let settings = settings.map(|(parameter, value)| Setting { parameter, value });
+    network_with_settings(seed, slot_seconds, &settings)
 }
 
 /// How many records are final at a host.
@@ -71,6 +83,22 @@ fn write_among_friends_is_final_within_a_second() {
     let mut world = paced_network("friends", 10, 30, 1_000);
     assert!(write_latencies(&mut world, NODES)[50] < 1_000);
     assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
+    assert_no_violations(world);
+}
+
+#[test]
+fn write_among_friends_takes_four_hops_after_the_switch() {
+    let mut world = switched_network("friends", 10, 30, 1_000);
+    assert!(write_latencies(&mut world, NODES)[50] <= 250);
+    assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
+    assert_no_violations(world);
+}
+
+#[test]
+fn write_waits_less_than_two_seconds_for_a_dead_member_after_the_switch() {
+    let mut world = switched_network("dead", 10, 30, 1_000);
+    world.switch_off(NODES - 1);
+    assert!(write_latencies(&mut world, NODES - 1)[99] < 2_000);
     assert_no_violations(world);
 }
 
