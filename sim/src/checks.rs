@@ -5,6 +5,7 @@
 //! reports about itself, unless that report is what it checks.
 
 mod chain;
+mod flushes;
 mod prepares;
 mod seals;
 mod votes;

@@ -1,8 +1,9 @@
 //! A simulated disk: tables in memory, and the sign state in a file of its own.
 //!
-//! Only whole batches are written. What was written survives a crash; a restored backup brings old
-//! tables back, and leaves the sign state as it is, since that lives outside the chain's directory,
-//! unless a scenario wants it otherwise.
+//! Only whole batches are written. What was written survives a crash of the process, but a power cut
+//! loses the newest batches if they were not flushed. A restored backup brings old tables back, and
+//! leaves the sign state as it is, since that lives outside the chain's directory, unless a
+//! scenario wants it otherwise.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,10 +21,22 @@ struct Backup {
     sign_state_at_last_batch: SignState,
 }
 
+/// What takes back a batch that is not flushed yet.
+#[derive(Clone)]
+struct Undo {
+    /// The rows of the batch as they were before it.
+    rows: Batch,
+    seen: SignState,
+}
+
 /// What a host keeps over a restart.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     tables: [Rows; Table::ALL.len()],
+    /// One item for each batch that is in `tables` and not flushed, oldest first.
+    unflushed: Vec<Undo>,
+    /// How many batches power cuts have lost.
+    pub lost_batch_count: usize,
     /// The sign state, which is a file outside the database.
     pub signed: SignState,
     /// The sign state as of the last write to the database.
@@ -49,20 +62,68 @@ pub(crate) enum DiskError {
 }
 
 impl Disk {
-    /// Writes a batch: all of it or nothing.
+    /// Writes a batch, all of it or nothing, and flushes it with all batches before it.
     pub(crate) fn persist(&mut self, batch: &Batch) -> Result<(), DiskError> {
+        self.append(batch)?;
+        self.flush()
+    }
+
+    /// Writes a batch, all of it or nothing, and does not flush it.
+    pub(crate) fn append(&mut self, batch: &Batch) -> Result<(), DiskError> {
         if self.full {
             return Err(DiskError::Full);
         }
-        for ((table, key), value) in &batch.0 {
+        let undo = Undo { rows: self.apply(batch), seen: self.seen };
+        self.unflushed.push(undo);
+        self.seen = self.signed;
+        Ok(())
+    }
+
+    /// Makes all batches safe from a power cut.
+    pub(crate) fn flush(&mut self) -> Result<(), DiskError> {
+        if self.full && self.unflushed_count() > 0 {
+            return Err(DiskError::Full);
+        }
+        self.unflushed.clear();
+        Ok(())
+    }
+
+    /// How many batches a power cut could lose now.
+    pub(crate) fn unflushed_count(&self) -> usize {
+        self.unflushed.len()
+    }
+
+    /// Whether this row was added since the last flush.
+    pub(crate) fn is_unflushed_new_row(&self, table: Table, key: &[u8]) -> bool {
+        let row = (table, key.to_vec());
+        self.unflushed.iter().find_map(|undo| undo.rows.0.get(&row)) == Some(&None)
+    }
+
+    /// Cuts the power. Only the first `kept` of the unflushed batches have reached the disk.
+    /// Returns the keys of the seals whose rows were taken back.
+    pub(crate) fn lose_unflushed(&mut self, kept: usize) -> Vec<Vec<u8>> {
+        let mut seals = Vec::new();
+        for Undo { rows, seen } in std::mem::take(&mut self.unflushed).into_iter().skip(kept).rev()
+        {
+            self.apply(&rows);
+            self.seen = seen;
+            self.lost_batch_count += 1;
+            seals.extend(rows.0.into_keys().filter(|it| it.0 == Table::Seals).map(|it| it.1));
+        }
+        seals
+    }
+
+    /// Changes the tables, and returns the batch that changes them back.
+    fn apply(&mut self, batch: &Batch) -> Batch {
+        let replaced = batch.0.iter().map(|((table, key), value)| {
             let rows = &mut self.tables[*table as usize];
-            match value {
+            let before = match value {
                 Some(value) => rows.insert(key.clone(), value.clone()),
                 None => rows.remove(key),
             };
-        }
-        self.seen = self.signed;
-        Ok(())
+            ((*table, key.clone()), before)
+        });
+        Batch(replaced.collect())
     }
 
     /// Records a signature in the sign state, unless it conflicts with an earlier one.
@@ -86,6 +147,7 @@ impl Disk {
         if let Some(backup) = self.backup.take() {
             let Backup { tables, sign_state, sign_state_at_last_batch } = *backup;
             self.restore_count += 1;
+            self.unflushed.clear();
             match self.sign_state_restore_mode {
                 // Only the sign state's file is overwritten. The tables stay.
                 Some(ProtectionState::Proven) => self.signed = sign_state,
@@ -101,12 +163,13 @@ impl Disk {
     /// Deletes the seals from `index` on, as if a backup from just before that seal were restored.
     pub(crate) fn restore_to_before_seal(&mut self, index: u64) {
         self.tables[Table::Seals as usize].retain(|key, _| key[..] < tables::index_key(index)[..]);
+        self.unflushed.clear();
         self.restore_count += 1;
     }
 
     /// Empties the database. The sign state stays, since it is stored elsewhere.
     pub(crate) fn wipe(&mut self) {
-        (self.tables, self.seen) = Default::default();
+        (self.tables, self.seen, self.unflushed) = Default::default();
         self.restore_count += 1;
     }
 

@@ -59,6 +59,8 @@ pub(crate) struct Host {
     pub(crate) flush_ms: u64,
     /// When the last flush ends. No frame leaves the host earlier.
     pub(crate) flushed_at: u64,
+    /// How many flushes the disk has made.
+    pub(crate) flush_count: u64,
     /// How long the node keeps blocks.
     pub retention: Retention,
     /// Whether the host is a member that never breaks the protocol on purpose.
@@ -131,6 +133,7 @@ impl Host {
             is_metered: false,
             flush_ms: 0,
             flushed_at: 0,
+            flush_count: 0,
             retention: Retention::default(),
             honest: true,
             supervisor: None,
@@ -147,6 +150,12 @@ impl Host {
     /// The host's node, if it is running.
     pub(crate) fn node(&self) -> Option<&Node> {
         self.supervisor.as_ref()?.node().ok()
+    }
+
+    /// Keeps the disk busy with `count` flushes, from `time` or from the end of earlier ones.
+    pub(crate) fn spend_flushes(&mut self, time: u64, count: u64) {
+        self.flushed_at = self.flushed_at.max(time) + count * self.flush_ms;
+        self.flush_count += count;
     }
 
     /// Forgets all clock steps, because a node that has just started cannot know of them.

@@ -7,6 +7,7 @@
 
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::codec;
 use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::{Hash, Hasher};
@@ -88,6 +89,22 @@ impl Trace {
         self.flush();
     }
 
+    /// Adds a batch that is about to be appended to the journal.
+    pub(crate) fn record_batch(&mut self, host: usize, batch: &Batch) {
+        self.push_batch(host, batch);
+        self.flush();
+    }
+
+    fn push_batch(&mut self, host: usize, batch: &Batch) {
+        self.push_header(17, 0, host);
+        for ((table, key), value) in &batch.0 {
+            self.push_bytes(table.name().as_bytes());
+            self.push_bytes(key);
+            self.push_bytes(value.as_deref().unwrap_or_default());
+            self.buffer.push(u8::from(value.is_some()));
+        }
+    }
+
     /// Adds an effect that is about to be carried out. Sent messages go to `record_frame` instead.
     pub(crate) fn record_effect(&mut self, host: usize, effect: &Effect) {
         match effect {
@@ -95,15 +112,7 @@ impl Trace {
                 self.push_header(16, 0, host);
                 self.push_bytes(&codec::encode(record));
             }
-            Effect::Persist(batch) => {
-                self.push_header(17, 0, host);
-                for ((table, key), value) in &batch.0 {
-                    self.push_bytes(table.name().as_bytes());
-                    self.push_bytes(key);
-                    self.push_bytes(value.as_deref().unwrap_or_default());
-                    self.buffer.push(u8::from(value.is_some()));
-                }
-            }
+            Effect::Persist(batch) => self.push_batch(host, batch),
             Effect::Send { .. } => {}
             Effect::Dial { endpoint } => {
                 self.push_header(19, 0, host);

@@ -331,36 +331,47 @@ impl Engine {
 
     fn perform_outputs(&mut self, now: Now, outputs: Vec<Output>) -> StepOutcome {
         let mut outcome = StepOutcome::default();
-        self.supervisor.queue(outputs);
+        self.supervisor.queue(now.mono, outputs);
         while let Some(output) = self.supervisor.next_output() {
-            let Output::Effect(effect) = output else {
-                outcome.outward.push(output);
-                continue;
-            };
-            match effect {
-                Effect::Guard(record) => self.record_signature(now, record),
-                Effect::Persist(batch) => match self.parts.store.persist(&batch) {
-                    Ok(()) => crash::point(),
-                    Err(error) => self.fail(now, &error, error.action()),
-                },
-                Effect::Note(note) => {
-                    self.trace.record_note(now.wall, &note);
-                    self.handle_note(now.mono, &note);
-                }
-                Effect::Send { ref message, .. } => {
-                    if let Message::Have(ids) = &**message {
-                        self.trace.record_announced(now.wall, ids);
-                    }
-                    outcome.outward.push(effect.into());
-                }
-                Effect::Dial { .. }
-                | Effect::Resolve { .. }
-                | Effect::Close { .. }
-                | Effect::Reply { .. } => outcome.outward.push(effect.into()),
-                Effect::Stop(reason) => outcome.stop = Some(reason),
+            match output {
+                Output::Effect(effect) => self.perform_effect(now, effect, &mut outcome),
+                Output::Append(batch) => self.write(now, |store| store.append(&batch)),
+                Output::Flush => self.write(now, Store::flush),
+                Output::Intake => self.write(now, Store::take_in_journal),
+                outward => outcome.outward.push(outward),
             }
         }
         if self.node().is_ok() { outcome } else { StepOutcome::core_failed() }
+    }
+
+    fn perform_effect(&mut self, now: Now, effect: Effect, outcome: &mut StepOutcome) {
+        match effect {
+            Effect::Guard(record) => self.record_signature(now, record),
+            Effect::Persist(batch) => self.write(now, |store| store.persist(&batch)),
+            Effect::Note(note) => {
+                self.trace.record_note(now.wall, &note);
+                self.handle_note(now.mono, &note);
+            }
+            Effect::Send { ref message, .. } => {
+                if let Message::Have(ids) = &**message {
+                    self.trace.record_announced(now.wall, ids);
+                }
+                outcome.outward.push(effect.into());
+            }
+            Effect::Dial { .. }
+            | Effect::Resolve { .. }
+            | Effect::Close { .. }
+            | Effect::Reply { .. } => outcome.outward.push(effect.into()),
+            Effect::Stop(reason) => outcome.stop = Some(reason),
+        }
+    }
+
+    /// Performs a write to the store. If it fails, the core and its remaining outputs are dropped.
+    fn write(&mut self, now: Now, write: impl FnOnce(&mut Store) -> Result<(), StoreError>) {
+        match write(&mut self.parts.store) {
+            Ok(()) => crash::point(),
+            Err(error) => self.fail(now, &error, error.action()),
+        }
     }
 
     /// When to give the core `Wake`, if nothing happens before.

@@ -8,6 +8,9 @@
 //! `Guard` and `Persist` are barriers. What they write must be on disk before any later effect
 //! happens. If writing fails, the driver drops the effects that follow, and the node too, and opens
 //! it again (`node/supervisor.rs`). So no peer sees a signature that a restart would forget.
+//!
+//! After the switch the supervisor lets batches wait in a journal if they hold only what peers have
+//! too. Even then, all that earlier events have stored is on disk before a `Guard` is written.
 
 pub mod step;
 
@@ -269,7 +272,10 @@ impl Outbox {
             | Output::DialMember { .. }
             | Output::Punch { .. }
             | Output::OpenRelay { .. }
-            | Output::DialRelay { .. } => 0,
+            | Output::DialRelay { .. }
+            | Output::Append(_)
+            | Output::Flush
+            | Output::Intake => 0,
         });
         sent.sum::<usize>() as u64
     }

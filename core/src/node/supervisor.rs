@@ -7,6 +7,9 @@
 //! not. So the supervisor drops both, the effects and the node. A new node is opened from what is
 //! on disk, and as long as that does not help, the pauses get longer.
 //!
+//! The supervisor also decides which batches go through the journal, and when that is flushed
+//! (`supervisor/flush_schedule.rs`).
+//!
 //! Nothing is written or sent here, and no clock is read. Whoever runs a node does that, for each
 //! event:
 //!
@@ -18,12 +21,16 @@
 //! 3. If there is no node any more, close its connections. At [`Supervisor::next_wake`] open a new
 //!    one for [`Supervisor::run`].
 
+mod flush_schedule;
+mod write_path;
+
 use std::collections::VecDeque;
 
 use super::Node;
 use crate::contract::event::Effect;
 use crate::contract::event::step::Output;
 use crate::types::clock::Monotonic;
+use flush_schedule::FlushSchedule;
 
 /// The first pause before a failed node is opened again. The pause doubles with each failure, and
 /// is reset by a successful write to the database.
@@ -35,6 +42,10 @@ const REOPEN_BACKOFF_MAX_MS: u64 = 300_000;
 pub struct Supervisor<E> {
     node: Result<Box<Node>, E>,
     effects: VecDeque<Output>,
+    /// The state of the journal. It is `None` until the database itself holds the switch, where
+    /// release 0.2.0 stops. So a node that goes back to that release and still takes part has no
+    /// journal.
+    journal: Option<FlushSchedule>,
     /// Whether the effect that was handed out last writes to the database.
     is_persisting: bool,
     reopen_backoff_ms: u64,
@@ -47,6 +58,7 @@ impl<E> Supervisor<E> {
     /// Starts to supervise a node that was just opened.
     pub fn new(node: Node) -> Supervisor<E> {
         Supervisor {
+            journal: has_switched(&node).then(FlushSchedule::default),
             node: Ok(Box::new(node)),
             effects: VecDeque::new(),
             is_persisting: false,
@@ -58,6 +70,7 @@ impl<E> Supervisor<E> {
 
     /// Replaces the previous node with one that was just opened.
     pub fn run(&mut self, node: Node) {
+        self.journal = has_switched(&node).then(FlushSchedule::default);
         self.node = Ok(Box::new(node));
     }
 
@@ -73,12 +86,14 @@ impl<E> Supervisor<E> {
 
     /// When the node has to get `Wake`, or when a new one is to be opened.
     pub fn next_wake(&self) -> Monotonic {
-        self.node().map_or(self.reopen_at, Node::next_wake)
+        let Ok(node) = self.node() else { return self.reopen_at };
+        let flush_at = self.journal.as_ref().and_then(FlushSchedule::due);
+        flush_at.map_or(node.next_wake(), |at| at.min(node.next_wake()))
     }
 
-    /// [`Supervisor::queue`] for a driver that knows only effects.
+    /// [`Supervisor::queue`] for a driver that knows only effects, and has no journal.
     pub fn perform(&mut self, effects: Vec<Effect>) {
-        self.queue(effects.into_iter().map(Output::Effect).collect());
+        self.effects = effects.into_iter().map(Output::Effect).collect();
     }
 
     /// [`Supervisor::next_output`] for a driver that knows only effects.
@@ -86,10 +101,22 @@ impl<E> Supervisor<E> {
         std::iter::from_fn(|| self.next_output()).find_map(Output::into_effect)
     }
 
-    /// Queues the outputs of a step. Call it only when `next_output` has returned all outputs of
-    /// the previous step.
-    pub fn queue(&mut self, outputs: Vec<Output>) {
+    /// Queues the outputs of a step, and adds those of the journal. Call it after every step, also
+    /// one without outputs, and only when `next_output` has returned all outputs of the previous
+    /// step.
+    pub fn queue(&mut self, now: Monotonic, outputs: Vec<Output>) {
+        if let Some(journal) = &mut self.journal {
+            self.effects = journal.rewrite(now, outputs).into();
+            return;
+        }
         self.effects = outputs.into();
+        // The step that adopts the switch still writes it to the database itself.
+        self.journal = self.node().is_ok_and(has_switched).then(FlushSchedule::default);
+    }
+
+    /// Whether [`Supervisor::next_output`] has anything to return.
+    pub fn has_outputs(&self) -> bool {
+        !self.effects.is_empty()
     }
 
     /// Returns the next output to carry out. Calling this confirms that the previous output has
@@ -99,7 +126,8 @@ impl<E> Supervisor<E> {
             self.reopen_backoff_ms = REOPEN_BACKOFF_MIN_MS;
         }
         let effect = self.effects.pop_front();
-        self.is_persisting = matches!(effect, Some(Output::Effect(Effect::Persist(_))));
+        self.is_persisting =
+            matches!(effect, Some(Output::Effect(Effect::Persist(_)) | Output::Append(_)));
         effect
     }
 
@@ -126,6 +154,10 @@ impl<E> Supervisor<E> {
         self.is_persisting = false;
         (self.node, self.reopen_at) = (Err(cause), retry_at);
     }
+}
+
+fn has_switched(node: &Node) -> bool {
+    node.sealed_state().rule_switch_height().is_some()
 }
 
 #[cfg(test)]

@@ -99,6 +99,12 @@ pub fn size(topic: &str, content: &str) -> u64 {
     (topic.len() + content.len()) as u64 + RECORD_OVERHEAD_BYTES
 }
 
+/// Whether a value of `Table::Outbox` still has the text of its record, and so waits for a seal.
+pub(crate) fn has_text(stored: &[u8]) -> bool {
+    // The text is the first field, and `None` is encoded as a zero.
+    stored.first() != Some(&0)
+}
+
 fn digest(topic: &str, content: &str) -> Hash {
     hash("record", &[&codec::encode(&(topic, content))])
 }

@@ -305,7 +305,13 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that a restarted host still has its seals, unless a backup was restored.
+    /// Notes that a power cut has taken back the rows of these seals, which were not flushed.
+    pub(crate) fn on_seals_lost(&mut self, index: usize, keys: &[Vec<u8>]) {
+        let held = self.seals.stored_by_host.entry(index).or_default();
+        held.retain(|number, _| !keys.contains(&tables::index_key(*number)));
+    }
+
+    /// Checks that a restarted host still has its flushed seals, unless a backup was restored.
     pub(super) fn reload_seals(&mut self, time: u64, index: usize, host: &Host) {
         let rows = host.disk.rows(Table::Seals);
         let stored: Vec<StoredSeal> = rows.filter_map(|(_, row)| tables::parse(row)).collect();

@@ -28,6 +28,11 @@ const BUSY_LOOP_EVENTS_PER_HOST: u32 = 60;
 const BUSY_LOOP_WINDOW_MS: u64 = 40_000;
 /// How long a DNS lookup takes.
 const DNS_LOOKUP_MS: u64 = 200;
+/// The sign state has two copies, which are flushed in turn.
+const SIGN_STATE_FLUSHES: u64 = 2;
+/// A commit of LMDB flushes its pages, and then its root.
+const COMMIT_FLUSHES: u64 = 2;
+const JOURNAL_FLUSHES: u64 = 1;
 
 impl World {
     /// Starts a host's process on its disk, or opens a node again in one whose node has failed.
@@ -181,13 +186,18 @@ impl World {
 
     /// Carries out a node's outputs in order. The host may crash before or after each.
     pub(crate) fn apply_outputs(&mut self, index: usize, outputs: Vec<Output>) {
-        if outputs.is_empty() || self.hosts[index].node().is_none() {
+        let host = &mut self.hosts[index];
+        if host.node().is_none() {
             return;
         }
-        self.hosts[index].trigger_crash(&outputs, self.now);
-        self.checks.check_prepare(self.now, &self.hosts[index], effects_of(&outputs));
-        if let Some(supervisor) = &mut self.hosts[index].supervisor {
-            supervisor.queue(outputs);
+        if !outputs.is_empty() {
+            host.trigger_crash(&outputs, self.now);
+            self.checks.check_prepare(self.now, host, effects_of(&outputs));
+        }
+        let Some(supervisor) = &mut host.supervisor else { return };
+        supervisor.queue(host.clock.now(self.now).mono, outputs);
+        if !supervisor.has_outputs() {
+            return;
         }
         loop {
             if let Some(crash) = self.hosts[index].count_down_crash() {
@@ -205,6 +215,13 @@ impl World {
     fn apply_output(&mut self, index: usize, output: Output) -> Result<(), DiskError> {
         match output {
             Output::Effect(effect) => return self.apply_effect(index, effect),
+            Output::Append(batch) => {
+                self.trace.record_batch(index, &batch);
+                self.hosts[index].disk.append(&batch)?;
+                self.checks.on_persisted(self.now, index, &self.hosts[index], &batch);
+            }
+            Output::Flush => return self.flush_disk(index, JOURNAL_FLUSHES),
+            Output::Intake => return self.flush_disk(index, COMMIT_FLUSHES),
             Output::Send { peers, message } => self.send_extension(index, &peers, message),
             Output::DialMember { endpoint } => {
                 self.trace.record_effect(index, &Effect::Dial { endpoint });
@@ -226,16 +243,27 @@ impl World {
         Ok(())
     }
 
+    fn flush_disk(&mut self, index: usize, flushes: u64) -> Result<(), DiskError> {
+        self.hosts[index].spend_flushes(self.now, flushes);
+        self.hosts[index].disk.flush()
+    }
+
+    /// Lets a host's disk lose at least the newest of its unflushed batches.
+    pub(super) fn lose_unflushed_batches(&mut self, index: usize) {
+        let disk = &mut self.hosts[index].disk;
+        if disk.unflushed_count() > 0 {
+            let seals = disk.lose_unflushed(self.rng.index(disk.unflushed_count()));
+            self.checks.on_seals_lost(index, &seals);
+        }
+    }
+
     fn apply_effect(&mut self, index: usize, effect: Effect) -> Result<(), DiskError> {
         let time = self.now;
         self.trace.record_effect(index, &effect);
-        if matches!(effect, Effect::Guard(_) | Effect::Persist(_)) {
-            // The sign state has two copies, and LMDB flushes its pages and then its root.
-            let host = &mut self.hosts[index];
-            host.flushed_at = host.flushed_at.max(time) + 2 * host.flush_ms;
-        }
+        self.checks.check_flushed_before(time, index, &self.hosts[index], &effect);
         match effect {
             Effect::Guard(record) => {
+                self.hosts[index].spend_flushes(time, SIGN_STATE_FLUSHES);
                 if let SignRecord::Block(block) = &record {
                     self.checks.on_block_sign_recorded(time, index, &self.hosts[index], block);
                 }
@@ -245,6 +273,7 @@ impl World {
                 }
             }
             Effect::Persist(batch) => {
+                self.hosts[index].spend_flushes(time, COMMIT_FLUSHES);
                 self.hosts[index].disk.persist(&batch)?;
                 self.checks.on_persisted(time, index, &self.hosts[index], &batch);
             }

@@ -189,6 +189,9 @@ impl World {
         self.hosts[index].supervisor = None;
         self.queue.set_timer(index, NEVER);
         self.end_incarnation(index, power);
+        if power {
+            self.lose_unflushed_batches(index);
+        }
     }
 
     /// Ends the current incarnation of a host's node, and closes its connections.

@@ -6,6 +6,10 @@
 //! process writes. No transaction lives while the environment is closed to be opened again: writing
 //! borrows the store mutably, every reader borrows it.
 //!
+//! [`Store::append`] is the cheap way to write. It puts a batch into the journal
+//! (`store/journal.rs`), and keeps its changes in memory, where reads find them. Every commit of
+//! LMDB takes all of these changes in, so batches reach the disk in their order on either way.
+//!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and
 //! whoever supervises it starts it again. Nothing here decides what to store: the core does.
 
@@ -14,7 +18,7 @@
     reason = "a memory map is unsafe to open; see the two places where it is done"
 )]
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -25,10 +29,12 @@ use heed::{AnyTls, Database, Env, EnvOpenOptions, MdbError, PutFlags, RoTxn, RwT
 use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::hash::Hash;
 
+use self::changes::Changes;
 pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
-use self::layout::TableLayout;
+use self::journal::{JOURNAL_BYTES, Journal, JournalId};
 pub use self::reader::StoreReader;
+use self::reader::TreeView;
 pub(crate) use self::replacement::ReplacementDatabase;
 pub(crate) use self::snapshot::ReadOnlyStore;
 pub(crate) use self::usage::DiskUsage;
@@ -36,8 +42,10 @@ pub use self::walk::{Flaw, Flaws};
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
 
+mod changes;
 mod error;
 mod inspect;
+mod journal;
 mod layout;
 mod make;
 mod pages;
@@ -50,8 +58,9 @@ mod usage;
 mod value;
 mod walk;
 
-/// The memory for one write's dirty pages: twice a response with bodies, and what they change.
-pub const MEMORY_BYTES: usize = 8 * 1024 * 1024;
+/// The memory for one write's dirty pages: twice a response with bodies, and what they change. To
+/// that come the journal's changes, and their dirty pages.
+pub const MEMORY_BYTES: usize = 8 * 1024 * 1024 + 2 * JOURNAL_BYTES;
 /// The map's size is a multiple of this, because memory pages have up to 64 KiB on ARM.
 const MAP_ALIGNMENT_BYTES: u64 = 64 * 1024;
 /// On opening, the map is at least this much larger than the file.
@@ -78,6 +87,9 @@ const NETWORK_ID_KEY: &str = "network";
 const CLEAN_SHUTDOWN_KEY: &str = "clean";
 /// The name of the metadata record that mirrors the sign state.
 const SIGN_STATE_MIRROR_KEY: &str = "signed";
+/// The name of the metadata record with the journal's salt. A clean close deletes it, since
+/// `db check` of release 0.2.0 would report it.
+const JOURNAL_SALT_KEY: &str = "journal";
 
 type Tree = Database<Bytes, Bytes>;
 
@@ -91,6 +103,13 @@ pub struct Store {
     was_closed_cleanly: bool,
     /// A mirror of the sign state that waits to be written with the next batch.
     pending_sign_state_mirror: Option<Vec<u8>>,
+    /// What the journal holds and LMDB does not. Invariant: at most `JOURNAL_BYTES` of memory.
+    journaled: Changes,
+    /// The journal, once this store has begun one. Entries that it found when it was opened are
+    /// never continued, because a power cut may have left others behind them.
+    journal: Option<Journal>,
+    /// Whether the journal's file could not be made, so that all batches go to LMDB directly.
+    is_journal_unavailable: bool,
     /// The LMDB environment. It is `None` after reopening has failed.
     open: Option<OpenStore>,
     _lock: Lock,
@@ -121,10 +140,14 @@ impl Store {
             pruning_headroom_bytes: 0,
             was_closed_cleanly: false,
             pending_sign_state_mirror: None,
+            journaled: Changes::default(),
+            journal: None,
+            is_journal_unavailable: false,
             open: None,
             _lock: lock,
         };
         store.was_closed_cleanly = store.open_environment()?;
+        store.replay_journal()?;
         directory::sync(&store.dir).map_err(|error| StoreError::io(&store.dir, "open", error))?;
         Ok(store)
     }
@@ -141,9 +164,7 @@ impl Store {
 
     /// The mirror of the sign state that was written last, if any.
     pub fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        self.require_open()?
-            .read_metadata(SIGN_STATE_MIRROR_KEY)
-            .map_err(|error| StoreError::from_lmdb(&self.dir, "read", error))
+        self.reader().into_metadata(SIGN_STATE_MIRROR_KEY)
     }
 
     /// Sets whether the map may grow by `PRUNING_HEADROOM_BYTES` beyond its limit.
@@ -166,46 +187,136 @@ impl Store {
         self.map_max_bytes = bytes;
     }
 
-    /// Writes all of a batch or nothing; on disk when this returns.
+    /// Writes all of a batch or nothing; on disk when this returns, like all batches before it.
     ///
-    /// After an error, [`Store::recover`] before anything else.
+    /// After an error of this or any other write, [`Store::recover`] before anything else.
     pub fn persist(&mut self, batch: &Batch) -> Result<(), StoreError> {
         crash::point();
-        while let Err(error) =
-            self.require_open()?.write(batch, self.pending_sign_state_mirror.as_deref())
-        {
-            if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
-                return Err(StoreError::from_lmdb(&self.dir, "write", error));
-            }
-            // The transaction was aborted, so the whole batch is written again in a larger map.
-            self.grow_map()?;
-        }
-        self.pending_sign_state_mirror = None;
+        self.commit(self.changes_of(batch)?)?;
         crash::point();
         Ok(())
     }
 
-    /// A view of what is on disk now.
+    /// Writes all of a batch or nothing, usually to the journal. Reads see it at once. A power cut
+    /// before the next [`Store::flush`] may lose it, together with all later batches.
+    ///
+    /// Release 0.2.0 does not read the journal, so call this only once it cannot use the database.
+    pub fn append(&mut self, batch: &Batch) -> Result<(), StoreError> {
+        let changes = self.changes_of(batch)?;
+        let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
+        match &mut self.journal {
+            None => self.begin_journal(changes),
+            Some(_) if changes.is_empty() => Ok(()),
+            Some(_) if !fits => self.commit(changes),
+            Some(journal) => {
+                journal.append(&changes).map_err(|it| StoreError::io(&self.dir, "write", it))?;
+                self.journaled.extend(changes);
+                self.pending_sign_state_mirror = None;
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns when all appended batches are on disk. A journal that is half full is taken in now,
+    /// while the caller waits for the disk anyway.
+    pub fn flush(&mut self) -> Result<(), StoreError> {
+        let has_room = self.journal_used_bytes() < JOURNAL_BYTES / 2;
+        match self.journal.as_mut().filter(|_| has_room) {
+            Some(_) if self.journaled.is_empty() => Ok(()),
+            Some(journal) => journal.flush().map_err(|it| StoreError::io(&self.dir, "write", it)),
+            None => self.take_in_journal(),
+        }
+    }
+
+    /// Moves all appended batches from the journal into LMDB; on disk when this returns.
+    pub fn take_in_journal(&mut self) -> Result<(), StoreError> {
+        if self.journaled.is_empty() { Ok(()) } else { self.persist(&Batch::default()) }
+    }
+
+    /// A view of all that was written until now.
     pub fn reader(&self) -> StoreReader<'_> {
-        StoreReader::new(&self.dir, self.require_open())
+        let view = self.require_open().and_then(|open| {
+            let txn = open.begin_read(&self.dir)?;
+            Ok(TreeView { tree: open.tree, txn, journaled: Cow::Borrowed(&self.journaled) })
+        });
+        StoreReader::new(&self.dir, view)
     }
 
     /// Opens the database again, as after a start, without letting go of the directory. LMDB
     /// refuses everything once the last step of a write has failed.
     pub fn recover(&mut self) -> Result<(), StoreError> {
-        self.open_environment().map(|_| ())
+        (self.journal, self.is_journal_unavailable) = (None, false);
+        self.open_environment()?;
+        // Without the journal's changes, reads would be wrong and a commit would lose them.
+        self.replay_journal().inspect_err(|_| self.open = None)
     }
 
-    /// Closes the database and marks it as cleanly closed, which dropping does not do.
-    pub fn close(self) -> Result<(), StoreError> {
+    /// Takes the journal in, closes the database and marks it as cleanly closed. Dropping does none
+    /// of that.
+    pub fn close(mut self) -> Result<(), StoreError> {
+        let mut changes = self.changes_of(&Batch::default())?;
+        changes.set_metadata(CLEAN_SHUTDOWN_KEY, Some(&[1]));
+        changes.set_metadata(JOURNAL_SALT_KEY, None);
+        self.commit(changes)
+    }
+
+    /// The changes of a batch, with the mirror of the sign state if that waits.
+    fn changes_of(&self, batch: &Batch) -> Result<Changes, StoreError> {
+        // This fails only if the core has made a key too long, or left the height out of one.
+        let refused = || StoreError::from_lmdb(&self.dir, "write", MdbError::BadValSize.into());
+        let mut changes = Changes::from_batch(batch).ok_or_else(refused)?;
+        if let Some(mirror) = &self.pending_sign_state_mirror {
+            changes.set_metadata(SIGN_STATE_MIRROR_KEY, Some(mirror));
+        }
+        Ok(changes)
+    }
+
+    /// Writes the journal's changes and then `changes` to LMDB, in one transaction.
+    fn commit(&mut self, changes: Changes) -> Result<(), StoreError> {
+        while let Err(error) = self.require_open()?.write(&self.journaled, &changes) {
+            if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
+                return Err(StoreError::from_lmdb(&self.dir, "write", error));
+            }
+            // The transaction was aborted, so all of it is written again in a larger map.
+            self.grow_map()?;
+        }
+        (self.journaled, self.pending_sign_state_mirror) = Default::default();
+        let transaction = self.require_open()?.env.info().last_txn_id;
+        if let Some(journal) = &mut self.journal {
+            journal.restart(transaction);
+        }
+        Ok(())
+    }
+
+    /// Commits `changes` together with the salt of a new journal, which later batches then use.
+    fn begin_journal(&mut self, mut changes: Changes) -> Result<(), StoreError> {
+        if !self.is_journal_unavailable {
+            match Journal::open(&self.dir) {
+                Ok(journal) => {
+                    changes.set_metadata(JOURNAL_SALT_KEY, Some(journal.salt()));
+                    self.journal = Some(journal);
+                }
+                Err(error) => {
+                    let dir = self.dir.display();
+                    log::warn!("writes are slower, since {dir} can have no journal: {error}");
+                    self.is_journal_unavailable = true;
+                }
+            }
+        }
+        self.commit(changes).inspect_err(|_| self.journal = None)
+    }
+
+    /// How full the journal is, in its file or in memory.
+    fn journal_used_bytes(&self) -> usize {
+        self.journal.as_ref().map_or(0, Journal::used_bytes).max(self.journaled.memory_bytes())
+    }
+
+    /// Reads the journal into memory. It is not taken in yet, so that a full disk can be read.
+    fn replay_journal(&mut self) -> Result<(), StoreError> {
         let open = self.require_open()?;
-        let mark = |open: &OpenStore| {
-            let mut txn = open.env.write_txn()?;
-            open.tree.put(&mut txn, &layout::metadata_key(CLEAN_SHUTDOWN_KEY), &[1])?;
-            open.put_sign_state_mirror(&mut txn, self.pending_sign_state_mirror.as_deref())?;
-            txn.commit()
-        };
-        mark(open).map_err(|error| StoreError::from_lmdb(&self.dir, "write", error))
+        let journaled = open.replay_journal(&self.dir, &open.begin_read(&self.dir)?)?;
+        self.journaled = journaled;
+        Ok(())
     }
 
     /// Opens or reopens the environment. Returns whether it was new or cleanly closed.
@@ -227,7 +338,7 @@ impl Store {
             return Err(StoreError::MapFull { dir: self.dir.clone(), bytes: self.map_bytes });
         }
         self.map_bytes = self.map_bytes.saturating_mul(2).min(most);
-        self.recover()
+        self.open_environment().map(|_| ())
     }
 
     fn require_open(&self) -> Result<&OpenStore, StoreError> {
@@ -263,9 +374,22 @@ impl OpenStore {
         Ok(open)
     }
 
-    fn read_metadata(&self, name: &str) -> heed::Result<Option<Vec<u8>>> {
-        let txn = self.env.read_txn()?;
-        Ok(self.tree.get(&txn, &layout::metadata_key(name))?.map(<[u8]>::to_vec))
+    fn begin_read(&self, dir: &Path) -> Result<RoTxn<'_, WithoutTls>, StoreError> {
+        self.env.read_txn().map_err(|error| StoreError::from_lmdb(dir, "read", error))
+    }
+
+    /// Reads the changes that the journal in `dir` holds for the database as `txn` sees it.
+    fn replay_journal(
+        &self,
+        dir: &Path,
+        txn: &RoTxn<'_, WithoutTls>,
+    ) -> Result<Changes, StoreError> {
+        let salt = self.tree.get(txn, &layout::metadata_key(JOURNAL_SALT_KEY));
+        let Some(salt) = salt.map_err(|error| StoreError::from_lmdb(dir, "read", error))? else {
+            return Ok(Changes::default());
+        };
+        journal::replay(dir, JournalId::new(salt, txn.id()))
+            .map_err(|error| StoreError::io(dir, "read the journal of", error))
     }
 
     /// Bytes of the file that LMDB may have pages in.
@@ -352,47 +476,44 @@ impl OpenStore {
         }
     }
 
-    fn write(&self, batch: &Batch, signed: Option<&[u8]>) -> heed::Result<()> {
+    fn write(&self, journaled: &Changes, changes: &Changes) -> heed::Result<()> {
         // If the disk is full, the write itself reports that.
         let _ = self.preallocate();
-        let mut writes = BTreeMap::new();
-        for ((table, key), value) in &batch.0 {
-            // This fails only if the core has left the height out of a key of the chain.
-            let tree_key =
-                TableLayout::for_table(*table).tree_key(key).ok_or(MdbError::BadValSize)?;
-            writes.insert(tree_key, (*table, key, value));
-        }
         let mut txn = self.env.write_txn()?;
-        self.put_sign_state_mirror(&mut txn, signed)?;
-        // Write in key order, so that a batch with several blocks can be appended.
-        for (tree_key, (table, key, value)) in writes {
-            let Some(value) = value else {
-                self.tree.delete(&mut txn, &tree_key)?;
-                continue;
-            };
-            let stored = value::add_checksum(table, key, value);
-            // Appending fills pages whole, where inserting leaves them half empty.
-            let at_end = self.tree.last(&txn)?.is_none_or(|(last, _)| last < tree_key.as_slice());
-            let flags = if at_end { PutFlags::APPEND } else { PutFlags::empty() };
-            self.tree.put_with_flags(&mut txn, flags, &tree_key, &stored)?;
+        let has_changed = self.apply(&mut txn, journaled)?;
+        if !has_changed && !journaled.is_empty() {
+            // LMDB skips a commit that changes nothing. The journal would then keep its id, and its
+            // old entries would still count.
+            self.tree.put(&mut txn, &layout::metadata_key(FORMAT_KEY), &FORMAT.to_be_bytes())?;
         }
+        self.apply(&mut txn, changes)?;
         crash::point();
         txn.commit()
     }
 
-    fn put_sign_state_mirror(
-        &self,
-        txn: &mut RwTxn<'_>,
-        signed: Option<&[u8]>,
-    ) -> heed::Result<()> {
-        signed.map_or(Ok(()), |bytes| {
-            self.tree.put(txn, &layout::metadata_key(SIGN_STATE_MIRROR_KEY), bytes)
-        })
+    /// Applies changes in key order, so that several blocks can be appended. Returns whether the
+    /// tree has changed.
+    fn apply(&self, txn: &mut RwTxn<'_>, changes: &Changes) -> heed::Result<bool> {
+        let mut has_changed = false;
+        for (tree_key, stored) in changes.iter() {
+            let Some(stored) = stored else {
+                has_changed |= self.tree.delete(txn, tree_key)?;
+                continue;
+            };
+            // Appending fills pages whole, where inserting leaves them half empty.
+            let at_end = self.tree.last(txn)?.is_none_or(|(last, _)| last < tree_key);
+            let flags = if at_end { PutFlags::APPEND } else { PutFlags::empty() };
+            self.tree.put_with_flags(txn, flags, tree_key, stored)?;
+            has_changed = true;
+        }
+        Ok(has_changed)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use hypernode_core::contract::tables::Table;
 
     use super::*;

@@ -3,13 +3,15 @@
 //! Programs match on [`Event`] and [`Effect`], so those enums cannot grow. [`Input`] and [`Output`]
 //! wrap them, and carry all that is newer than release 0.2.0. A driver skips an output that it does
 //! not know. Its node then behaves like one of an older version, and no rule of consensus depends
-//! on the difference.
+//! on the difference. The three outputs of the journal may not be skipped. They never come from the
+//! node, but only from [`Supervisor::queue`](crate::node::supervisor::Supervisor::queue).
 
 use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Effect, Event, PeerId};
+use crate::contract::tables::Batch;
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::ExtensionMessage;
 use crate::types::extension::relay::Ticket;
@@ -85,6 +87,13 @@ pub enum Output {
     /// as the dialler or as the acceptor. [`Input::Relayed`] follows if that works, and nothing if
     /// it does not.
     DialRelay { endpoint: Endpoint, ticket: Ticket, is_dialler: bool },
+    /// Append this batch to the journal, atomically. Reads see it at once. Until the next `Flush`,
+    /// `Intake` or [`Effect::Persist`], a power cut may lose it together with all later batches.
+    Append(Batch),
+    /// Put all appended batches on disk before any later output.
+    Flush,
+    /// Like `Flush`, but move the batches from the journal into the database.
+    Intake,
 }
 
 impl From<Event> for Input {
@@ -105,7 +114,10 @@ impl Output {
         match self {
             Output::Effect(effect) => Some(effect),
             Output::DialMember { endpoint } => Some(Effect::Dial { endpoint }),
-            Output::Send { .. }
+            Output::Append(batch) => Some(Effect::Persist(batch)),
+            Output::Flush
+            | Output::Intake
+            | Output::Send { .. }
             | Output::Punch { .. }
             | Output::OpenRelay { .. }
             | Output::DialRelay { .. } => None,

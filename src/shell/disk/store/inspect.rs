@@ -1,6 +1,7 @@
 //! Measures and checks a database by reading its file directly, without LMDB.
 //!
-//! The node must be stopped, because otherwise pages would change while they are read.
+//! The node must be stopped, because otherwise pages would change while they are read. What the
+//! journal holds is checked and counted as if it had been taken in.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,12 +12,13 @@ use hypernode_core::contract::tables::{StoredSeal, Table, parse};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
 
+use super::changes::Changes;
 use super::pages::{self, PageError};
 use super::review::RecordChecker;
-use super::walk::{Flaws, PageWalk};
+use super::walk::{Flaws, PageWalk, RecordVisitor};
 use super::{
-    CLEAN_SHUTDOWN_KEY, FORMAT, FORMAT_KEY, NETWORK_ID_KEY, SIGN_STATE_MIRROR_KEY, StoreError,
-    layout, value,
+    CLEAN_SHUTDOWN_KEY, FORMAT, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY,
+    SIGN_STATE_MIRROR_KEY, StoreError, journal, layout, raw, value,
 };
 use crate::shell::disk::directory::Lock;
 use crate::shell::disk::sign_state_mirror;
@@ -76,11 +78,14 @@ pub fn inspect(
     let _lock =
         Lock::acquire_to_read(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
     let file = File::open(dir.join(super::DATA_FILE)).map_err(failed)?;
-    inspect_file(&file, network, depth, progress).map_err(failed)
+    let id = raw::read_metadata(&dir).map_err(failed)?.journal;
+    let journaled = id.map(|id| journal::replay(&dir, id)).transpose().map_err(failed)?;
+    inspect_file(&file, &journaled.unwrap_or_default(), network, depth, progress).map_err(failed)
 }
 
 fn inspect_file(
     file: &File,
+    journaled: &Changes,
     network: Option<Hash>,
     depth: Depth,
     progress: &mut dyn FnMut(usize, usize),
@@ -102,7 +107,7 @@ fn inspect_file(
     let mut marks = BTreeMap::new();
     let mut review = RecordChecker::default();
     let mut newest_seal = Vec::new();
-    walk.visit_records(&mut flaws, &mut |tree_key, stored, flaws| {
+    visit_with_journal(&mut walk, journaled, &mut flaws, &mut |tree_key, stored, flaws| {
         if let Some(name) = layout::parse_metadata_key(tree_key) {
             marks.insert(name.to_vec(), stored.to_vec());
             // Metadata sorts first, so the network is known when block 1's parent is checked.
@@ -143,6 +148,26 @@ fn inspect_file(
     Ok(found)
 }
 
+/// Calls `visit` on every record in key order, with the journal's changes in place of LMDB's rows.
+fn visit_with_journal(
+    walk: &mut PageWalk<'_>,
+    journaled: &Changes,
+    flaws: &mut Flaws,
+    visit: &mut RecordVisitor<'_>,
+) -> io::Result<()> {
+    let mut written = journaled.iter().filter_map(|(key, stored)| Some((key, stored?))).peekable();
+    walk.visit_records(flaws, &mut |tree_key, stored, flaws| {
+        while let Some((earlier, stored)) = written.next_if(|(key, _)| *key < tree_key) {
+            visit(earlier, stored, flaws);
+        }
+        if journaled.get(tree_key).is_none() {
+            visit(tree_key, stored, flaws);
+        }
+    })?;
+    written.for_each(|(tree_key, stored)| visit(tree_key, stored, flaws));
+    Ok(())
+}
+
 fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
     marks.get(NETWORK_ID_KEY.as_bytes())?.as_slice().try_into().ok().map(Hash)
 }
@@ -177,7 +202,8 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
         flaws.add(METADATA_TABLE_NAME, name(SIGN_STATE_MIRROR_KEY), "it is damaged");
     }
     let known =
-        [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY].map(str::as_bytes);
+        [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY]
+            .map(str::as_bytes);
     for other in marks.keys().filter(|other| !known.contains(&other.as_slice())) {
         flaws.add(
             METADATA_TABLE_NAME,

@@ -6,15 +6,18 @@ use std::path::Path;
 
 use hypernode_core::types::hash::Hash;
 
+use super::journal::JournalId;
 use super::pages::{self, Page, PageError, PageNodeValue};
 use super::walk::{Flaws, PageWalk};
-use super::{DATA_FILE, FORMAT_KEY, NETWORK_ID_KEY, layout};
+use super::{DATA_FILE, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY, layout};
 
 /// The format and the network that a database records, each `None` if it cannot be read.
 #[derive(Debug, Default)]
 pub(crate) struct StoreMetadata {
     pub format: Option<u32>,
     pub network: Option<Hash>,
+    /// The id of the journal's entries, unless the database was closed cleanly or never had one.
+    pub(super) journal: Option<JournalId>,
 }
 
 /// A callback that gets the key and the value of a row.
@@ -50,6 +53,8 @@ fn read_first_leaf(file: &File) -> Result<StoreMetadata, PageError> {
             marks.format = value.try_into().ok().map(u32::from_be_bytes);
         } else if node.key == layout::metadata_key(NETWORK_ID_KEY) {
             marks.network = value.try_into().ok().map(Hash);
+        } else if node.key == layout::metadata_key(JOURNAL_SALT_KEY) {
+            marks.journal = Some(JournalId::new(value, meta.transaction_id));
         }
     }
     Ok(marks)

@@ -1,8 +1,10 @@
-//! Reading the database: one transaction, so that all answers are of one moment.
+//! Reading the database: one transaction, so that all answers are of one moment. The journal's
+//! changes lie over LMDB's rows.
 //!
 //! The methods of [`Reader`] cannot return errors. So a failed read returns `None`, and
 //! [`StoreReader::finish`] reports the first error.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::path::Path;
 
@@ -10,15 +12,16 @@ use heed::{RoTxn, WithoutTls};
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::types::message::space::SnapshotPart;
 
-use super::layout::{SearchStep, TableLayout};
-use super::{OpenStore, StoreError, Tree, value};
+use super::changes::{Change, Changes};
+use super::layout::{self, SearchStep, TableLayout};
+use super::{StoreError, Tree, value};
 use crate::shell::disk::snapshot_file;
 
 /// The database as it was when the reader was made.
 pub struct StoreReader<'a> {
     dir: &'a Path,
-    /// The read transaction. Invariant: if it is `None`, `failure` says why it could not begin.
-    transaction: Option<(Tree, RoTxn<'a, WithoutTls>)>,
+    /// Invariant: if it is `None`, `failure` says why the transaction could not begin.
+    view: Option<TreeView<'a>>,
     failure: RefCell<Option<StoreError>>,
 }
 
@@ -26,22 +29,22 @@ pub struct StoreReader<'a> {
 type Entry = (Vec<u8>, Vec<u8>);
 
 impl<'a> StoreReader<'a> {
-    pub(super) fn new(dir: &'a Path, open: Result<&'a OpenStore, StoreError>) -> StoreReader<'a> {
-        let begun = open.and_then(|open| match open.env.read_txn() {
-            Ok(txn) => Ok((open.tree, txn)),
-            Err(error) => Err(StoreError::from_lmdb(dir, "read", error)),
-        });
-        match begun {
-            Ok(open) => StoreReader { dir, transaction: Some(open), failure: RefCell::new(None) },
-            Err(failure) => {
-                StoreReader { dir, transaction: None, failure: RefCell::new(Some(failure)) }
-            }
+    pub(super) fn new(dir: &'a Path, view: Result<TreeView<'a>, StoreError>) -> StoreReader<'a> {
+        match view {
+            Ok(view) => StoreReader { dir, view: Some(view), failure: RefCell::new(None) },
+            Err(failure) => StoreReader { dir, view: None, failure: RefCell::new(Some(failure)) },
         }
     }
 
     /// Ends the transaction. After an error, discard everything that was derived from its reads.
     pub fn finish(self) -> Result<(), StoreError> {
         self.failure.into_inner().map_or(Ok(()), Err)
+    }
+
+    /// Reads one of the store's metadata records, and ends the transaction.
+    pub(super) fn into_metadata(self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        let value = self.read(|view| Ok(view.get(&layout::metadata_key(name))?.map(Vec::from)));
+        self.finish().map(|()| value)
     }
 
     /// Whether `finish` would fail.
@@ -53,8 +56,7 @@ impl<'a> StoreReader<'a> {
         &self,
         get: impl FnOnce(&TreeView<'_>) -> Result<Option<T>, ReadError>,
     ) -> Option<T> {
-        let (tree, txn) = self.transaction.as_ref()?;
-        get(&TreeView { tree: *tree, txn }).unwrap_or_else(|error| {
+        get(self.view.as_ref()?).unwrap_or_else(|error| {
             let failure = match error {
                 ReadError::Heed(error) => StoreError::from_lmdb(self.dir, "read", error),
                 ReadError::BadChecksum(table) => StoreError::damaged(
@@ -75,7 +77,7 @@ impl<'a> StoreReader<'a> {
 impl Reader for StoreReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         let tree_key = TableLayout::for_table(table).tree_key(key)?;
-        self.read(|read| match read.tree.get(read.txn, &tree_key)? {
+        self.read(|read| match read.get(&tree_key)? {
             Some(stored) => {
                 read.verified_entry(table, key.to_vec(), stored).map(|entry| Some(entry.1))
             }
@@ -108,27 +110,37 @@ impl From<heed::Error> for ReadError {
     }
 }
 
-struct TreeView<'t> {
-    tree: Tree,
-    txn: &'t RoTxn<'t, WithoutTls>,
+/// One state of LMDB's tree, and the changes that the journal holds for that state.
+pub(super) struct TreeView<'a> {
+    pub tree: Tree,
+    pub txn: RoTxn<'a, WithoutTls>,
+    pub journaled: Cow<'a, Changes>,
 }
 
 impl TreeView<'_> {
+    fn get(&self, tree_key: &[u8]) -> heed::Result<Option<&[u8]>> {
+        match self.journaled.get(tree_key) {
+            Some((_, stored)) => Ok(stored),
+            None => self.tree.get(&self.txn, tree_key),
+        }
+    }
+
     fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
         let part = TableLayout::for_table(table);
         let mut tree_key = part.lower_bound_key(from);
-        while let Some((found, stored)) =
-            self.tree.get_greater_than_or_equal_to(self.txn, &tree_key)?
-        {
+        while let Some((found, stored)) = self.first_from(&tree_key)? {
             // A corrupt key can be out of order, and continuing from it would loop for ever.
             if found < tree_key.as_slice() {
                 return Err(ReadError::OutOfOrder(table));
             }
-            match part.step_forward(found) {
-                SearchStep::Found(key) => return self.verified_entry(table, key, stored).map(Some),
-                SearchStep::Seek(next) => tree_key = next,
-                SearchStep::End => break,
-            }
+            tree_key = match (part.step_forward(found), stored) {
+                (SearchStep::Found(key), Some(stored)) => {
+                    return self.verified_entry(table, key, stored).map(Some);
+                }
+                (SearchStep::Found(_), None) => [found, &[0]].concat(),
+                (SearchStep::Seek(next), _) => next,
+                (SearchStep::End, _) => break,
+            };
         }
         Ok(None)
     }
@@ -136,17 +148,36 @@ impl TreeView<'_> {
     fn last(&self, table: Table) -> Result<Option<Entry>, ReadError> {
         let part = TableLayout::for_table(table);
         let mut bound = part.upper_bound_key();
-        while let Some((found, stored)) = self.tree.get_lower_than(self.txn, &bound)? {
+        while let Some((found, stored)) = self.last_before(&bound)? {
             if found >= bound.as_slice() {
                 return Err(ReadError::OutOfOrder(table));
             }
-            match part.step_backward(found) {
-                SearchStep::Found(key) => return self.verified_entry(table, key, stored).map(Some),
-                SearchStep::Seek(next) => bound = next,
-                SearchStep::End => break,
-            }
+            bound = match (part.step_backward(found), stored) {
+                (SearchStep::Found(key), Some(stored)) => {
+                    return self.verified_entry(table, key, stored).map(Some);
+                }
+                (SearchStep::Found(_), None) => found.to_vec(),
+                (SearchStep::Seek(next), _) => next,
+                (SearchStep::End, _) => break,
+            };
         }
         Ok(None)
+    }
+
+    /// The first row at or after a tree key. It has no value if the journal has deleted it.
+    fn first_from(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
+        let committed = self.tree.get_greater_than_or_equal_to(&self.txn, tree_key)?;
+        let rows = [self.journaled.first_from(tree_key), committed.map(|(k, v)| (k, Some(v)))];
+        // Of equal keys `min_by_key` takes the first, which is the journal's.
+        Ok(rows.into_iter().flatten().min_by_key(|(key, _)| *key))
+    }
+
+    /// The last row before a tree key. It has no value if the journal has deleted it.
+    fn last_before(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
+        let committed = self.tree.get_lower_than(&self.txn, tree_key)?;
+        let rows = [committed.map(|(k, v)| (k, Some(v))), self.journaled.last_before(tree_key)];
+        // Of equal keys `max_by_key` takes the last, which is the journal's.
+        Ok(rows.into_iter().flatten().max_by_key(|(key, _)| *key))
     }
 
     fn verified_entry(

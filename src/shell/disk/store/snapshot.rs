@@ -1,9 +1,11 @@
 //! The database as a second process reads it, also while the node writes.
 //!
 //! It holds a shared lock on the file. By that the node knows to leave LMDB's table of readers
-//! alone.
+//! alone. It reads the journal anew for each transaction, and so sees all that the node has stored.
 
+use std::borrow::Cow;
 use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use heed::{EnvFlags, EnvOpenOptions};
@@ -12,12 +14,14 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::{
     DATA_FILE, MAP_ALIGNMENT_BYTES, MAP_MAX_BYTES, OpenStore, PRUNING_HEADROOM_BYTES,
-    SIGN_STATE_MIRROR_KEY, StoreError, StoreReader, Tree, make,
+    SIGN_STATE_MIRROR_KEY, StoreError, StoreReader, Tree, TreeView, make,
 };
 use crate::shell::disk::directory::Lock;
 
 /// How much the database may grow while it is open here. Beyond that, no transaction can begin.
 const GROWTH_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 28 } else { 1 << 32 };
+/// How often the journal is read before giving up, if the node commits during each attempt.
+const REPLAY_ATTEMPTS_MAX: usize = 1_000;
 
 /// A database that is open for reading.
 pub(crate) struct ReadOnlyStore {
@@ -70,13 +74,28 @@ impl ReadOnlyStore {
 
     /// A view of what is on disk now. While it lives, the node's file grows with each write.
     pub(crate) fn reader(&self) -> StoreReader<'_> {
-        StoreReader::new(&self.dir, Ok(&self.open))
+        StoreReader::new(&self.dir, self.begin_view())
     }
 
     /// What the sign state held when the database was written last.
     pub(crate) fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        self.open
-            .read_metadata(SIGN_STATE_MIRROR_KEY)
-            .map_err(|error| StoreError::from_lmdb(&self.dir, "read", error))
+        self.reader().into_metadata(SIGN_STATE_MIRROR_KEY)
+    }
+
+    /// Begins a transaction, and reads the journal that belongs to it.
+    ///
+    /// After a commit the node overwrites the journal. If that happens while we read, we get too
+    /// few entries, and would miss writes that were acknowledged long ago. So we start again unless
+    /// our transaction is still the newest.
+    fn begin_view(&self) -> Result<TreeView<'_>, StoreError> {
+        for _ in 0..REPLAY_ATTEMPTS_MAX {
+            let txn = self.open.begin_read(&self.dir)?;
+            let journaled = Cow::Owned(self.open.replay_journal(&self.dir, &txn)?);
+            if self.open.begin_read(&self.dir)?.id() == txn.id() {
+                return Ok(TreeView { tree: self.open.tree, txn, journaled });
+            }
+        }
+        let why = io::Error::other("the node writes faster than its journal can be read");
+        Err(StoreError::io(&self.dir, "read", why))
     }
 }

@@ -40,7 +40,7 @@ pub(super) struct PageWalk<'a> {
 }
 
 /// A callback that gets a record's key and value, and the list to which it adds flaws.
-type RecordVisitor<'v> = dyn FnMut(&[u8], &[u8], &mut Flaws) + 'v;
+pub(super) type RecordVisitor<'v> = dyn FnMut(&[u8], &[u8], &mut Flaws) + 'v;
 
 /// The traversal of one tree: its key order, its callback, and the counts so far.
 struct TreeWalk<'c, 'v> {
