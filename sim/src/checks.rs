@@ -76,6 +76,8 @@ pub(crate) struct InvariantChecker {
     /// The blocks of honest forgers that were sent, by forger and slot. Further blocks of a slot
     /// also have their height in the key.
     honest_blocks_by_slot: BTreeMap<(PublicKey, Round, Slot, Option<Height>), BlockHash>,
+    /// The proposers' blocks of honest forgers that were sent.
+    honest_proposers_blocks: BTreeSet<BlockHash>,
     /// The announced blocks that have been checked already.
     checked_blocks: BTreeSet<BlockHash>,
     /// Blocks that each host holds whole and may follow.
@@ -125,6 +127,7 @@ impl InvariantChecker {
             oracle,
             violations: Vec::new(),
             honest_blocks_by_slot: BTreeMap::new(),
+            honest_proposers_blocks: BTreeSet::new(),
             checked_blocks: BTreeSet::new(),
             held: hosts.iter().map(|_| HeldBlocks::new(start)).collect(),
             blocks_missing_ancestors: vec![BTreeSet::new(); hosts.len()],
@@ -212,6 +215,9 @@ impl InvariantChecker {
         if !signed.is_signed(&self.participants.network, &self.participants.verifier) {
             return;
         }
+        if self.oracle.is_proposers_block(header) {
+            return self.on_proposers_block_sent(time, index, signed);
+        }
         let (round, slot) = (header.round, header.slot);
         let height = header.is_further().then_some(header.height);
         let other =
@@ -246,6 +252,17 @@ impl InvariantChecker {
                 Some(index),
                 format!("{name} is sent before it is on disk"),
             );
+        }
+    }
+
+    /// Checks that an honest proposer forges on a final block. It needs no guard, and may sign
+    /// several blocks for one height (§24).
+    fn on_proposers_block_sent(&mut self, time: u64, index: usize, signed: &SignedHeader) {
+        let (hash, parent) = (signed.hash(), &signed.header.previous);
+        self.honest_proposers_blocks.insert(hash);
+        if !self.seals.is_certified(parent) && !self.oracle.has_listed_checkpoint() {
+            let what = format!("the proposer's block {hash} is on a block that is not final");
+            self.report_violation(time, Some(index), what);
         }
     }
 
@@ -350,7 +367,8 @@ impl InvariantChecker {
         why: &Refusal,
     ) {
         *self.refused.entry(why.code()).or_default() += 1;
-        let forger = self.honest_blocks_by_slot.iter().find(|(_, hash)| **hash == point.hash);
+        let mut honest = self.honest_blocks_by_slot.values().chain(&self.honest_proposers_blocks);
+        let is_honest = honest.any(|hash| *hash == point.hash);
         // Where agreement is broken, each side refuses what the other builds.
         let whole = self.seals.conflicting_indices().next().is_none();
         let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
@@ -359,7 +377,7 @@ impl InvariantChecker {
         // or that lies in the sealed round.
         let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
         let closed = closed && self.held[index].conflicts_with_seal(point, &self.oracle);
-        if forger.is_some() && hosts[index].honest && whole && !parted && !closed {
+        if is_honest && hosts[index].honest && whole && !parted && !closed {
             let what = format!("refuses block {} of an honest HN: {why}", point.hash);
             self.report_violation(time, Some(index), what);
         }

@@ -11,11 +11,13 @@ mod decisions;
 mod draw;
 mod figures;
 mod listed;
+mod proposers;
 mod quick;
 mod records;
 mod seals;
 mod state;
 
+use std::cell::OnceCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -25,10 +27,10 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::hash::{BlockHash, Hash};
-use hypernode_core::types::header::SignedHeader;
+use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::{PublicKey, Verifier};
 use hypernode_core::types::member_test::TestReport;
 use hypernode_core::types::network::Network;
@@ -40,6 +42,7 @@ pub(crate) use seals::{CertificateVerdict, ValidSeal};
 
 use draw::RoundDraw;
 use listed::ListedCheckpoint;
+pub(crate) use proposers::MARK;
 pub(crate) use records::CALLS_TOPIC;
 use records::{ChainRecord, record_of};
 
@@ -51,8 +54,12 @@ pub(crate) struct CheckedBlock {
     pub round: Round,
     pub slot: Slot,
     pub timestamp: Timestamp,
-    /// Whether the block is in the same slot as its parent.
-    pub is_further: bool,
+    /// Whether the block is a further block of its juror (§19) or a proposer's block (§24).
+    pub is_marked: bool,
+    /// The height of the newest proposer's block on this chain, which may be this block.
+    pub last_proposers_height: Option<Height>,
+    /// A cache of the root over the hashes of this block and all before it.
+    history: OnceCell<Hash>,
     pub forger: PublicKey,
     /// The seal that the block's header names.
     pub seal: SealRef,
@@ -82,6 +89,11 @@ pub(crate) struct CheckedBlock {
 }
 
 impl CheckedBlock {
+    /// Whether this is a proposer's block (§24).
+    pub(crate) fn is_proposers(&self) -> bool {
+        self.last_proposers_height == Some(self.point.height)
+    }
+
     /// The beat schedules of the block's round and the previous one, as the core's type.
     pub(crate) fn beat_schedules(&self) -> BlockBeats {
         let [present, before] = [&self.draw, &self.previous_round_draw]
@@ -164,14 +176,17 @@ impl Oracle {
         if !self.blocks.contains_key(&point.hash) {
             let header = &signed.header;
             let fault = self.check_block(signed, messages).err();
-            let again = self
-                .blocks_of_round(&header.previous, header.round)
-                .iter()
-                .any(|block| block.forger == header.forger);
+            let is_marked = self.is_marked(header);
+            let adds_forger = !is_marked && !self.has_forged_in_round(header);
             if self.is_on_listed_chain(header) {
                 self.blocks_on_listed_chain.insert(point.hash);
             }
-            let below = self.blocks.get(&header.previous).map_or(0, |parent| parent.weight);
+            let parent = self.blocks.get(&header.previous);
+            let below = parent.map_or(0, |parent| parent.weight);
+            let last_proposers_height = match self.is_proposers_block(header) {
+                true => Some(point.height),
+                false => parent.and_then(|parent| parent.last_proposers_height),
+            };
             let with_sender = |tx: &Tx| {
                 std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
             };
@@ -194,13 +209,15 @@ impl Oracle {
                 round: header.round,
                 slot: header.slot,
                 timestamp: header.timestamp,
-                is_further: self.shares_parent_slot(header),
+                is_marked,
+                last_proposers_height,
+                history: OnceCell::new(),
                 forger: header.forger,
                 seal: header.seal,
-                reveal: header.reveal.filter(|_| !self.shares_parent_slot(header)),
+                reveal: header.reveal.filter(|_| !is_marked),
                 weight: below
                     + u64::from(
-                        is_in_beat_round && !again && header.slot.0 < self.network.clock.slots,
+                        is_in_beat_round && adds_forger && header.slot.0 < self.network.clock.slots,
                     ),
                 is_in_beat_round,
                 keys: messages.iter().map(Tx::key).collect(),
@@ -219,10 +236,11 @@ impl Oracle {
         &self.blocks[&point.hash]
     }
 
-    /// The blocks of `round` on the chain of `tip`, newest first.
-    fn blocks_of_round(&self, tip: &BlockHash, round: Round) -> Vec<&CheckedBlock> {
-        let from = self.ancestors(tip).take_while(|block| block.round >= round);
-        from.filter(|block| block.round == round).collect()
+    /// Whether the forger of `header` has an earlier block as a juror in the same round.
+    fn has_forged_in_round(&self, header: &Header) -> bool {
+        let earlier = self.ancestors(&header.previous);
+        let mut of_round = earlier.take_while(|block| block.round == header.round);
+        of_round.any(|block| block.forger == header.forger && !block.is_marked)
     }
 
     /// Iterates over `tip` and its ancestors, newest first, without genesis.

@@ -88,6 +88,12 @@ impl HeldBlocks {
         closed || !oracle.chain_contains(&tip.hash, &self.sealed_block)
     }
 
+    /// Whether the chain of `block` has a proposer's block that the host's newest seal does not
+    /// cover. Such a chain takes no part in fork choice (§24).
+    fn has_uncertified_proposers_block(&self, block: &CheckedBlock) -> bool {
+        block.last_proposers_height > Some(self.sealed_block.height)
+    }
+
     /// Sets the host's newest seal, and drops the blocks that conflict with it. `is_listed` says
     /// whether its network file lists the seal with new voters.
     pub(crate) fn set_seal(&mut self, seal: &Checkpoint, is_listed: bool, oracle: &Oracle) {
@@ -149,6 +155,12 @@ impl InvariantChecker {
                 Some(index),
                 format!("follows {tip}, which is beside its seal"),
             );
+        }
+        let block = self.oracle.get(&tip.hash).filter(|_| host.honest);
+        if block.is_some_and(|block| self.held[index].has_uncertified_proposers_block(block)) {
+            let tip = self.oracle.describe(&tip.hash);
+            let what = format!("follows {tip} through a proposer's block without a certificate");
+            self.report_violation(time, Some(index), what);
         }
     }
 
@@ -222,6 +234,7 @@ impl InvariantChecker {
                 let block = self.oracle.get(hash);
                 block.is_some_and(|block| {
                     self.oracle.has_slot_begun(block, now)
+                        && !self.held[index].has_uncertified_proposers_block(block)
                         && tables::header(&host.disk, &block.point).is_some()
                 })
             })

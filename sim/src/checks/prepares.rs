@@ -1,10 +1,12 @@
-//! Checks that a prepare is for the tip of its voter's own chain (`docs/protocol.md` §10), at the
-//! moment of signing.
+//! Checks, at the moment of signing, that a prepare is for a block on its voter's disk, and that this
+//! is the tip of the voter's own chain (`docs/protocol.md` §10) or a proposer's block that it may
+//! prepare (§24).
 //!
 //! The moment of sending would be too late. A voter without peers sends its vote to the first one
 //! that connects, and a voter that has crashed repeats its last vote after the restart. Its chain
 //! has grown by then, but the vote is still valid.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::Effect;
@@ -16,8 +18,9 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::SignRecord;
 
 use super::InvariantChecker;
+use crate::disk::Disk;
 use crate::host::Host;
-use crate::oracle::ValidSeal;
+use crate::oracle::{CheckedBlock, ValidSeal};
 
 /// Under rules 2, from this view on a seal advances by only one block, or closes the current round.
 const SINGLE_STEP_FROM_VIEW: u32 = 3;
@@ -51,7 +54,15 @@ impl InvariantChecker {
         let tips = self.voting_tips(host, batch);
         let befores: Vec<ValidSeal> =
             self.oracle.seals_at(record.index.saturating_sub(1)).cloned().collect();
-        let good = match befores
+        if !self.is_prepared_block_stored(host, batch, &befores, value) {
+            let name = format!("seal {} view {}", record.index, record.view);
+            let what = format!("prepares {name} before the block is on its disk");
+            self.report_violation(time, self.participants.host_of(&host.public_key()), what);
+        }
+        let is_proposers = befores.iter().any(|before| {
+            self.is_fresh_proposers_block(time, host, &tips, before, (record.view, value))
+        });
+        let is_jurors = match befores
             .first()
             .filter(|it| it.has_rules_2() && record.view >= SINGLE_STEP_FROM_VIEW)
         {
@@ -61,16 +72,65 @@ impl InvariantChecker {
                     || befores.iter().any(|it| self.is_quick_seal(&tips, it, value))
             }
         };
-        self.votes.valid_prepares.insert(position, good);
+        self.votes.valid_prepares.insert(position, is_proposers || is_jurors);
+    }
+
+    /// Whether an earlier event has stored the block of `value`. The batch of this event is written
+    /// after the guard, so a crash between the two would leave a prepare without its block.
+    fn is_prepared_block_stored(
+        &mut self,
+        host: &Host,
+        batch: Option<&Batch>,
+        befores: &[ValidSeal],
+        value: Hash,
+    ) -> bool {
+        if let Some(checkpoint) = self.votes.proposed_checkpoints.get(&value) {
+            return tables::header(&host.disk, &checkpoint.point()).is_some();
+        }
+        // The proposal is the host's own, and was never sent. So we look whether it is for a block
+        // that this event stores.
+        let after = disk_after(host, batch);
+        let rows = batch.into_iter().flat_map(|batch| batch.0.keys());
+        let keys = rows.filter(|(table, _)| *table == Table::Headers);
+        let points = keys.filter_map(|(_, key)| tables::parse_point_key(key));
+        let mut seals = Vec::new();
+        for point in points.filter(|point| tables::header(&host.disk, point).is_none()) {
+            let _ = self.add_to_oracle(&after, &point);
+            for before in befores {
+                seals.extend(self.oracle.quick_seals(&point.hash, before).into_iter().flatten());
+                seals.extend(self.oracle.checkpoints_at(&point.hash, &before.checkpoint.id()));
+            }
+        }
+        seals.iter().all(|seal| seal.id() != value)
+    }
+
+    /// Whether `value` is a quick seal of a proposer's block that the host may prepare in `view`
+    /// without an earlier prepare quorum (§24).
+    fn is_fresh_proposers_block(
+        &self,
+        time: u64,
+        host: &Host,
+        tips: &[Point],
+        before: &ValidSeal,
+        (view, value): (u32, Hash),
+    ) -> bool {
+        let last = before.checkpoint.point();
+        let (now, slot_ms) = (host.clock.now(time).wall, self.participants.network.clock.slot_ms);
+        let children = children_on(&host.disk, &last);
+        let blocks = children.iter().filter_map(|child| self.oracle.get(&child.hash));
+        let allowed = blocks.filter(|block| {
+            block.is_proposers()
+                && Some(block.forger) == self.oracle.proposer(before, view)
+                && block.timestamp.0.abs_diff(now.0) <= slot_ms
+                && (view >= SINGLE_STEP_FROM_VIEW || tips.contains(&last))
+        });
+        let seals = allowed.filter_map(|block| self.oracle.quick_seals(&block.point.hash, before));
+        seals.flatten().any(|seal| seal.id() == value)
     }
 
     /// The chain tips on which a host may base a vote, in an event that writes `batch`.
     fn voting_tips(&mut self, host: &Host, batch: Option<&Batch>) -> Vec<Point> {
-        let mut after = host.disk.clone();
-        // A host with a full disk neither writes nor signs.
-        if let Some(batch) = batch.filter(|_| !after.full) {
-            let _ = after.persist(batch);
-        }
+        let after = disk_after(host, batch);
         let mut tips = vec![self.tip_on_disk(&after)];
         // Votes come before the decision of the same event, and that may cut the chain back to the
         // sealed block.
@@ -85,14 +145,14 @@ impl InvariantChecker {
     /// Whether `value` is the id of a quick seal of a block on one of these chains, on a network
     /// with a pace.
     fn is_quick_seal(&self, tips: &[Point], before: &ValidSeal, value: Hash) -> bool {
-        let chains = tips.iter().flat_map(|tip| self.oracle.ancestors(&tip.hash));
-        let open = chains.filter(|it| it.point.height > before.checkpoint.height);
+        let is_open = |it: &&CheckedBlock| it.point.height > before.checkpoint.height;
+        let open = tips.iter().flat_map(|tip| self.oracle.ancestors(&tip.hash).take_while(is_open));
         let seals = open.filter_map(|it| self.oracle.quick_seals(&it.point.hash, before));
         before.is_paced() && seals.flatten().any(|seal| seal.id() == value)
     }
 
-    /// Whether `value` advances the seal `before` by one step: it seals a valid child that the host
-    /// holds, or closes the round of a quick seal.
+    /// Whether `value` advances the seal `before` by one step: it seals a juror's valid block that
+    /// the host holds, or closes the round of a quick seal.
     fn advances_seal_one_step(
         &mut self,
         host: &Host,
@@ -100,13 +160,13 @@ impl InvariantChecker {
         before: &ValidSeal,
         value: Hash,
     ) -> bool {
-        let (mut disk, last) = (host.disk.clone(), before.checkpoint);
-        let _ = batch.map(|batch| disk.persist(batch));
-        let children = tables::headers(&disk, last.height.next()).map(|(point, _)| point);
+        let (disk, last) = (disk_after(host, batch), before.checkpoint);
         let mut steps = Vec::new();
-        for child in children.take_while(|it| it.height == last.height.next()) {
+        for child in children_on(&disk, &last.point()) {
             let _ = self.add_to_oracle(&disk, &child);
-            steps.extend(self.oracle.quick_seals(&child.hash, before).map(|[seal, _]| seal));
+            if self.oracle.get(&child.hash).is_some_and(|block| !block.is_proposers()) {
+                steps.extend(self.oracle.quick_seals(&child.hash, before).map(|[seal, _]| seal));
+            }
         }
         if last.is_quick() {
             steps.extend(self.oracle.checkpoints_at(&last.block, &last.id()));
@@ -148,6 +208,21 @@ impl InvariantChecker {
             ours.iter().any(|checkpoint| checkpoint.id() == value)
         })
     }
+}
+
+/// A host's disk as it will be after `batch`. A full disk stays as it is.
+fn disk_after<'a>(host: &'a Host, batch: Option<&Batch>) -> Cow<'a, Disk> {
+    let mut disk = Cow::Borrowed(&host.disk);
+    if let Some(batch) = batch {
+        let _ = disk.to_mut().persist(batch);
+    }
+    disk
+}
+
+/// The blocks on a disk that are one higher than `parent`.
+fn children_on(disk: &Disk, parent: &Point) -> Vec<Point> {
+    let points = tables::headers(disk, parent.height.next()).map(|(point, _)| point);
+    points.take_while(|point| point.height == parent.height.next()).collect()
 }
 
 #[cfg(test)]

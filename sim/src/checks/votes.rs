@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::contract::tables;
+use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
@@ -43,15 +44,19 @@ pub(crate) struct VoteTracker {
     pub(super) in_sign_state: BTreeMap<VotePosition, VoteRecord>,
     /// For each prepare of an honest host, whether it matched that host's chain when it was signed.
     pub(super) valid_prepares: BTreeMap<VotePosition, bool>,
+    /// The checkpoints of all proposals that were sent, by their ids.
+    pub(super) proposed_checkpoints: BTreeMap<Hash, Checkpoint>,
     /// Proposals by index, view and value: the views of the prepare quorums that they rest on, if
     /// any.
     proposal_quorum_views: BTreeMap<(u64, u32, Hash), BTreeSet<Option<u32>>>,
 }
 
 impl VoteTracker {
-    /// The number of views for which a proposer has signed two values.
-    pub(crate) fn count_double_proposals(&self) -> u64 {
-        let proposals = self.sent_values.iter().filter(|((.., step), _)| *step == Step::Propose);
+    /// The number of views for which a Byzantine proposer has signed two values.
+    fn count_double_proposals(&self, honest: &BTreeSet<PublicKey>) -> u64 {
+        let proposals = self.sent_values.iter();
+        let proposals = proposals
+            .filter(|((key, .., step), _)| *step == Step::Propose && !honest.contains(key));
         proposals.filter(|(_, values)| values.len() > 1).count() as u64
     }
 
@@ -80,7 +85,8 @@ impl VoteTracker {
 
 impl InvariantChecker {
     pub(crate) fn byzantine_votes(&self) -> ByzantineVotes {
-        ByzantineVotes { two_values: self.votes.count_double_proposals(), ..self.byzantine_votes }
+        let two_values = self.votes.count_double_proposals(&self.honest);
+        ByzantineVotes { two_values, ..self.byzantine_votes }
     }
 
     /// Counts a forged or mistimed vote that a Byzantine host has sent to an honest one.
@@ -168,6 +174,11 @@ impl InvariantChecker {
                 let what = format!("notes {name} without the quorum on its disk");
                 self.report_violation(time, Some(index), what);
             }
+            // The vote replaces the lock of the instance before, which can then never run again.
+            None if record.index > 1 && tables::seal(&host.disk, record.index - 1).is_none() => {
+                let what = format!("notes {name} without the seal before on its disk");
+                self.report_violation(time, Some(index), what);
+            }
             None => {}
         }
     }
@@ -197,6 +208,7 @@ impl InvariantChecker {
         if let Some(quorum) = prepared {
             self.on_quorum_sent(time, index, hosts, quorum);
         }
+        self.votes.proposed_checkpoints.insert(checkpoint.id(), *checkpoint);
         let prepared_view = prepared.as_ref().map(|quorum| quorum.view);
         let key = (vote.index, vote.view, checkpoint.id());
         self.votes.proposal_quorum_views.entry(key).or_default().insert(prepared_view);
@@ -225,7 +237,8 @@ impl InvariantChecker {
         let values = self.votes.sent_values.entry(position).or_default();
         values.insert(vote.value);
         let votes = values.len();
-        if !self.honest.contains(&vote.voter) {
+        let is_unguarded = vote.step == Step::Propose && self.oracle.may_propose_twice(vote.index);
+        if !self.honest.contains(&vote.voter) || is_unguarded {
             return;
         }
         let name = format!("the {:?} of seal {} view {}", vote.step, vote.index, vote.view);
@@ -269,8 +282,7 @@ impl InvariantChecker {
         let mut proposed =
             self.votes.proposal_quorum_views.get(&(record.index, record.view, value)).cloned();
         // The host's own proposal counts even if it had no peer to send it to.
-        let own = (host.public_key(), record.index, record.view, Step::Propose);
-        if self.votes.in_sign_state.get(&own).is_some_and(|own| own.value == Some(value)) {
+        if self.may_have_proposed(host, record, value) {
             let views = (0..record.view).map(Some).chain([None]);
             proposed.get_or_insert_default().extend(views);
         }
@@ -282,7 +294,7 @@ impl InvariantChecker {
             if self.votes.valid_prepares.get(&position) == Some(&true) {
                 return Ok(());
             }
-            why = "for what is not the end of its chain";
+            why = "for a fresh value that it may not prepare";
         }
         for view in proposed.iter().copied().flatten().filter(|view| *view < record.view) {
             let lists = self.oracle.voters_of(record.index);
@@ -295,6 +307,18 @@ impl InvariantChecker {
             }
         }
         Err(why)
+    }
+
+    /// Whether the host may itself have proposed `value` in the view of `record`. After the switch
+    /// its sign state does not tell, so it is enough that it is the proposer.
+    fn may_have_proposed(&self, host: &Host, record: &VoteRecord, value: Hash) -> bool {
+        let key = host.public_key();
+        if self.oracle.may_propose_twice(record.index) {
+            let mut befores = self.oracle.seals_at(record.index.saturating_sub(1));
+            return befores.any(|before| self.oracle.proposer(before, record.view) == Some(key));
+        }
+        let own = self.votes.in_sign_state.get(&(key, record.index, record.view, Step::Propose));
+        own.is_some_and(|own| own.value == Some(value))
     }
 
     /// Line 36 of Tendermint's algorithm: a commit needs a prepare quorum and a lock.

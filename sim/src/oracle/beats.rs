@@ -22,6 +22,10 @@ pub(crate) fn has_rules_2(state: &SealedState) -> bool {
     state.later_parameters.iter().any(|setting| setting.parameter == 6)
 }
 
+pub(crate) fn has_switch(state: &SealedState) -> bool {
+    state.later_parameters.iter().any(|setting| setting.parameter == 9)
+}
+
 /// The least time between two blocks of one slot under `state`, or 0 if no pace is set.
 pub(crate) fn pace_ms(state: &SealedState) -> u64 {
     let decided = state.later_parameters.iter().find(|setting| setting.parameter == 7);

@@ -13,12 +13,13 @@ use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::{PublicKey, Purpose};
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::SealRef;
+use hypernode_core::types::seal::Step;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
 use super::beats::has_rules_2;
 use super::decisions::ballot_error;
 use super::draw::RoundDraw;
-use super::{CheckedBlock, Oracle, reports};
+use super::{CheckedBlock, MARK, Oracle, reports};
 
 /// For how many rounds or seals evidence stays valid. Its penalty lasts as many beats.
 pub(super) const EVIDENCE_WINDOW: u64 = 24;
@@ -37,13 +38,18 @@ impl Oracle {
         let header = &signed.header;
         self.check_position(header)?;
         self.check_named_seal(header)?;
-        self.check_forger(header)?;
+        if !self.is_proposers_block(header) {
+            self.check_forger(header)?;
+        }
         let bytes = codec::encode(header);
         let (forger, id) = (header.forger, self.network.id());
         let is_signed = forger.verify(Purpose::Block, &id, &[&bytes], &signed.signature);
         require(is_signed, "without its forger's signature")?;
-        self.check_same_slot_block(header)?;
-        if !self.shares_parent_slot(header) {
+        match self.proposers_forge(header) {
+            true => self.check_order_with_proposers(header)?,
+            false => self.check_same_slot_block(header)?,
+        }
+        if !self.is_marked(header) {
             self.check_reveal(header)?;
         }
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
@@ -161,8 +167,7 @@ impl Oracle {
     /// heartbeat committed to.
     fn check_reveal(&self, header: &Header) -> Result<(), &'static str> {
         let mine = |key: &PublicKey| *key == header.forger;
-        let forged = self.blocks_of_round(&header.previous, header.round);
-        let again = forged.iter().any(|block| mine(&block.forger));
+        let again = self.has_forged_in_round(header);
         let longest = self.draws.values().map(|draw| draw.beat_rounds).max().unwrap_or(1);
         let committed = self
             .ancestors(&header.previous)
@@ -255,6 +260,12 @@ impl Oracle {
             }
         };
         require(exclude, "with evidence of nothing")?;
+        let is_of_proposer = match evidence {
+            Evidence::Blocks(a, b) => a.header.reveal == MARK && b.header.reveal == MARK,
+            Evidence::Votes(a, _) => a.step == Step::Propose,
+        };
+        let is_allowed = is_of_proposer && self.has_switch_at(&header.seal);
+        require(!is_allowed, "with evidence of what a proposer may do after the switch")?;
         let in_time = match evidence.offence().kind {
             OffenceKind::Blocks { round } => {
                 round <= header.round && header.round.0 <= round.0 + EVIDENCE_WINDOW

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
 
@@ -54,10 +54,11 @@ fn count_round(
     members: &mut BTreeMap<Address, MemberFigures>,
 ) {
     let address_of = |key| network.address_of(key);
-    let forgers: Vec<Address> = blocks
+    // A slot counts once, even if its juror has signed a second block after a proposer's.
+    let forgers: BTreeMap<Slot, Address> = blocks
         .iter()
-        .filter(|it| !it.is_further && it.slot.0 < network.clock.slots)
-        .map(|block| address_of(&block.forger))
+        .filter(|it| !it.is_marked && it.slot.0 < network.clock.slots)
+        .map(|block| (block.slot, address_of(&block.forger)))
         .collect();
     let senders = blocks.iter().flat_map(|block| &block.senders).map(address_of);
     let heard: BTreeSet<Address> =
@@ -75,7 +76,7 @@ fn count_round(
         entry.rounds += u64::from(is_heard);
         entry.shares += if is_heard { weight } else { 0 };
         entry.slots += jurors.iter().filter(|juror| **juror == address).count() as u64;
-        entry.blocks += forgers.iter().filter(|forger| **forger == address).count() as u64;
+        entry.blocks += forgers.values().filter(|forger| **forger == address).count() as u64;
     }
 }
 

@@ -9,7 +9,7 @@ use hypernode_core::types::merkle;
 
 use super::beats::{has_rules_2, pace_ms};
 use super::blocks::require;
-use super::{Oracle, ValidSeal};
+use super::{CheckedBlock, MARK, Oracle, ValidSeal};
 
 impl ValidSeal {
     /// Whether rules 2 apply to the seal after this one.
@@ -23,6 +23,11 @@ impl ValidSeal {
     }
 }
 
+/// The field `state` of a quick seal with this time.
+pub(super) fn quick_state(ms: u64) -> Hash {
+    Hash([&[0; 24][..], &ms.to_be_bytes()].concat().try_into().expect("32 bytes"))
+}
+
 impl Oracle {
     /// The two valid quick seals of `block` after the seal `before`: without a time, and with the
     /// block's timestamp.
@@ -31,9 +36,9 @@ impl Oracle {
         block: &BlockHash,
         before: &ValidSeal,
     ) -> Option<[Checkpoint; 2]> {
-        let (last, chain) = (self.blocks.get(block)?, self.chain(block));
+        let last = self.blocks.get(block)?;
         let round_seal = self.round_seals_up_to(&before.checkpoint.id())?.last()?.checkpoint;
-        let mut since = chain.iter().filter(|it| it.point.height > round_seal.height);
+        let mut since = self.ancestors(block).take_while(|it| it.point.height > round_seal.height);
         let may_be = before.has_rules_2()
             && last.fault.is_none()
             && last.point.height > before.checkpoint.height
@@ -45,8 +50,8 @@ impl Oracle {
             round: last.round,
             height: last.point.height,
             block: *block,
-            history: merkle::root(chain.iter().map(|it| it.point.hash.0)),
-            state: Hash([&[0; 24][..], &ms.to_be_bytes()].concat().try_into().expect("32 bytes")),
+            history: self.history_root(last),
+            state: quick_state(ms),
             registry: round_seal.registry,
             signers: round_seal.voters,
             voters: round_seal.voters,
@@ -54,16 +59,29 @@ impl Oracle {
         may_be.then(|| [0, last.timestamp.0].map(with_time))
     }
 
-    /// The number of valid quick seals, and of valid blocks that share their parent's slot.
+    fn history_root(&self, last: &CheckedBlock) -> Hash {
+        let root = || merkle::root(self.chain(&last.point.hash).iter().map(|it| it.point.hash.0));
+        *last.history.get_or_init(root)
+    }
+
+    /// The number of valid quick seals, and of valid marked blocks.
     pub(crate) fn count_quick_seals_and_blocks(&self) -> (u64, u64) {
         let seals = self.seals.values().filter(|seal| seal.checkpoint.is_quick());
-        let blocks = self.blocks.values().filter(|it| it.is_further && it.fault.is_none());
+        let blocks = self.blocks.values().filter(|it| it.is_marked && it.fault.is_none());
         (seals.count() as u64, blocks.count() as u64)
     }
 
     pub(super) fn shares_parent_slot(&self, header: &Header) -> bool {
         let parent = self.blocks.get(&header.previous);
         parent.is_some_and(|it| (it.round, it.slot) == (header.round, header.slot))
+    }
+
+    /// Whether a header is that of a further block or of a proposer's block.
+    pub(super) fn is_marked(&self, header: &Header) -> bool {
+        match self.proposers_forge(header) {
+            true => header.reveal == MARK,
+            false => self.shares_parent_slot(header),
+        }
     }
 
     /// The state of the anchor of a block's round.
@@ -77,7 +95,7 @@ impl Oracle {
     /// Under rules 2, no other block may have that mark.
     pub(super) fn check_same_slot_block(&self, header: &Header) -> Result<(), &'static str> {
         let state = self.anchor_state(header).ok_or("on an unknown anchor")?;
-        let is_marked = header.reveal == Some(Hash([0; 32]));
+        let is_marked = header.reveal == MARK;
         let Some(parent) =
             self.blocks.get(&header.previous).filter(|_| self.shares_parent_slot(header))
         else {

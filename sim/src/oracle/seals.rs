@@ -122,6 +122,9 @@ impl Oracle {
         if !self.has_two_thirds(certificate, &voters) {
             return CertificateVerdict::No("without two thirds of its voters");
         }
+        if self.skips_proposers_block(checkpoint, before) {
+            return CertificateVerdict::No("above a proposer's block that has no seal of its own");
+        }
         if checkpoint.is_quick() {
             let valid = self.quick_seals(&checkpoint.block, before);
             if !valid.is_some_and(|it| it.contains(checkpoint)) {
