@@ -6,6 +6,7 @@
 //! no secret but its own.
 
 mod coalition;
+mod proposing;
 mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,8 @@ use super::participants::random_bytes;
 use super::script::HostView;
 
 pub(crate) use coalition::Coalition;
+use proposing::ByzantineProposer;
+pub(crate) use proposing::ProposerAttack;
 use voting::{ByzantineVoter, is_voting_message, split_peers};
 
 /// The wrapper that makes a node misbehave.
@@ -38,6 +41,7 @@ pub(crate) struct Byzantine {
     rng: Rng,
     misbehaviours: BTreeSet<FaultKind>,
     voter: ByzantineVoter,
+    pub proposer: ByzantineProposer,
     /// The bodies of blocks that the wrapper has signed without the node's knowledge.
     fabricated_bodies: BTreeMap<Point, Vec<Tx>>,
     fabricated_txs: BTreeMap<TxId, Tx>,
@@ -69,6 +73,7 @@ impl Byzantine {
     /// Creates a wrapper that has no misbehaviour enabled yet. It shares its key with `coalition`.
     pub(crate) fn new(key: SecretKey, coalition: Rc<Coalition>, mut rng: Rng) -> Byzantine {
         Byzantine {
+            proposer: ByzantineProposer::new(key.clone(), rng.clone().fork("proposer")),
             voter: ByzantineVoter::new(key.clone(), coalition, rng.fork("voter")),
             key,
             rng,
@@ -83,11 +88,13 @@ impl Byzantine {
 
     pub(crate) fn start_misbehaving(&mut self, misbehaviour: FaultKind) {
         self.misbehaviours.insert(misbehaviour);
+        self.proposer.is_active = true;
     }
 
     /// Ends one kind of misbehaviour. Messages that were delayed are still sent.
     pub(crate) fn stop_misbehaving(&mut self, misbehaviour: FaultKind) {
         self.misbehaviours.remove(&misbehaviour);
+        self.proposer.is_active = !self.is_behaving();
     }
 
     pub(crate) fn is_behaving(&self) -> bool {
@@ -100,6 +107,9 @@ impl Byzantine {
         let Event::Received { peer, message, .. } = event else { return None };
         if self.voter.hides_from_node(message) {
             return Some(Vec::new());
+        }
+        if let Some(effects) = self.proposer.intercept_request(*peer, message) {
+            return Some(effects);
         }
         let answer = if let Message::WantBodies { request, points } = &**message {
             let shared = |point: &Point| self.voter.coalition.hidden_body(point);
@@ -127,13 +137,17 @@ impl Byzantine {
         Some(vec![Effect::Send { peers: vec![*peer], message: Rc::new(answer) }])
     }
 
-    /// Returns the extra votes that the wrapper sends in reply to a peer's message.
+    /// Returns the extra votes and proposals that the wrapper sends in reply to a peer's message.
     pub(crate) fn extra_replies(&mut self, event: &Event, view: &HostView) -> Vec<Effect> {
         let Event::Received { peer, message, .. } = event else { return Vec::new() };
-        if !self.misbehaviours.contains(&FaultKind::Byzantine) {
-            return Vec::new();
+        let mut replies = Vec::new();
+        if let Message::Proposal(proposal) = &**message {
+            replies.extend(self.proposer.copy_proposal(*peer, proposal, view));
         }
-        self.voter.echo_votes(*peer, message, view)
+        if self.misbehaviours.contains(&FaultKind::Byzantine) {
+            replies.extend(self.voter.echo_votes(*peer, message, view));
+        }
+        replies
     }
 
     fn is_hidden(&self, hash: &BlockHash) -> bool {
@@ -183,6 +197,12 @@ impl Byzantine {
         view: &HostView,
         out: &mut Vec<Effect>,
     ) {
+        let is_replaced = self.proposer.tamper(&peers, &message, view, out);
+        let fabricated = self.proposer.fabricated.drain(..);
+        self.fabricated_bodies.extend(fabricated.map(|it| (it.header.point(), it.messages)));
+        if is_replaced {
+            return;
+        }
         if self.misbehaviours.contains(&FaultKind::Byzantine) && is_voting_message(&message) {
             for (at, peers, message) in self.voter.tamper(peers, message, view) {
                 if at > view.time {
@@ -219,6 +239,12 @@ impl Byzantine {
         out: &mut Vec<Effect>,
     ) {
         let message = message.clone();
+        if view.oracle.is_proposers_block(&header.header) {
+            return match self.own_block(header, view).filter(|_| self.proposer.is_active) {
+                Some(block) => self.proposer.hold_back(block),
+                None => out.push(Effect::Send { peers, message }),
+            };
+        }
         match self.choose_tactic(header, view) {
             BlockTactic::Honest => out.push(Effect::Send { peers, message }),
             BlockTactic::SecondBlock(block) => {
@@ -294,15 +320,19 @@ impl Byzantine {
         if !last || !plans_forks {
             return false;
         }
-        let point = header.point();
-        let written_bodies = self.written_bodies.get(&point).cloned();
-        let Some(messages) = written_bodies.or_else(|| tables::body(view.disk, &point)) else {
-            return false;
-        };
+        let Some(Block { messages, .. }) = self.own_block(header, view) else { return false };
         let ids = messages.iter().map(Tx::id).collect();
         let block = Rc::new(Message::NewBlock { header: header.clone(), ids });
-        self.voter.coalition.hide_block(block, point, messages);
+        self.voter.coalition.hide_block(block, header.point(), messages);
         true
+    }
+
+    /// The node's block with this header. It may not be on disk yet.
+    fn own_block(&self, header: &SignedHeader, view: &HostView) -> Option<Block> {
+        let point = header.point();
+        let written = self.written_bodies.get(&point).cloned();
+        let messages = written.or_else(|| tables::body(view.disk, &point))?;
+        Some(Block { header: header.clone(), messages })
     }
 
     /// Builds a forgery from one of the node's blocks, and returns the message that announces it.
@@ -312,10 +342,7 @@ impl Byzantine {
         forgery: BlockDefect,
         view: &HostView,
     ) -> Option<Rc<Message>> {
-        let point = header.point();
-        let written_bodies = self.written_bodies.get(&point).cloned();
-        let messages = written_bodies.or_else(|| tables::body(view.disk, &point))?;
-        let block = Block { header: header.clone(), messages };
+        let block = self.own_block(header, view)?;
         let block =
             forgery::corrupt_block(block, forgery, &self.key, view.participants, &mut self.rng);
         Some(Rc::new(self.announce(block, forgery != BlockDefect::MissingBody)))

@@ -23,6 +23,8 @@ pub(crate) struct RulesSwitch {
     /// Rounds in which no client and no operator does anything.
     idle_rounds: BTreeSet<u64>,
     first_healed_round: u64,
+    /// The round from which the operators vote for the switch (§22), if they do.
+    switch_round: Option<u64>,
 }
 
 impl RulesSwitch {
@@ -46,6 +48,7 @@ impl RulesSwitch {
             votes,
             idle_rounds: (first + 2..first_healed_round).filter(|_| !rng.one_in(3)).collect(),
             first_healed_round,
+            switch_round: (!rng.one_in(3)).then(|| first + rng.below(first_healed_round - first)),
         })
     }
 
@@ -57,6 +60,9 @@ impl RulesSwitch {
             {
                 let at = world.round_start_time(round) + 1_000;
                 world.schedule_task(at, Task::VoteOnSetting { host, round: Round(round), setting });
+            }
+            if let Some(round) = self.switch_round {
+                world.schedule_task(world.round_start_time(round), Task::VoteOnSwitch(host));
             }
             for round in self.first_healed_round..rounds {
                 let at = world.round_start_time(round) + 1_000;
@@ -102,7 +108,7 @@ pub(crate) fn schedule_workload(
 
 /// Clients write in quick succession, across the end of a slot. With a pace, jurors then race with
 /// each other and with the seals.
-fn schedule_burst(world: &mut World, round: u64, rng: &mut Rng) {
+pub(crate) fn schedule_burst(world: &mut World, round: u64, rng: &mut Rng) {
     let clock = world.participants.network.clock;
     let apart_ms = [50, 400, 2_000][rng.index(3)];
     let slot_end = clock.slot_ms * (1 + rng.below(u64::from(clock.slots + clock.seal_slots)));

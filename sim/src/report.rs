@@ -128,7 +128,7 @@ impl Options {
         u64::from((self.rounds / 3).max(2).min(self.rounds))
     }
 
-    fn rng(&self) -> Rng {
+    pub(crate) fn rng(&self) -> Rng {
         Rng::from_text(&format!("{} {} {}", self.seed, self.nodes, self.rounds))
     }
 }
@@ -250,28 +250,33 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
         world.start_at(host, starts.below(START_WINDOW_MS));
     }
     let scope = fault_scope(options);
-    let bad = plan.iter().filter(|fault| fault.kind.is_byzantine());
-    let bad: BTreeSet<usize> = bad.map(|fault| fault.host).collect();
-    world.checks.seals.may_break_agreement =
-        can_break_agreement(&scope.weights, scope.voters_go, &bad);
     let heal = world.round_start_time(healed);
     close_ports(&mut world, options, heal);
     world.schedule_task(heal, Task::Heal);
     world.schedule_task(WARM_UP_MS, Task::Inspect);
     schedule_workload(&mut world, rounds, switch.as_ref(), &mut rng.fork("load"));
-    let ahead = plan.iter().filter(|fault| fault.kind == FaultKind::Ahead);
-    let ahead: BTreeSet<usize> = ahead.map(|fault| fault.host).collect();
-    // Byzantine hosts may not vote at all.
-    let silent = ahead.union(&bad).copied().collect();
-    let are_needed = can_break_agreement(&scope.weights, scope.voters_go, &silent);
-    let waits = are_needed || !ahead.is_empty() && scope.nodes <= ALL_NEEDED_NODES_MAX;
-    run_and_check(&mut world, healed, rounds, waits);
+    run_and_check(&mut world, &scope, healed, rounds);
     build_report(options, plan, &world)
+}
+
+/// The hosts that have a fault of one of these kinds.
+fn hosts_with_fault(plan: &[Fault], is_one: impl Fn(FaultKind) -> bool) -> BTreeSet<usize> {
+    plan.iter().filter(|fault| is_one(fault.kind)).map(|fault| fault.host).collect()
+}
+
+/// Whether seals need the hosts whose clocks were hours ahead. These sign nothing until the slots
+/// that they signed in advance are over.
+fn needs_hosts_that_were_ahead(plan: &[Fault], scope: &FaultScope) -> bool {
+    let has_ahead = plan.iter().any(|fault| fault.kind == FaultKind::Ahead);
+    // Byzantine hosts may not vote at all.
+    let silent = hosts_with_fault(plan, |kind| kind == FaultKind::Ahead || kind.is_byzantine());
+    can_break_agreement(&scope.weights, scope.voters_go, &silent)
+        || has_ahead && scope.nodes <= ALL_NEEDED_NODES_MAX
 }
 
 /// Closes ports in one of three small networks that have faults of all kinds. These faults keep
 /// members apart that are up, so alarms are checked only from `heal` on.
-fn close_ports(world: &mut World, options: &Options, heal: u64) {
+pub(crate) fn close_ports(world: &mut World, options: &Options, heal: u64) {
     let mut rng = options.rng().fork("routers");
     let is_small = (2..=CLOSED_PORTS_NODES_MAX).contains(&options.nodes);
     if !is_small || !matches!(options.faults, Mix::Default | Mix::Percent(_)) || !rng.one_in(3) {
@@ -286,10 +291,12 @@ fn close_ports(world: &mut World, options: &Options, heal: u64) {
     world.start_watch_clients(heal);
 }
 
-/// Runs the world to its end, and checks that the network has recovered. `waits_for_ahead` says
-/// whether seals need the hosts whose clocks were hours ahead. These sign nothing until the slots
-/// that they signed in advance are over.
-fn run_and_check(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
+/// Runs the world to its end, and checks that the network has recovered by round `healed`.
+pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, rounds: u64) {
+    let bad = hosts_with_fault(&world.plan, FaultKind::is_byzantine);
+    world.checks.seals.may_break_agreement =
+        can_break_agreement(&scope.weights, scope.voters_go, &bad);
+    let waits_for_ahead = needs_hosts_that_were_ahead(&world.plan, scope);
     let clock = world.participants.network.clock;
     // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
     // the last block has arrived.

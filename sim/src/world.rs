@@ -87,6 +87,10 @@ pub(crate) enum Task {
     Submit { round: Round, draw: u64 },
     /// The operator of a host votes for a value of a parameter.
     VoteOnSetting { host: usize, round: Round, setting: Setting },
+    /// The operator of a host votes for the switch, as soon as its node has rules 2.
+    VoteOnSwitch(usize),
+    /// All hosts lose their power for a moment.
+    Blackout,
     /// The operator of a host votes on renaming a member.
     Vote { host: usize, round: Round, draw: u64 },
     /// Clients of a host write records.
@@ -318,6 +322,8 @@ impl World {
             Task::VoteOnSetting { host, round, setting } => {
                 self.vote_on_setting(host, round, setting)
             }
+            Task::VoteOnSwitch(host) => self.vote_on_switch(host),
+            Task::Blackout => self.black_out(),
             Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
             Task::Write { host, round, count } => self.write_texts(host, round, count),
             Task::Watch(host) => self.poll_watch_client(host),

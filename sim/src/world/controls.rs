@@ -15,6 +15,9 @@ use super::injection::{FAULT_GRACE_MS, paths_across};
 use crate::host::ScheduledCrash;
 use crate::network::other_end;
 
+/// The longest time for which a blackout keeps a host down.
+const BLACKOUT_MS_MAX: u64 = 5_000;
+
 /// A rule that drops the votes of one step while the connections stay open.
 #[derive(Debug, Clone)]
 pub(crate) struct VoteDropRule {
@@ -37,6 +40,17 @@ impl World {
             self.kill(host, true);
         }
         self.excuse_all_lateness();
+    }
+
+    /// Cuts the power of all running hosts at once. Each starts again within `BLACKOUT_MS_MAX`.
+    pub(crate) fn black_out(&mut self) {
+        for host in 0..self.hosts.len() {
+            if self.hosts[host].supervisor.is_some() {
+                self.switch_off(host);
+                let at = self.now + self.rng.below(BLACKOUT_MS_MAX);
+                self.start_at(host, at);
+            }
+        }
     }
 
     /// Ends a host's process, and starts it again after `after_ms`.

@@ -9,7 +9,7 @@ use hypernode_core::types::network::Setting;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::{Body, Tx};
 
-use super::World;
+use super::{Task, World};
 use crate::participants::Participants;
 
 /// The id of each request whose client waits for the answer.
@@ -63,6 +63,19 @@ impl World {
     /// The operator of a host votes for a value of a parameter.
     pub(crate) fn vote_on_setting(&mut self, host: usize, round: Round, setting: Setting) {
         self.vote(host, round, Decision::Set(setting), true);
+    }
+
+    /// The operator of a host votes for the switch. If the node is down or has rules 1, the operator
+    /// tries again a slot later.
+    pub(crate) fn vote_on_switch(&mut self, host: usize) {
+        let is_ready = self.hosts[host].node().is_some_and(|it| it.sealed_state().has_rules_2());
+        match self.round().filter(|_| is_ready) {
+            Some(round) => self.send_request(host, round, Request::Upgrade { is_for: true }),
+            None => {
+                let again = self.now + self.participants.network.clock.slot_ms;
+                self.schedule_task(again, Task::VoteOnSwitch(host));
+            }
+        }
     }
 
     /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and

@@ -6,6 +6,7 @@ use std::time::Instant;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_sim::{
     CLOSED_PORTS_NODES_MAX, ClosedPortsReport, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
+    SwitchReport,
 };
 use serde::Serialize;
 
@@ -35,6 +36,11 @@ pub(crate) struct Sim {
     /// what their owners are told. A round takes a minute; 40 rounds otherwise
     #[argh(switch)]
     pub closed_ports: bool,
+
+    /// simulate a small, busy network that makes the switch, after which proposers forge. The seed
+    /// decides what is not given; the rounds are those with faults, and take up to a minute
+    #[argh(switch)]
+    pub switch: bool,
 
     /// number of members; 10 otherwise
     #[argh(option, from_str_fn(parse_positive))]
@@ -76,7 +82,24 @@ struct Summary<'a> {
     faults: BTreeMap<&'static str, u32>,
     elapsed_ms: u64,
     #[serde(flatten)]
-    closed_ports: Option<ClosedPortsSummary>,
+    details: Option<Details<'a>>,
+}
+
+/// What a special kind of run adds to the summary.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Details<'a> {
+    ClosedPorts(ClosedPortsSummary),
+    Switch(SwitchSummary<'a>),
+}
+
+#[derive(Serialize)]
+struct SwitchSummary<'a> {
+    proposers_blocks: u64,
+    /// In how many views Byzantine proposers have attacked, by the name of the attack.
+    attacks: &'a BTreeMap<&'static str, u64>,
+    closed_ports: u64,
+    blackouts: u64,
 }
 
 #[derive(Serialize)]
@@ -98,7 +121,11 @@ impl Sim {
             |name: &str, most: u32| Failure::usage(format!("--{name}: 1 to {most} are possible"));
         let within =
             |number: u64, most: u32| u32::try_from(number).ok().filter(|number| *number <= most);
+        if self.switch && self.closed_ports {
+            return Err(Failure::usage("--switch draws its own routers; leave --closed-ports out"));
+        }
         let mut options = match self.drawn {
+            _ if self.switch => Options::drawn_for_switch(self.seed),
             true => Options::drawn(self.seed),
             false => Options { seed: self.seed, ..Options::default() },
         };
@@ -120,6 +147,9 @@ impl Sim {
             return run_closed_ports(&options.seed, nodes, rounds, self.json, out);
         }
         options.faults = self.faults.unwrap_or(options.faults);
+        if self.switch {
+            return run_switch(&options, self.json, out);
+        }
         let start = Instant::now();
         let report = hypernode_sim::run(&options);
         let elapsed = start.elapsed().as_millis();
@@ -164,17 +194,52 @@ fn run_closed_ports(
         messages: run.mails.len(),
     };
     if json {
-        print_json(&run.report, Some(summary), elapsed, out)?;
+        print_json(&run.report, Some(Details::ClosedPorts(summary)), elapsed, out)?;
     } else {
         print_outages(&run, &summary, out)?;
         print_report(&run.report, elapsed, out)?;
     }
-    if run.report.violations.is_empty() {
+    finish(&run.report, &run.command(), out)
+}
+
+#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
+fn run_switch(options: &Options, json: bool, out: &mut Output) -> CommandResult {
+    let start = Instant::now();
+    let run = hypernode_sim::run_switch(options);
+    let elapsed = start.elapsed().as_millis();
+    let SwitchReport { proposers_blocks, ref attacks, closed_ports, blackouts, .. } = run;
+    if json {
+        let summary = SwitchSummary { proposers_blocks, attacks, closed_ports, blackouts };
+        print_json(&run.report, Some(Details::Switch(summary)), elapsed, out)?;
+    } else {
+        out.line(format_args!(
+            "{} forged by proposers; {}, {}",
+            format_count(proposers_blocks, "final block"),
+            format_count(closed_ports, "closed port"),
+            format_count(blackouts, "blackout"),
+        ))?;
+        let made = attacks.iter().map(|(name, count)| (*name, *count)).filter(|it| it.1 > 0);
+        out.line(format_args!("attacks of proposers: {}", list(made.collect())))?;
+        print_report(&run.report, elapsed, out)?;
+    }
+    finish(&run.report, &run.command(), out)
+}
+
+/// The exit code of a run. If it has failed, prints the command that replays it.
+fn finish(report: &Report, command: &str, out: &mut Output) -> CommandResult {
+    if report.violations.is_empty() {
         return Ok(Exit::Done);
     }
     out.flush()?;
-    print_stderr(format_args!("replay: {}", run.command()));
+    print_stderr(format_args!("replay: {command}"));
     Ok(Exit::Failed)
+}
+
+/// Names with their counts, or "none".
+fn list(counts: Vec<(&str, u64)>) -> String {
+    let words: Vec<String> =
+        counts.into_iter().map(|(name, count)| format!("{name} {count}")).collect();
+    if words.is_empty() { "none".to_owned() } else { words.join(", ") }
 }
 
 fn print_outages(
@@ -197,7 +262,7 @@ fn print_outages(
 
 fn print_json(
     report: &Report,
-    closed_ports: Option<ClosedPortsSummary>,
+    details: Option<Details>,
     elapsed_ms: u128,
     out: &mut Output,
 ) -> Result<(), Failure> {
@@ -218,7 +283,7 @@ fn print_json(
         violations: report.violations.len(),
         faults: report.faults().into_iter().map(|(kind, count)| (kind.name(), count)).collect(),
         elapsed_ms: u64::try_from(elapsed_ms).unwrap_or(u64::MAX),
-        closed_ports,
+        details,
     };
     out.json("sim", &summary)
 }
@@ -232,11 +297,6 @@ fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(
         format_count(u64::from(options.rounds), "round")
     );
     out.line(format_args!("{} {:?}: {network}", style.bold("seed"), options.seed))?;
-    let list = |counts: Vec<(&str, u64)>| {
-        let words: Vec<String> =
-            counts.into_iter().map(|(name, count)| format!("{name} {count}")).collect();
-        if words.is_empty() { "none".to_owned() } else { words.join(", ") }
-    };
     let faults = report.faults().into_iter().map(|(kind, count)| (kind.name(), count.into()));
     out.line(format_args!("faults ({}): {}", options.faults, list(faults.collect())))?;
     let missed = report.missed.iter().map(|(why, count)| (*why, *count));

@@ -1,0 +1,206 @@
+//! Runs of small, busy networks that make the switch while things go wrong, after which proposers
+//! forge (`docs/protocol/24-proposers-blocks.md`).
+//!
+//! The rounds of an ordinary run take an hour, so most of its events are idle ones. Here a round
+//! takes at most a minute, and clients write in bursts. The faults and the checks are the same.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
+use hypernode_core::types::rng::Rng;
+
+use super::byzantine::ProposerAttack;
+use super::faults::{Fault, FaultKind, FaultScope, Mix, draw_fault_plan};
+use super::honest_network::{START_WINDOW_MS, WARM_UP_MS};
+use super::load::schedule_burst;
+use super::participants::{NetworkSpec, Participants};
+use super::report::{Options, Report, build_report, close_ports, run_and_check};
+use super::router::Router;
+use super::world::{Task, World};
+
+/// The sizes that a seed chooses from. Four members are the fewest of which one may be Byzantine.
+const NODE_COUNT_CHOICES: [u32; 12] = [1, 2, 3, 4, 4, 4, 4, 4, 5, 5, 5, 7];
+/// The amounts of faults that a seed chooses from, in percent of the default.
+const FAULT_PERCENT_CHOICES: [u32; 3] = [50, 100, 200];
+/// Rounds before the faults begin, in which the members decide on rules 2 and a pace.
+const SET_UP_ROUNDS: u64 = 2;
+/// The time between the faults and the final checks. It is longer than a ban.
+const RECOVERY_MS: u64 = 360_000;
+/// Rounds at the end, in which the network must work.
+const CHECKED_ROUNDS: u64 = 2;
+
+/// The result of a run that makes the switch.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct SwitchReport {
+    /// The general report. The rounds of its options are those with faults.
+    pub report: Report,
+    /// How many proposers' blocks have become final.
+    pub proposers_blocks: u64,
+    /// In how many views Byzantine proposers have attacked, by the name of the attack.
+    pub attacks: BTreeMap<&'static str, u64>,
+    /// How many hosts have a closed port.
+    pub closed_ports: u64,
+    /// How often all hosts have lost their power at once.
+    pub blackouts: u64,
+}
+
+impl SwitchReport {
+    /// The command line that repeats this run.
+    pub fn command(&self) -> String {
+        let options = &self.report.options;
+        let faults = if options.faults == Mix::Default { " --faults default" } else { "" };
+        format!("{}{faults} --switch", options.command())
+    }
+}
+
+impl Options {
+    /// A small network for [`run_switch`], whose size, length and amount of faults the seed decides.
+    pub fn drawn_for_switch(seed: String) -> Options {
+        let mut rng = Rng::from_text(&format!("switch {seed}"));
+        let nodes = NODE_COUNT_CHOICES[rng.index(NODE_COUNT_CHOICES.len())];
+        let rounds = 5 + rng.below_u32(4);
+        let percent = FAULT_PERCENT_CHOICES[rng.index(FAULT_PERCENT_CHOICES.len())];
+        Options { seed, nodes, rounds, faults: Mix::Percent(percent) }
+    }
+}
+
+/// Runs a network with a pace that makes the switch at a drawn moment. `options.rounds` are the
+/// rounds with faults. Some more come before and after them.
+pub fn run_switch(options: &Options) -> SwitchReport {
+    let mut rng = options.rng().fork("with the switch");
+    let spec = draw_spec(options, &mut rng.fork("shape"));
+    let cast = rng.fork("cast");
+    let round_ms = spec.slot_seconds * 1000 * u64::from(spec.slots + spec.seal_slots);
+    let faulty = SET_UP_ROUNDS..SET_UP_ROUNDS + u64::from(options.rounds);
+    let scope = FaultScope {
+        nodes: spec.nodes,
+        weights: spec.weights(&cast),
+        voters_go: false,
+        slot_ms: spec.slot_seconds * 1000,
+        round_ms,
+        start: WARM_UP_MS + faulty.start * round_ms,
+        heal: WARM_UP_MS + faulty.end * round_ms,
+    };
+    let plan = draw_plan(&options.faults, &scope, &mut rng.fork("plan"));
+    let participants = Rc::new(Participants::new(&spec, &mut cast.clone()));
+    let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
+    let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
+    draw_hosts(&mut world, &mut rng.fork("hosts"));
+    let checked = faulty.end + RECOVERY_MS.div_ceil(round_ms);
+    let checked = checked..checked + CHECKED_ROUNDS;
+    let alarms_from = world.round_start_time(checked.start);
+    close_ports(&mut world, options, alarms_from);
+    world.schedule_task(scope.heal, Task::Heal);
+    world.schedule_task(WARM_UP_MS, Task::Inspect);
+    schedule_votes(&mut world, &scope, &mut rng.fork("votes"));
+    schedule_writes(&mut world, [faulty, checked.clone()], &mut rng.fork("writes"));
+    let blackouts = match options.faults {
+        Mix::Default | Mix::Percent(_) => schedule_blackouts(&mut world, &scope, &mut rng),
+        Mix::None | Mix::Of(_) => 0,
+    };
+    run_and_check(&mut world, &scope, checked.start, checked.end);
+    let closed = world.hosts.iter().filter(|host| host.router != Router::Open);
+    SwitchReport {
+        report: build_report(options, plan, &world),
+        proposers_blocks: world.checks.oracle.count_final_proposers_blocks(),
+        attacks: count_attacks(&world),
+        closed_ports: closed.count() as u64,
+        blackouts,
+    }
+}
+
+fn draw_spec(options: &Options, rng: &mut Rng) -> NetworkSpec {
+    NetworkSpec {
+        slots: 5,
+        slot_seconds: [5, 10][rng.index(2)],
+        has_random_weights: rng.one_in(4),
+        activity_rounds: 1 + rng.below_u32(3),
+        tests_per_slot: 1,
+        // With the small quota, some records must wait for the next round.
+        record_bytes: if rng.one_in(4) { 1_000 } else { 1 << 20 },
+        ..NetworkSpec::new(options.nodes as usize)
+    }
+}
+
+/// Draws the faults. A member that breaks every rule is banned before it can propose, so a drawn
+/// mix keeps only one of the Byzantine kinds. Each of them makes a proposer misbehave, too.
+fn draw_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
+    let mut plan = draw_fault_plan(mix, scope, rng);
+    plan.retain(|fault| fault.kind != FaultKind::Stranger);
+    if matches!(mix, Mix::Default | Mix::Percent(_)) {
+        let kinds = plan.iter().map(|fault| fault.kind).filter(|kind| kind.is_byzantine());
+        let kinds: BTreeSet<FaultKind> = kinds.collect();
+        let kept = kinds.iter().nth(rng.index(kinds.len().max(1))).copied();
+        plan.retain(|fault| !fault.kind.is_byzantine() || Some(fault.kind) == kept);
+    }
+    plan
+}
+
+/// Draws when the hosts start, and how slow their disks are.
+fn draw_hosts(world: &mut World, rng: &mut Rng) {
+    for host in 0..world.hosts.len() {
+        world.hosts[host].flush_ms = [0, 5, 15][rng.index(3)];
+        world.start_at(host, rng.below(START_WINDOW_MS));
+    }
+}
+
+/// Lets the operators vote for rules 2 and a pace at the start, and for the switch in the first
+/// third of the faults. In a quarter of the runs they vote for another pace later, which may be none.
+fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
+    let length = scope.heal - scope.start;
+    let pace = |value| Setting { parameter: PACE_MS, value };
+    let mut votes = vec![
+        (WARM_UP_MS, Setting { parameter: BEAT_ROUNDS, value: 1 + rng.below(6) }),
+        (WARM_UP_MS, pace([1, 100, 1_000][rng.index(3)])),
+    ];
+    if rng.one_in(4) {
+        let at = scope.start + length / 2 + rng.below(length / 2);
+        votes.push((at, pace([0, 1, 3_000][rng.index(3)])));
+    }
+    let switch_at = scope.start - scope.round_ms + rng.below(length / 3);
+    for host in 0..world.participants.nodes {
+        for (at, setting) in votes.iter().copied() {
+            let round = Round((at - WARM_UP_MS) / scope.round_ms);
+            world.schedule_task(at + 100, Task::VoteOnSetting { host, round, setting });
+        }
+        world.schedule_task(switch_at, Task::VoteOnSwitch(host));
+    }
+}
+
+/// Schedules bursts of writes in the rounds with faults, and single ones in the checked rounds.
+fn schedule_writes(world: &mut World, [faulty, checked]: [std::ops::Range<u64>; 2], rng: &mut Rng) {
+    for round in faulty.flat_map(|round| [round; 2]) {
+        schedule_burst(world, round, rng);
+    }
+    for round in checked {
+        for host in 0..world.participants.nodes {
+            let at = world.round_start_time(round) + 1_000;
+            world.schedule_task(at, Task::Write { host, round: Round(round), count: 1 });
+        }
+    }
+}
+
+/// In a third of the runs, cuts the power of all hosts while a write is on its way. Returns how
+/// often.
+fn schedule_blackouts(world: &mut World, scope: &FaultScope, rng: &mut Rng) -> u64 {
+    let count = u64::from(rng.one_in(3));
+    for _ in 0..count {
+        let half = (scope.heal - scope.start) / 2;
+        let at = scope.start + half + rng.below(half - scope.slot_ms);
+        let (host, round) = (rng.index(scope.nodes), Round((at - WARM_UP_MS) / scope.round_ms));
+        world.schedule_task(at, Task::Write { host, round, count: 1 });
+        world.schedule_task(at + rng.below(1_000), Task::Blackout);
+    }
+    count
+}
+
+fn count_attacks(world: &World) -> BTreeMap<&'static str, u64> {
+    let count = |attack: ProposerAttack| {
+        let wrappers = world.hosts.iter().filter_map(|host| host.byzantine.as_ref());
+        wrappers.filter_map(|wrapper| wrapper.proposer.counts.get(&attack)).sum()
+    };
+    ProposerAttack::ALL.into_iter().map(|attack| (attack.name(), count(attack))).collect()
+}
