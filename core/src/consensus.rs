@@ -58,6 +58,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::names::Names;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
+use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{Message, VOTES_MAX};
@@ -152,6 +153,11 @@ impl Consensus {
     /// Whether the voting on the next seal has begun here.
     pub(crate) fn is_voting(&self) -> bool {
         self.open.as_ref().is_some_and(OpenInstance::is_running)
+    }
+
+    /// The checkpoint with the highest prepare quorum in the open instance.
+    pub(crate) fn prepared_checkpoint(&self) -> Option<Checkpoint> {
+        Some(self.open.as_ref()?.highest_prepare_quorum()?.checkpoint)
     }
 
     /// Answers [`ConsensusOutcome::NeedsBlock`] with the block that is now stored, if there is one.

@@ -35,7 +35,7 @@ use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::name::title;
 use crate::types::network::{Listed, Parameter};
-use crate::types::point::{Point, SealRef};
+use crate::types::point::SealRef;
 use crate::types::tx::Tx;
 use crate::types::watch::WatchMessage;
 
@@ -196,18 +196,29 @@ impl Node {
     /// A checkpoint with which the network continues without the members in `gone`. Every node
     /// computes the same one, whenever it is asked: it seals the first round with blocks after the
     /// last seal. `None` until that round is over.
+    ///
+    /// If a block beside our chain has a prepare quorum for a quick seal, the checkpoint seals that
+    /// one, since a client may have been told that it is final (§24).
     pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
-        let height = self.replica.chain().sealed().checkpoint.height.next();
-        let first = tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })?;
-        let round = first.header.header.round;
+        let chain = self.replica.chain();
+        let prepared = self.signing.consensus().prepared_checkpoint().filter(|it| {
+            let point = it.point();
+            it.is_quick() && !chain.is_main(&point, db) && chain.round_of_full(&point, db).is_some()
+        });
+        let (round, point) = match prepared {
+            Some(checkpoint) => (checkpoint.round, checkpoint.point()),
+            None => {
+                let first = chain.main_at(chain.sealed().checkpoint.height.next(), db)?;
+                let round = tables::header(db, &first)?.header.header.round;
+                (round, chain.last_before(round.next(), db)?.point)
+            }
+        };
         let state = self.replica.sealed_state();
         let stays = |hn: &Heard| {
             !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)
         };
-        let is_over = now.wall >= self.replica.chain().sealable_at(round);
-        is_over
-            .then(|| self.replica.chain().checkpoint_with_new_voters(round, stays, &[], db))
-            .flatten()
+        let is_over = now.wall >= chain.sealable_at(round);
+        is_over.then(|| chain.checkpoint_with_new_voters(point, stays, &[], db)).flatten()
     }
 
     /// All connections, in the order of their numbers.

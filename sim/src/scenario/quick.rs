@@ -8,7 +8,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::message::Message;
-use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, SWITCH_PARAMETER_ID, Setting};
+use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
 use super::quiet::{NODES, assert_no_violations, health, network_with_settings, run_to};
@@ -37,9 +37,10 @@ pub(crate) fn switched_network(
     beat_rounds: u64,
     pace_ms: u64,
 ) -> World {
-    let settings = [(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms), (SWITCH_PARAMETER_ID, 1)];
-    let settings = settings.map(|(parameter, value)| Setting { parameter, value });
-    network_with_settings(seed, slot_seconds, &settings)
+    let mut world = paced_network(seed, slot_seconds, beat_rounds, pace_ms);
+    (0..NODES).for_each(|host| world.vote_on_switch(host));
+    run_to(&mut world, 16);
+    world
 }
 
 /// How many records are final at a host.

@@ -136,7 +136,7 @@ fn slot_notes(slot: &SlotWithOutcome) -> String {
     let SlotDocument { own, why, .. } = slot.facts;
     let ours = own.then(|| why.map_or_else(|| "ours".to_owned(), |why| format!("ours: {why}")));
     let further = u64::from(slot.further_blocks);
-    let further = (further > 0).then(|| format_count(further, "further block"));
+    let further = (further > 0).then(|| format_count(further, "other block"));
     ours.into_iter().chain(further).collect::<Vec<_>>().join("; ")
 }
 

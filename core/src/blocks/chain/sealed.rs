@@ -148,22 +148,22 @@ impl Chain {
         db: &dyn Reader,
     ) -> Option<Listed> {
         self.checkpoint_with_new_voters(
-            round,
+            self.last_before(round.next(), db)?.point,
             |member| member.last_round >= seen_since,
             settings,
             db,
         )
     }
 
-    /// Like `listing`, but the new voters are the members for which `stays` returns true.
+    /// Like `listing`, but of this block, and the new voters are the members for which `stays`
+    /// returns true.
     pub(crate) fn checkpoint_with_new_voters(
         &self,
-        round: Round,
+        point: Point,
         stays: impl Fn(&Heard) -> bool,
         settings: &[(Parameter, u32)],
         db: &dyn Reader,
     ) -> Option<Listed> {
-        let point = self.last_before(round.next(), db)?.point;
         let Point { height, hash } = point;
         let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
         let calls = blocks.div_ceil(BLOCKS_READ_PER_CALL_MAX as u64);

@@ -105,7 +105,7 @@ pub(crate) struct SlotWithOutcome {
     #[serde(flatten)]
     pub facts: SlotDocument,
     pub outcome: Option<SlotOutcome>,
-    /// How many blocks the slot has after its first one.
+    /// How many blocks the slot has beside its juror's first one.
     #[serde(default)]
     pub further_blocks: u32,
 }
@@ -187,10 +187,10 @@ impl RoundWithOutcomes {
         let blocks = heights.map_while(|height| chain_block(db, height));
         let blocks: Vec<ChainBlock> =
             blocks.take_while(|it| it.stored.header.header.round == round).collect();
-        // A block in a forging slot adds weight in a beat, and only then.
+        // A juror's block in a forging slot adds weight in a beat, and only then.
         let by_weight = || {
-            let block =
-                blocks.first().filter(|it| clock.is_forging(it.stored.header.header.slot))?;
+            let block = blocks.iter().find(|it| it.is_jurors_first());
+            let block = block.filter(|it| clock.is_forging(it.stored.header.header.slot))?;
             let weight = before.as_ref().map(|it| it.stored.weight);
             Some(block.stored.weight > weight.or((first == Height(1)).then_some(0))?)
         };
@@ -253,12 +253,19 @@ impl SlotWithOutcome {
     }
 }
 
+impl ChainBlock {
+    /// Whether the block fills its juror's slot. Further blocks and proposers' blocks do not.
+    fn is_jurors_first(&self) -> bool {
+        !self.stored.header.header.is_further()
+    }
+}
+
 impl SlotContext<'_> {
     fn describe_slot(&self, slot: Slot) -> SlotWithOutcome {
         let SlotContext { db, node, network, now, round, slot_schedule: plan, .. } = *self;
         let clock = &network.clock;
-        let mut blocks = self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
-        let block = blocks.next();
+        let blocks = || self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
+        let block = blocks().find(|it| it.is_jurors_first());
         let forger = block.map(|it| network.address_of(&it.stored.header.header.forger));
         let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
         let duty = duty.and_then(|bytes| tables::parse(&bytes));
@@ -304,7 +311,7 @@ impl SlotContext<'_> {
         SlotWithOutcome {
             facts,
             outcome: Some(outcome),
-            further_blocks: saturating_u32(blocks.count()),
+            further_blocks: saturating_u32(blocks().count() - usize::from(block.is_some())),
         }
     }
 
