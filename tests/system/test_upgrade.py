@@ -3,7 +3,8 @@
     [RELEASE=0.1.0] tests/system/run test_upgrade.py
 
 From the newest release, two are updated and two are not, so that each seal needs both kinds. They switch together, and
-share the key-value store. Then the others are updated, and one goes back with what the new program has stored.
+share the key-value store. Then the others are updated, and one goes back with what the new program has stored. That one
+is off while the others make the switch to the rules of 0.3, returns with the old program, and is updated last.
 
 From 0.1.0, which has no rules 2, one votes for the switch and is taken back. Another is off during the switch, returns
 with the old program, and is updated last.
@@ -12,7 +13,9 @@ Nobody may be banned or sign twice. At the end every node must have every record
 release has made must verify and renew, and no two seals may have been more than two rounds apart.
 """
 
+import itertools
 import json
+import operator
 import os
 import threading
 import time
@@ -188,6 +191,34 @@ def check_mixed(net, value):
     print("one store, and all are up and healthy:", *(version for _, version in truth.values()))
 
 
+def has_proposers_block(node, above):
+    """Whether a block above this height has the mark, and does not continue the slot of its own forger."""
+    blocks = list(blocks_from(node, above))
+    place = operator.itemgetter("round", "slot", "forger")
+    return any(it["reveal"] == "00" * 32 and place(it) != place(parent) for parent, it in itertools.pairwise(blocks))
+
+
+def switch_to_proposers(net, new):
+    """Node 1 still has the old program."""
+    net[1].stop()
+    for node in net[2], net[3], net[4]:
+        assert "error" not in vote(node, "--force"), f"{node} does not vote for the switch"
+    height = wait("the switch", 8 * net.round_seconds, lambda: net[2].request("/v1/status")["switch"]["height"])
+    wait("a proposer's block", 4 * net.round_seconds, lambda: has_proposers_block(net[2], height))
+    net[1].start()
+
+    def asks_for_update():
+        status = net[1].status()
+        return status["update"] and status["update"]["since"] and status["peers"]["masternodes"] == 3
+
+    wait("the old program to ask for an update", 4 * net.round_seconds, asks_for_update)
+    since = newest_seal(net[2])
+    wait("a round seal beside it", 3 * net.round_seconds, lambda: newest_seal(net[2]) > since)
+    check_peace(net)
+    print("proposers forge, and the old program asks for an update")
+    replace(net[1], new)
+
+
 def from_newest_release(net, old, new):
     for node in net[1], net[2]:
         replace(node, new)
@@ -198,6 +229,8 @@ def from_newest_release(net, old, new):
     for number, program in (3, new), (1, old), (4, new):
         replace(net[number], program)
     check_mixed(net, "second")
+    switch_to_proposers(net, new)
+    check_mixed(net, "third")
 
 
 def test_nodes_are_updated_one_by_one_while_all_write(network):

@@ -1,0 +1,113 @@
+//! Tells peers where our chain ends, and notes where theirs do (`docs/protocol.md` §11).
+
+use std::rc::Rc;
+
+use super::Blocks;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::p2p::peers::{Peer, Peers};
+use crate::types::clock::{Now, Round};
+use crate::types::header::SignedHeader;
+use crate::types::message::{Message, Tip};
+use crate::types::point::Point;
+
+/// While old blocks are fetched, peers hear of our tip only this often.
+const TIP_ANNOUNCE_INTERVAL_MS: u64 = 10_000;
+/// How long after the seal of a proposer's block the voters are told of our tip.
+const VOTERS_TIP_DELAY_MS: u64 = 100;
+
+impl Blocks {
+    /// Tells peers when our tip has changed or we hold a newer seal. A masternode sends the block
+    /// itself when it follows the tip that it announced last. In all other cases the tip is enough:
+    /// whoever lacks the blocks asks for them.
+    pub(super) fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        if !self.chain.has_work() && self.delayed_tip_at.take_if(|at| *at <= ctx.now.mono).is_some()
+        {
+            let members = peers.masternodes().map(|peer| peer.id).collect();
+            ctx.out.broadcast(members, Message::Tip(self.own_tip(ctx.now)));
+        }
+        let best = *self.chain.tip();
+        let sealed = self.chain.certified_index() != self.announced_seal_index;
+        if best.point == self.announced_tip && !sealed || self.chain.has_work() {
+            return;
+        }
+        let round = best.at.map_or(Round(0), |(round, _)| round);
+        let recent = self.round.is_some_and(|now| round.next() >= now);
+        if !recent && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
+            return;
+        }
+        let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
+        let step = || Some((self.header_to_announce(peers)?, ctx.db.body(&best.point)?));
+        if self.chain.is_proposers_block(&best.point, &ctx.db) && !self.chain.awaits_seal() {
+            // The block has come with its proposal. Those who take part in the voting are about to
+            // make the same certificate, and would only ask us for it.
+            let index = self.chain.certified_index();
+            let is_voting = |peer: &Peer| peer.voted_on_seal.is_some_and(|it| it >= index - 1);
+            to.retain(|peer| !peers.get(*peer).is_some_and(is_voting));
+            self.delayed_tip_at.get_or_insert(ctx.now.mono.plus(VOTERS_TIP_DELAY_MS));
+        } else if let Some((header, body)) = step() {
+            let ids = body.ids().to_vec();
+            let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
+            // Peers that hold the block already must learn that we share their tip, so that they
+            // may forge. And all peers must learn of a new seal, since that is how certificates
+            // spread.
+            to.retain(|peer| sealed || !told.contains(peer));
+        }
+        self.announced_tip = best.point;
+        self.announced_seal_index = self.chain.certified_index();
+        self.tip_announced_at = ctx.now.mono;
+        let tip = self.own_tip(ctx.now);
+        ctx.out.broadcast(to, Message::Tip(tip));
+    }
+
+    /// Our tip in the form in which we announce it to peers.
+    pub(super) fn own_tip(&self, now: Now) -> Tip {
+        let best = self.chain.tip();
+        let (round, slot) = best.at.unwrap_or_default();
+        let forger = self.present_juror(now);
+        // A tip promises that the chain goes through the seal that it shows. During a rollback ours
+        // may not: then we show the last seal that is on it for sure.
+        let seal = match self.chain.is_rolling_back() {
+            true => self.chain.newest_adopted_seal().seal(),
+            false => self.chain.certified_seal(),
+        };
+        let (point, weight) = (best.point, best.weight);
+        Tip { point, round, slot, weight, seal, forger }
+    }
+
+    /// Records an announced block as the peer's tip, which it usually is, until the peer sends its
+    /// real tip.
+    pub(super) fn record_peer_tip(
+        &mut self,
+        peers: &mut Peers,
+        from: PeerId,
+        header: &SignedHeader,
+        point: Point,
+    ) {
+        let fields = &header.header;
+        let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
+        let better = self.chain.tip().weight + 1;
+        let Some(peer) = peers.peer_mut(from) else { return };
+        // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it
+        // showed before.
+        let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
+        let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
+        peer.tip = Some(Tip {
+            point,
+            round: fields.round,
+            slot: fields.slot,
+            weight: known.unwrap_or(claimed),
+            seal: shown.unwrap_or(fields.seal),
+            forger: peer.tip.and_then(|tip| tip.forger),
+        });
+    }
+
+    /// The header of our tip, if we should announce that block: we are a masternode, and the block
+    /// directly follows the tip that we announced last.
+    fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
+        let entry = self.chain.entry(&self.chain.tip().point.hash)?;
+        let step = entry.header.header.previous == self.announced_tip.hash;
+        (step && self.is_masternode(peers) && !self.is_offer(&entry.header))
+            .then(|| entry.header.clone())
+    }
+}
