@@ -22,6 +22,7 @@ use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::evidence::{Offence, OffenceKind};
+use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::hash::{BlockHash, TxId};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::PublicKey;
@@ -194,6 +195,13 @@ impl InvariantChecker {
             self.check_forwarded_vote(time, index, &hosts[index], vote);
         }
         self.on_votes_sent(time, index, hosts, message);
+    }
+
+    /// Records the messages in an extension frame that a host sends.
+    pub(crate) fn on_extension_sent(&mut self, time: u64, message: &ExtensionMessage) {
+        if let ExtensionMessage::Records(list) = message {
+            list.iter().for_each(|tx| self.on_tx_sent(time, tx));
+        }
     }
 
     fn on_tx_sent(&mut self, time: u64, tx: &Tx) {

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::tables::{self, Batch, Table};
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Step;
@@ -24,6 +24,8 @@ use crate::oracle::{CheckedBlock, ValidSeal};
 
 /// Under rules 2, from this view on a seal advances by only one block, or closes the current round.
 const SINGLE_STEP_FROM_VIEW: u32 = 3;
+/// How far a proposer's block may be dated ahead of a voter's clock.
+const AHEAD_MS_MAX: u64 = 2_000;
 
 impl InvariantChecker {
     /// If `effects` sign a prepare, records whether it matches the host's chain as it will be after
@@ -115,13 +117,19 @@ impl InvariantChecker {
         (view, value): (u32, Hash),
     ) -> bool {
         let last = before.checkpoint.point();
-        let (now, slot_ms) = (host.clock.now(time).wall, self.participants.network.clock.slot_ms);
+        let (now, clock) = (host.clock.now(time).wall, self.participants.network.clock);
+        // The parent, or the end of a sealed round, may force a later time than clocks allow.
+        let forced = match before.checkpoint.is_quick() {
+            true => self.oracle.get(&last.hash).map_or(now, |parent| parent.timestamp),
+            false => clock.start_of(before.checkpoint.round.next(), Slot(0)),
+        };
+        let latest = now.plus(AHEAD_MS_MAX).max(forced);
         let children = children_on(&host.disk, &last);
         let blocks = children.iter().filter_map(|child| self.oracle.get(&child.hash));
         let allowed = blocks.filter(|block| {
             block.is_proposers()
                 && Some(block.forger) == self.oracle.proposer(before, view)
-                && block.timestamp.0.abs_diff(now.0) <= slot_ms
+                && (now.0 - clock.slot_ms..=latest.0).contains(&block.timestamp.0)
                 && (view >= SINGLE_STEP_FROM_VIEW || tips.contains(&last))
         });
         let seals = allowed.filter_map(|block| self.oracle.quick_seals(&block.point.hash, before));

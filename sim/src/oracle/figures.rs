@@ -61,8 +61,9 @@ fn count_round(
         .map(|block| (block.slot, address_of(&block.forger)))
         .collect();
     let senders = blocks.iter().flat_map(|block| &block.senders).map(address_of);
+    let unmarked = blocks.iter().filter(|it| !it.is_marked);
     let heard: BTreeSet<Address> =
-        senders.chain(blocks.iter().map(|it| address_of(&it.forger))).collect();
+        senders.chain(unmarked.map(|it| address_of(&it.forger))).collect();
     let draw = blocks.iter().find_map(|block| block.draw.as_ref());
     let jurors: &[Address] = draw.map_or(&[], |draw| &draw.jurors);
     let jurors = &jurors[..jurors.len().min(network.clock.slots as usize)];

@@ -237,7 +237,7 @@ impl World {
         self.trigger_vote_partition(&message, true);
     }
 
-    /// Sends an extension frame. These are rare, so each one is decoded again as a check.
+    /// Sends an extension frame. Each one is decoded again as a check.
     pub(super) fn send_extension(
         &mut self,
         index: usize,
@@ -250,6 +250,7 @@ impl World {
             let what = format!("sends a frame of kind {kind} that no peer reads");
             self.checks.report_violation(self.now, Some(index), what);
         }
+        self.checks.on_extension_sent(self.now, &message);
         let frame = self.make_traced_frame(index, peers, Content::Extension(message), &bytes);
         for peer in peers {
             self.traffic[index].sent(&frame);
