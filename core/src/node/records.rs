@@ -273,8 +273,13 @@ impl Records {
         // until somebody writes.
         let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
             || self.has_caught_up && beats != Beats::ALWAYS && most_peers_share_tip(replica);
+        // Our last vote shows a seal that the database lacks, however recent its last block is.
+        let last_vote = signing.sign_state().vote;
+        let lacks_seal =
+            last_vote.is_some_and(|it| it.index > replica.chain().certified_index() + 1);
         signing.may_sign_message(replica, present)
             && is_recent
+            && (self.has_caught_up || !lacks_seal)
             && (self.has_caught_up || beats == Beats::ALWAYS || most_peers_share_tip(replica))
     }
 
