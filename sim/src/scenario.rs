@@ -3,6 +3,8 @@
 
 pub mod attack;
 pub mod fault;
+#[cfg(test)]
+mod journal;
 pub mod membership;
 mod prebuilt_chain;
 #[cfg(test)]

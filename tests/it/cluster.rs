@@ -18,6 +18,7 @@ mod commands;
 mod exactly_once;
 mod http;
 mod joining;
+mod journal;
 mod ledger;
 mod members;
 mod quiet;

@@ -34,7 +34,7 @@ const KEY: PublicKey = PublicKey([2; 32]);
 /// A small initial map size, so that the map has to grow during the test.
 const MAP: u64 = 256 * 1024;
 /// The number of disk operations that a child performs.
-const WORKS: u32 = 60;
+const WORKS: u32 = 120;
 /// The default number of power cuts. The variable `CAMPAIGN` names overrides it.
 const CUTS: u64 = 2_000;
 const CAMPAIGN: &str = "HYPERNODE_CUTS";
@@ -51,6 +51,10 @@ const HOME: &str = "srv/node";
 enum Work {
     Sign(SignRecord),
     Persist(Batch),
+    /// A batch for the journal, which is acknowledged only by a later work.
+    Append(Batch),
+    Flush,
+    Intake,
     /// A restart, after a clean or an unclean stop.
     Restart {
         in_order: bool,
@@ -62,11 +66,14 @@ fn works(seed: &str) -> Vec<Work> {
     let mut rng = Rng::from_text(seed);
     let mut keys = BTreeSet::new();
     (0..WORKS)
-        .map(|number| match rng.below(10) {
+        .map(|number| match rng.below(20) {
             0..3 => Work::Sign(block(number)),
             3..6 => Work::Sign(vote(number)),
             6 if rng.one_in(2) => Work::Restart { in_order: rng.one_in(2) },
-            _ => Work::Persist(batch(&mut rng, &mut keys)),
+            6..9 => Work::Persist(batch(&mut rng, &mut keys)),
+            9..12 => Work::Flush,
+            12 => Work::Intake,
+            _ => Work::Append(batch(&mut rng, &mut keys)),
         })
         .collect()
 }
@@ -117,6 +124,9 @@ fn child_writes_until_it_is_killed() {
         match work {
             Work::Sign(record) => guard.record(record).unwrap(),
             Work::Persist(batch) => store.persist(&batch).unwrap(),
+            Work::Append(batch) => store.append(&batch).unwrap(),
+            Work::Flush => store.flush().unwrap(),
+            Work::Intake => store.take_in_journal().unwrap(),
             Work::Restart { in_order } => {
                 drop(guard);
                 if in_order {
@@ -137,6 +147,8 @@ fn child_writes_until_it_is_killed() {
 struct Expected {
     state: SignState,
     content: disk::Content,
+    /// After how many works the database was last flushed. A power cut may go back to there.
+    flushed_after: usize,
     /// Whether the next operation is a clean stop.
     stops: bool,
 }
@@ -149,8 +161,11 @@ fn expected(works: &[Work]) -> Vec<Expected> {
         all.push(now.clone());
         match work {
             Work::Sign(record) => now.state = now.state.admit(*record).unwrap(),
-            Work::Persist(batch) => disk::apply(batch, &mut now.content),
-            Work::Restart { .. } => {}
+            Work::Persist(batch) | Work::Append(batch) => disk::apply(batch, &mut now.content),
+            Work::Flush | Work::Intake | Work::Restart { .. } => {}
+        }
+        if now.stops || matches!(work, Work::Persist(_) | Work::Flush | Work::Intake) {
+            now.flushed_after = all.len();
         }
     }
     all.push(Expected { stops: false, ..now });
@@ -220,17 +235,20 @@ fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
         found
     };
     let found = read(&store);
-    assert!(possible.iter().any(|it| it.content == found), "{what}: {} rows", found.len());
+    let mut since_flush = expected[expected[first].flushed_after..first].iter().chain(possible);
+    assert!(since_flush.any(|it| it.content == found), "{what}: {} rows", found.len());
     // A start that checks nothing is only for a store to which nothing was written since.
     let may_be_clean = done.is_none() || possible.iter().any(|it| it.stops);
     assert!(may_be_clean || !store.was_clean(), "{what}");
 
-    let place = (Table::Pool, vec![9; 8]);
-    let more = Batch(BTreeMap::from([(place.clone(), Some(vec![1; 9_000]))]));
-    store.persist(&more).unwrap();
-    drop(store);
+    // The first batch goes to LMDB and begins a journal, and the second goes into that.
     let mut whole = found;
-    whole.insert(place, vec![1; 9_000]);
+    for byte in [8, 9] {
+        let more = Batch(BTreeMap::from([((Table::Pool, vec![byte; 8]), Some(vec![1; 9_000]))]));
+        store.append(&more).unwrap();
+        disk::apply(&more, &mut whole);
+    }
+    drop(store);
     assert!(read(&open()) == whole, "{what}: it does not go on");
 }
 
@@ -284,7 +302,8 @@ fn power_cut_at_any_write_loses_nothing_acknowledged() {
         // Make sure that the recorder has seen the writes.
         let flushes =
             operations.iter().filter(|(_, it)| matches!(it.action, Action::Flush)).count();
-        assert!(flushes > works.len(), "{flushes} flushes");
+        assert!(flushes > works.len() / 2, "{flushes} flushes");
+        assert!(operations.iter().any(|(_, it)| it.path.ends_with("journal")), "{seed}");
     }
     // What the campaign reports.
     writeln!(std::io::stdout(), "cuts: {counts:?}, 0 damaged, 0 acknowledged lost").unwrap();

@@ -369,15 +369,15 @@ proptest! {
 
     #[test]
     fn store_answers_like_a_map(
-        batches in prop::collection::vec(random_batch(), 1..6),
+        batches in prop::collection::vec((random_batch(), prop::bool::weighted(0.6)), 1..9),
         asked in prop::collection::vec(asked(), 8),
         written in prop::collection::vec((prop::sample::select(Table::ALL.to_vec()), key(), any::<Option<u16>>()), 8),
     ) {
         let dir = tempfile::tempdir().unwrap();
         let mut store = open(dir.path()).unwrap();
         let mut model = Model::default();
-        for batch in &batches {
-            store.persist(batch).unwrap();
+        for (batch, is_appended) in &batches {
+            if *is_appended { store.append(batch) } else { store.persist(batch) }.unwrap();
             model.persist(batch);
             let reader = store.reader();
             assert_alike(&reader, &model, &asked);

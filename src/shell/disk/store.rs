@@ -110,6 +110,8 @@ pub struct Store {
     journal: Option<Journal>,
     /// Whether the journal's file could not be made, so that all batches go to LMDB directly.
     is_journal_unavailable: bool,
+    /// Whether the disk or the map is nearly full, so that all batches go to LMDB directly.
+    is_short_of_space: bool,
     /// The LMDB environment. It is `None` after reopening has failed.
     open: Option<OpenStore>,
     _lock: Lock,
@@ -143,6 +145,7 @@ impl Store {
             journaled: Changes::default(),
             journal: None,
             is_journal_unavailable: false,
+            is_short_of_space: false,
             open: None,
             _lock: lock,
         };
@@ -170,6 +173,12 @@ impl Store {
     /// Sets whether the map may grow by `PRUNING_HEADROOM_BYTES` beyond its limit.
     pub(crate) fn allow_pruning_headroom(&mut self, is_allowed: bool) {
         self.pruning_headroom_bytes = if is_allowed { PRUNING_HEADROOM_BYTES } else { 0 };
+    }
+
+    /// Sets whether space is short. Then the journal is not used: it could accept more than LMDB
+    /// has room for, and nothing can be pruned until all of that is taken in.
+    pub(crate) fn set_short_of_space(&mut self, is_short: bool) {
+        self.is_short_of_space = is_short;
     }
 
     /// Whether another process reads the database. Also frees the pages of readers that died.
@@ -205,9 +214,11 @@ impl Store {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
         match &mut self.journal {
+            _ if !fits || self.is_short_of_space || self.is_journal_unavailable => {
+                self.commit(changes)
+            }
             None => self.begin_journal(changes),
             Some(_) if changes.is_empty() => Ok(()),
-            Some(_) if !fits => self.commit(changes),
             Some(journal) => {
                 journal.append(&changes).map_err(|it| StoreError::io(&self.dir, "write", it))?;
                 self.journaled.extend(changes);
@@ -290,17 +301,15 @@ impl Store {
 
     /// Commits `changes` together with the salt of a new journal, which later batches then use.
     fn begin_journal(&mut self, mut changes: Changes) -> Result<(), StoreError> {
-        if !self.is_journal_unavailable {
-            match Journal::open(&self.dir) {
-                Ok(journal) => {
-                    changes.set_metadata(JOURNAL_SALT_KEY, Some(journal.salt()));
-                    self.journal = Some(journal);
-                }
-                Err(error) => {
-                    let dir = self.dir.display();
-                    log::warn!("writes are slower, since {dir} can have no journal: {error}");
-                    self.is_journal_unavailable = true;
-                }
+        match Journal::open(&self.dir) {
+            Ok(journal) => {
+                changes.set_metadata(JOURNAL_SALT_KEY, Some(journal.salt()));
+                self.journal = Some(journal);
+            }
+            Err(error) => {
+                let dir = self.dir.display();
+                log::warn!("cannot make a journal in {dir}: {error}; writes are slower without it");
+                self.is_journal_unavailable = true;
             }
         }
         self.commit(changes).inspect_err(|_| self.journal = None)

@@ -65,6 +65,7 @@ impl DiskMonitor {
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
         let retention = self.retention();
         store.allow_pruning_headroom(retention.keep_ms().is_some());
+        store.set_short_of_space(self.reserve >= DiskReserve::HalfUsed);
         let is_paused = store.has_other_reader();
         node.set_retention(retention, is_paused);
         let Some(usage) =

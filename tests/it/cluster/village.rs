@@ -83,14 +83,35 @@ impl Village {
 
     /// Runs a command until the village ends. What it says goes into the file `LABEL.log`.
     pub fn spawn(&mut self, label: &str, name: &str, words: &[&str]) {
+        self.spawn_command(label, &mut self.command(name, words));
+    }
+
+    fn spawn_command(&mut self, label: &str, command: &mut Command) {
         let log = fs::File::create(self.path(&format!("{label}.log"))).unwrap();
-        let process =
-            self.command(name, words).stdout(log.try_clone().unwrap()).stderr(log).spawn();
+        let process = command.stdout(log.try_clone().unwrap()).stderr(log).spawn();
         assert!(self.processes.insert(label.to_owned(), process.unwrap()).is_none());
     }
 
     pub fn start(&mut self, name: &str) {
         self.spawn(name, name, &["run"]);
+    }
+
+    /// Starts a node that aborts at this crash point, counted from when the file `armed` exists.
+    #[cfg(debug_assertions)]
+    pub fn start_to_crash_at(&mut self, name: &str, point: u64, armed: &str) {
+        let mut command = self.command(name, &["run"]);
+        command.env(hypernode::shell::host::crash::VARIABLE, point.to_string());
+        self.spawn_command(name, command.env("HYPERNODE_CRASH_AFTER", armed));
+    }
+
+    /// Whether a node has reached its crash point. It can then be started again.
+    #[cfg(debug_assertions)]
+    pub fn has_aborted(&mut self, name: &str) -> bool {
+        use std::os::unix::process::ExitStatusExt;
+        let end = self.processes.get_mut(name).unwrap().try_wait().unwrap();
+        let Some(end) = end else { return false };
+        assert_eq!(end.signal(), Some(Signal::ABORT.as_raw()), "{end}");
+        self.processes.remove(name).is_some()
     }
 
     /// Stops a process with SIGTERM, and waits for it.

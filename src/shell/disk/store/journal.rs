@@ -221,3 +221,6 @@ fn entry_checksum(previous: &Checksum, rows: &[u8]) -> Checksum {
 fn checksum(tag: &str, parts: &[&[u8]]) -> Checksum {
     *hash(tag, parts).0.first_chunk().expect("a hash is longer")
 }
+
+#[cfg(test)]
+mod tests;

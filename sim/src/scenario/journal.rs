@@ -1,0 +1,136 @@
+//! Tests of the journal: what a write costs, and what power cuts may take back.
+//!
+//! May import: `quick`, `quiet`.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::{Answer, Effect, Request};
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::rng::Rng;
+
+use super::quick::{final_record_count, paced_network, time_write_ms};
+use super::quiet::{NODES, assert_no_violations, run_to};
+use crate::honest_network::{round_ms, run_while, state_of};
+use crate::host::{CrashTrigger, ScheduledCrash};
+use crate::world::World;
+
+/// Five members that have made the switch, between two beats.
+fn switched_network(seed: &str) -> World {
+    let mut world = paced_network(seed, 10, 30, 1);
+    let round = world.round().unwrap();
+    (0..NODES).for_each(|host| world.send_request(host, round, Request::Upgrade { is_for: true }));
+    let has_switched =
+        |world: &World, host| state_of(world, host).unwrap().rule_switch_height().is_some();
+    let until = world.now + 60 * round_ms(&world);
+    assert!(run_while(&mut world, until, 1_000, |it| !(0..NODES).all(|n| has_switched(it, n))));
+    let round = world.round().unwrap();
+    run_to(&mut world, round.0 + 3);
+    world.net.set_latency(30);
+    world
+}
+
+fn final_height(world: &World, host: usize) -> Height {
+    world.hosts[host].node().unwrap().sealed_height()
+}
+
+/// The fewest flushes that a host makes until a write through it is final, of twenty writes.
+fn flushes_of_a_write(world: &mut World) -> u64 {
+    let counts = (0..20).map(|_| {
+        world.run_until(world.now + 2_000);
+        let before = world.hosts[0].flush_count;
+        time_write_ms(world, 0);
+        world.hosts[0].flush_count - before
+    });
+    counts.min().unwrap()
+}
+
+#[test]
+fn write_takes_seven_flushes_after_the_switch() {
+    let mut world = switched_network("flushes");
+    assert_eq!(flushes_of_a_write(&mut world), 7);
+    assert_no_violations(world);
+}
+
+#[test]
+fn nothing_waits_for_a_flush_before_the_switch() {
+    let mut world = paced_network("unswitched", 10, 30, 1);
+    world.write_texts(0, world.round().unwrap(), 1);
+    let until = world.now + round_ms(&world);
+    let is_flushed = |world: &World| world.hosts.iter().all(|it| it.disk.unflushed_count() == 0);
+    assert!(!run_while(&mut world, until, 5, is_flushed));
+    assert_eq!(final_record_count(&world, 0), 1);
+}
+
+#[test]
+fn idle_network_flushes_nothing_once_its_journals_are_taken_in() {
+    let mut world = switched_network("idle");
+    time_write_ms(&mut world, 0);
+    world.run_until(world.now + 3 * round_ms(&world));
+    let flushes = |world: &World| world.hosts.iter().map(|it| it.flush_count).sum::<u64>();
+    let before = flushes(&world);
+    world.run_until(world.now + 5 * round_ms(&world));
+    assert_eq!(flushes(&world), before);
+}
+
+/// A program drops its state if a fresh read names a height below the block that it has run.
+#[test]
+fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
+    let mut world = switched_network("all");
+    time_write_ms(&mut world, 0);
+    world.run_until(world.now + 2_000);
+    time_write_ms(&mut world, 0);
+    let (height, lowest_fresh) = (final_height(&world, 0), Rc::new(Cell::new(None)));
+    (0..NODES).for_each(|host| world.switch_off(host));
+    let seen = lowest_fresh.clone();
+    world.event_observer = Some(Box::new(move |event| {
+        for effect in event.effects {
+            if let Effect::Reply { answer: Answer::Fresh(Some(height)), .. } = effect {
+                seen.set(seen.get().or(Some(*height)));
+            }
+        }
+    }));
+    (0..NODES).for_each(|host| world.start_at(host, world.now + 1_000));
+    world.run_until(world.now + 1_001);
+    assert!((0..NODES).all(|host| final_height(&world, host) < height), "all lose the seal");
+    let until = world.now + 3 * round_ms(&world);
+    while lowest_fresh.get().is_none() && world.now < until {
+        world.send_request(0, world.round().unwrap(), Request::Fresh);
+        world.run_until(world.now + 10);
+    }
+    assert!(lowest_fresh.get() >= Some(height), "{lowest_fresh:?} {height}");
+    assert_eq!(final_record_count(&world, 0), 2);
+    assert_no_violations(world);
+}
+
+#[test]
+fn power_cuts_during_writes_lose_and_repeat_nothing_acknowledged() {
+    for seed in ["a", "b", "c", "d"] {
+        let (mut world, mut rng) = (switched_network(seed), Rng::from_text(seed));
+        for _ in 0..30 {
+            // One host or several, each at another step of the next writes.
+            for _ in 0..=rng.below(NODES as u64) {
+                let crash = ScheduledCrash {
+                    trigger: CrashTrigger::Any,
+                    effects_left: rng.below(80),
+                    until: world.now + 5_000,
+                    down_ms: 100 + rng.below(3_000),
+                    power: !rng.one_in(4),
+                    restore: false,
+                };
+                world.schedule_crash(rng.index(NODES), crash);
+            }
+            for _ in 0..4 {
+                world.write_texts(rng.index(NODES), world.round().unwrap(), 1);
+                world.run_until(world.now + rng.below(400));
+            }
+            world.run_until(world.now + round_ms(&world));
+        }
+        let last = world.round().unwrap().0 + 6;
+        run_to(&mut world, last);
+        world.check_acked_writes(world.round().unwrap());
+        let lost: usize = world.hosts.iter().map(|host| host.disk.lost_batch_count).sum();
+        assert!(lost > 0 && world.checks.acked_writes.len() > 60, "seed {seed}: {lost}");
+        assert_no_violations(world);
+    }
+}

@@ -1,0 +1,74 @@
+//! A real node whose network has made the switch, so that it writes through its journal.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on says so")]
+
+use hypernode_core::types::network::Profile;
+
+use super::village::Village;
+use super::*;
+
+/// Starts anna's node alone, and waits until it has a journal.
+fn node_with_journal() -> Village {
+    let mut net = Village::new(&["anna"]);
+    let file = net.path("anna/network.toml");
+    fs::write(&file, Profile::Programs.line() + &fs::read_to_string(&file).unwrap()).unwrap();
+    net.start("anna");
+    wait_for("the pace and the switch", || {
+        let status = net.ask("anna", &["status"]);
+        status["rules"]["pace_ms"].as_u64().and(status["switch"]["height"].as_u64())
+    });
+    text(&net.on("anna", &["write", "--wait", "first"]));
+    assert!(Path::new(&net.path("anna/data/chain/journal")).exists());
+    net
+}
+
+#[test]
+fn export_and_check_see_the_newest_write() {
+    let mut net = node_with_journal();
+    let height = net.ask("anna", &["write", "--wait", "newest"])["height"].as_u64().unwrap();
+    text(&net.on("anna", &["db", "export", &net.path("export")]));
+    net.kill("anna");
+    let checked = net.ask("anna", &["db", "check"]);
+    assert!(checked["valid"] == true && checked["sealed_height"].as_u64() >= Some(height));
+
+    text(&net.on("anna", &["db", "import", "--replace", &net.path("export")]));
+    let imported = net.ask("anna", &["db", "check"]);
+    assert!(imported["valid"] == true && imported["height"].as_u64() >= Some(height));
+    net.start("anna");
+    net.wait_until_healthy("anna");
+    text(&net.on("anna", &["write", "--wait", "after the import"]));
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn node_killed_at_any_write_keeps_each_acknowledged_record_once() {
+    /// More than two writes have, of which the first begins the journal.
+    const CRASH_POINTS: u64 = 64;
+    let mut net = node_with_journal();
+    let (armed, mut acknowledged, mut count) = (net.path("armed"), Vec::new(), 0);
+    net.stop("anna");
+    for point in 1..=CRASH_POINTS {
+        net.start_to_crash_at("anna", point, &armed);
+        net.wait_until_healthy("anna");
+        fs::write(&armed, "").unwrap();
+        wait_for("the crash", || {
+            count += 1;
+            let content = format!("text {count}");
+            if net.on("anna", &["write", &content]).status.success() {
+                acknowledged.push(content);
+            }
+            net.has_aborted("anna").then_some(())
+        });
+        fs::remove_file(&armed).unwrap();
+        let checked = net.ask("anna", &["db", "check"]);
+        assert_eq!(checked["valid"], true, "point {point}: {checked}");
+    }
+    net.start("anna");
+    net.wait_until_healthy("anna");
+    text(&net.on("anna", &["write", "--wait", "last"]));
+    let log = text(&net.on("anna", &["read", "--last", "1000"]));
+    assert!(acknowledged.len() as u64 > CRASH_POINTS / 2, "{acknowledged:?}");
+    for content in acknowledged {
+        assert_eq!(log.matches(&format!("{content}\n")).count(), 1, "{content} in {log}");
+    }
+}
