@@ -9,23 +9,15 @@ use hypernode_core::contract::event::{Answer, Effect, Request};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::rng::Rng;
 
-use super::quick::{final_record_count, paced_network, time_write_ms};
+use super::quick::{final_record_count, paced_network, switched_network, time_write_ms};
 use super::quiet::{NODES, assert_no_violations, run_to};
-use crate::honest_network::{round_ms, run_while, state_of};
+use crate::honest_network::{round_ms, run_while};
 use crate::host::{CrashTrigger, ScheduledCrash};
 use crate::world::World;
 
-/// Five members that have made the switch, between two beats.
-fn switched_network(seed: &str) -> World {
-    let mut world = paced_network(seed, 10, 30, 1);
-    let round = world.round().unwrap();
-    (0..NODES).for_each(|host| world.send_request(host, round, Request::Upgrade { is_for: true }));
-    let has_switched =
-        |world: &World, host| state_of(world, host).unwrap().rule_switch_height().is_some();
-    let until = world.now + 60 * round_ms(&world);
-    assert!(run_while(&mut world, until, 1_000, |it| !(0..NODES).all(|n| has_switched(it, n))));
-    let round = world.round().unwrap();
-    run_to(&mut world, round.0 + 3);
+/// Five members that have made the switch, with links of 30 ms and a beat every 30 rounds.
+fn journaling_network(seed: &str) -> World {
+    let mut world = switched_network(seed, 10, 30, 1);
     world.net.set_latency(30);
     world
 }
@@ -34,20 +26,22 @@ fn final_height(world: &World, host: usize) -> Height {
     world.hosts[host].node().unwrap().sealed_height()
 }
 
-/// The fewest flushes that a host makes until a write through it is final, of twenty writes.
+/// How many flushes a host makes until a write through it is final: the median of 21 writes.
 fn flushes_of_a_write(world: &mut World) -> u64 {
-    let counts = (0..20).map(|_| {
+    let counts = (0..21).map(|_| {
         world.run_until(world.now + 2_000);
         let before = world.hosts[0].flush_count;
         time_write_ms(world, 0);
         world.hosts[0].flush_count - before
     });
-    counts.min().unwrap()
+    let mut counts: Vec<u64> = counts.collect();
+    counts.sort_unstable();
+    counts[10]
 }
 
 #[test]
 fn write_takes_seven_flushes_after_the_switch() {
-    let mut world = switched_network("flushes");
+    let mut world = journaling_network("flushes");
     assert_eq!(flushes_of_a_write(&mut world), 7);
     assert_no_violations(world);
 }
@@ -64,7 +58,7 @@ fn nothing_waits_for_a_flush_before_the_switch() {
 
 #[test]
 fn idle_network_flushes_nothing_once_its_journals_are_taken_in() {
-    let mut world = switched_network("idle");
+    let mut world = journaling_network("idle");
     time_write_ms(&mut world, 0);
     world.run_until(world.now + 3 * round_ms(&world));
     let flushes = |world: &World| world.hosts.iter().map(|it| it.flush_count).sum::<u64>();
@@ -76,7 +70,7 @@ fn idle_network_flushes_nothing_once_its_journals_are_taken_in() {
 /// A program drops its state if a fresh read names a height below the block that it has run.
 #[test]
 fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
-    let mut world = switched_network("all");
+    let mut world = journaling_network("all");
     time_write_ms(&mut world, 0);
     world.run_until(world.now + 2_000);
     time_write_ms(&mut world, 0);
@@ -106,7 +100,7 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
 #[test]
 fn power_cuts_during_writes_lose_and_repeat_nothing_acknowledged() {
     for seed in ["a", "b", "c", "d"] {
-        let (mut world, mut rng) = (switched_network(seed), Rng::from_text(seed));
+        let (mut world, mut rng) = (journaling_network(seed), Rng::from_text(seed));
         for _ in 0..30 {
             // One host or several, each at another step of the next writes.
             for _ in 0..=rng.below(NODES as u64) {
