@@ -8,6 +8,8 @@ mod prebuilt_chain;
 #[cfg(test)]
 mod programs;
 #[cfg(test)]
+mod proposers;
+#[cfg(test)]
 mod quick;
 #[cfg(test)]
 mod quiet;
