@@ -103,10 +103,16 @@ impl Blocks {
     }
 
     /// The header of our tip, if we should announce that block: we are a masternode, and the block
-    /// directly follows the tip that we announced last.
+    /// directly follows the tip that we announced last, or the final block.
     fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
         let entry = self.chain.entry(&self.chain.tip().point.hash)?;
-        let step = entry.header.header.previous == self.announced_tip.hash;
+        let parent = entry.header.header.previous;
+        // A juror forges on a proposer's block in the very event in which that becomes final, and
+        // the voters wait only briefly for its block (§24).
+        let follows_proposers = entry.point != self.announced_tip
+            && parent == self.chain.newest_adopted_seal().block
+            && self.chain.proposers_forge_in(entry.header.header.round);
+        let step = parent == self.announced_tip.hash || follows_proposers;
         (step && self.is_masternode(peers) && !self.is_offer(&entry.header))
             .then(|| entry.header.clone())
     }
