@@ -417,7 +417,7 @@ fn find_replay_mismatch(host: &Host, chain: &[&CheckedBlock], genesis: &Anchor) 
             // For its descendants, a listed block counts as naming the listed checkpoint.
             header.seal = seal;
         }
-        let undo = state.apply_in(block.beat_schedules(), &header, &body);
+        let undo = state.apply_with_mark(block.beat_schedules(), &header, &body, block.is_marked);
         if undo != record.undo && !sealed.contains(&block.previous) {
             return Some(format!("would undo the block at height {height} wrongly"));
         }

@@ -250,6 +250,7 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
         world.start_at(host, starts.below(START_WINDOW_MS));
     }
     let scope = fault_scope(options);
+    world.checks.seals.may_break_agreement = may_break_agreement(&plan, &scope);
     let heal = world.round_start_time(healed);
     close_ports(&mut world, options, heal);
     world.schedule_task(heal, Task::Heal);
@@ -262,6 +263,12 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
 /// The hosts that have a fault of one of these kinds.
 fn hosts_with_fault(plan: &[Fault], is_one: impl Fn(FaultKind) -> bool) -> BTreeSet<usize> {
     plan.iter().filter(|fault| is_one(fault.kind)).map(|fault| fault.host).collect()
+}
+
+/// Whether the Byzantine hosts of a plan have enough weight to break agreement.
+pub(crate) fn may_break_agreement(plan: &[Fault], scope: &FaultScope) -> bool {
+    let bad = hosts_with_fault(plan, FaultKind::is_byzantine);
+    can_break_agreement(&scope.weights, scope.voters_go, &bad)
 }
 
 /// Whether seals need the hosts whose clocks were hours ahead. These sign nothing until the slots
@@ -293,9 +300,6 @@ pub(crate) fn close_ports(world: &mut World, options: &Options, heal: u64) {
 
 /// Runs the world to its end, and checks that the network has recovered by round `healed`.
 pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, rounds: u64) {
-    let bad = hosts_with_fault(&world.plan, FaultKind::is_byzantine);
-    world.checks.seals.may_break_agreement =
-        can_break_agreement(&scope.weights, scope.voters_go, &bad);
     let waits_for_ahead = needs_hosts_that_were_ahead(&world.plan, scope);
     let clock = world.participants.network.clock;
     // Check progress two rounds after healing and at the end, in the middle of the seal slot, when

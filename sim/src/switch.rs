@@ -5,6 +5,7 @@
 //! takes at most a minute, and clients write in bursts. The faults and the checks are the same.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 
 use hypernode_core::types::clock::{Round, Timestamp};
@@ -16,20 +17,27 @@ use super::faults::{Fault, FaultKind, FaultScope, Mix, draw_fault_plan};
 use super::honest_network::{START_WINDOW_MS, WARM_UP_MS};
 use super::load::schedule_burst;
 use super::participants::{NetworkSpec, Participants};
-use super::report::{Options, Report, build_report, close_ports, run_and_check};
+use super::report::{
+    Options, Report, build_report, close_ports, may_break_agreement, run_and_check,
+};
 use super::router::Router;
 use super::world::{Task, World};
 
 /// The sizes that a seed chooses from. Four members are the fewest of which one may be Byzantine.
 const NODE_COUNT_CHOICES: [u32; 12] = [1, 2, 3, 4, 4, 4, 4, 4, 5, 5, 5, 7];
 /// The amounts of faults that a seed chooses from, in percent of the default.
-const FAULT_PERCENT_CHOICES: [u32; 3] = [50, 100, 200];
+const FAULT_PERCENT_CHOICES: [u32; 3] = [100, 100, 200];
+/// A drawn mix keeps one in this many faults. It is made for rounds of an hour, and a lost
+/// connection takes as long to come back here as there.
+const FAULTS_KEPT_ONE_IN: u64 = 4;
 /// Rounds before the faults begin, in which the members decide on rules 2 and a pace.
 const SET_UP_ROUNDS: u64 = 2;
-/// The time between the faults and the final checks. It is longer than a ban.
-const RECOVERY_MS: u64 = 360_000;
+/// The least and the most time between the faults and the final checks. The most is longer than a
+/// ban.
+const RECOVERY_MS: [u64; 2] = [60_000, 360_000];
 /// Rounds at the end, in which the network must work.
 const CHECKED_ROUNDS: u64 = 2;
+const SINGLE_WRITES_PER_ROUND: usize = 10;
 
 /// The result of a run that makes the switch.
 #[derive(Debug, Clone)]
@@ -61,7 +69,7 @@ impl Options {
     pub fn drawn_for_switch(seed: String) -> Options {
         let mut rng = Rng::from_text(&format!("switch {seed}"));
         let nodes = NODE_COUNT_CHOICES[rng.index(NODE_COUNT_CHOICES.len())];
-        let rounds = 5 + rng.below_u32(4);
+        let rounds = 6 + rng.below_u32(3);
         let percent = FAULT_PERCENT_CHOICES[rng.index(FAULT_PERCENT_CHOICES.len())];
         Options { seed, nodes, rounds, faults: Mix::Percent(percent) }
     }
@@ -89,19 +97,25 @@ pub fn run_switch(options: &Options) -> SwitchReport {
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
     draw_hosts(&mut world, &mut rng.fork("hosts"));
-    let checked = faulty.end + RECOVERY_MS.div_ceil(round_ms);
-    let checked = checked..checked + CHECKED_ROUNDS;
-    let alarms_from = world.round_start_time(checked.start);
-    close_ports(&mut world, options, alarms_from);
+    world.checks.seals.may_break_agreement = may_break_agreement(&plan, &scope);
+    close_ports(&mut world, options, scope.heal + RECOVERY_MS[1]);
     world.schedule_task(scope.heal, Task::Heal);
     world.schedule_task(WARM_UP_MS, Task::Inspect);
     schedule_votes(&mut world, &scope, &mut rng.fork("votes"));
-    schedule_writes(&mut world, [faulty, checked.clone()], &mut rng.fork("writes"));
+    schedule_writes(&mut world, faulty.clone(), &mut rng.fork("writes"));
     let blackouts = match options.faults {
         Mix::Default | Mix::Percent(_) => schedule_blackouts(&mut world, &scope, &mut rng),
         Mix::None | Mix::Of(_) => 0,
     };
-    run_and_check(&mut world, &scope, checked.start, checked.end);
+    let recovered = run_until_recovered(&mut world, &scope, faulty.end);
+    // The checks expect blocks and seals in each round.
+    for round in recovered..recovered + CHECKED_ROUNDS {
+        for host in 0..spec.nodes {
+            let at = world.round_start_time(round) + 1_000;
+            world.schedule_task(at, Task::Write { host, round: Round(round), count: 1 });
+        }
+    }
+    run_and_check(&mut world, &scope, recovered, recovered + CHECKED_ROUNDS);
     let closed = world.hosts.iter().filter(|host| host.router != Router::Open);
     SwitchReport {
         report: build_report(options, plan, &world),
@@ -134,7 +148,10 @@ fn draw_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
         let kinds = plan.iter().map(|fault| fault.kind).filter(|kind| kind.is_byzantine());
         let kinds: BTreeSet<FaultKind> = kinds.collect();
         let kept = kinds.iter().nth(rng.index(kinds.len().max(1))).copied();
-        plan.retain(|fault| !fault.kind.is_byzantine() || Some(fault.kind) == kept);
+        plan.retain(|fault| match fault.kind.is_byzantine() {
+            true => Some(fault.kind) == kept,
+            false => rng.one_in(FAULTS_KEPT_ONE_IN),
+        });
     }
     plan
 }
@@ -147,8 +164,8 @@ fn draw_hosts(world: &mut World, rng: &mut Rng) {
     }
 }
 
-/// Lets the operators vote for rules 2 and a pace at the start, and for the switch in the first
-/// third of the faults. In a quarter of the runs they vote for another pace later, which may be none.
+/// Lets the operators vote for rules 2 and a pace at the start, and for the switch within a
+/// round of the first faults. In a quarter of the runs they vote for another pace later, which may be none.
 fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
     let length = scope.heal - scope.start;
     let pace = |value| Setting { parameter: PACE_MS, value };
@@ -160,7 +177,7 @@ fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
         let at = scope.start + length / 2 + rng.below(length / 2);
         votes.push((at, pace([0, 1, 3_000][rng.index(3)])));
     }
-    let switch_at = scope.start - scope.round_ms + rng.below(length / 3);
+    let switch_at = scope.start - scope.round_ms + rng.below(2 * scope.round_ms);
     for host in 0..world.participants.nodes {
         for (at, setting) in votes.iter().copied() {
             let round = Round((at - WARM_UP_MS) / scope.round_ms);
@@ -170,17 +187,31 @@ fn schedule_votes(world: &mut World, scope: &FaultScope, rng: &mut Rng) {
     }
 }
 
-/// Schedules bursts of writes in the rounds with faults, and single ones in the checked rounds.
-fn schedule_writes(world: &mut World, [faulty, checked]: [std::ops::Range<u64>; 2], rng: &mut Rng) {
-    for round in faulty.flat_map(|round| [round; 2]) {
-        schedule_burst(world, round, rng);
+/// Schedules a burst of writes in each round. The later rounds, where proposers mostly forge, get
+/// single writes, too.
+fn schedule_writes(world: &mut World, rounds: Range<u64>, rng: &mut Rng) {
+    let round_ms = world.participants.network.clock.round_ms();
+    rounds.clone().for_each(|round| schedule_burst(world, round, rng));
+    for round in rounds.skip(2).flat_map(|round| [round; SINGLE_WRITES_PER_ROUND]) {
+        let at = world.round_start_time(round) + rng.below(round_ms);
+        let host = rng.index(world.participants.nodes);
+        world.schedule_task(at, Task::Write { host, round: Round(round), count: 1 });
     }
-    for round in checked {
-        for host in 0..world.participants.nodes {
-            let at = world.round_start_time(round) + 1_000;
-            world.schedule_task(at, Task::Write { host, round: Round(round), count: 1 });
-        }
-    }
+}
+
+/// Runs the faults, and then whole rounds until all honest hosts are connected again, within
+/// `RECOVERY_MS`. Returns the round that begins then.
+fn run_until_recovered(world: &mut World, scope: &FaultScope, healed: u64) -> u64 {
+    let [first, last] = RECOVERY_MS.map(|ms| healed + ms.div_ceil(scope.round_ms));
+    let has_recovered = |round: &u64| {
+        world.run_until(world.round_start_time(*round));
+        let is_connected = |one: usize| {
+            let mut others = world.honest_hosts().filter(|other| *other != one);
+            others.all(|other| !world.net.connections_between(one, other).is_empty())
+        };
+        world.honest_hosts().all(is_connected)
+    };
+    (first..last).find(has_recovered).unwrap_or(last)
 }
 
 /// In a third of the runs, cuts the power of all hosts while a write is on its way. Returns how

@@ -198,7 +198,7 @@ impl ChainState {
 
     /// Like [`ChainState::apply_in`]. After a block that `is_marked`, the secret of its forger is
     /// still due.
-    pub(crate) fn apply_with_mark(
+    pub fn apply_with_mark(
         &mut self,
         beats: BlockBeats,
         header: &Header,

@@ -83,12 +83,17 @@ fn count_attacks(world: &World) -> u64 {
 fn beat_under_steady_load_has_the_figures_of_an_idle_one() {
     let (beat, last) = (FIRST_ROUND + 1, FIRST_ROUND + 1 + ROUNDS_PER_BEAT);
     let (mut idle, mut busy) = (switched_network("steady"), switched_network("steady"));
+    run_to(&mut idle, beat + 1);
     for round in beat..=last + 1 {
         let until = busy.round_start_time(round) + SLOT_MS / 2;
         write_steadily(&mut busy, 0..NODES, until);
         assert!(all_sealed_round(&busy, 0..NODES, round - 1), "round {round}");
+        // Later beats have other jurors, since only the busy network names this seal before them.
+        if round == beat + 1 {
+            assert_eq!(figures(&busy), figures(&idle));
+            assert_eq!(state_of(&busy, 0).unwrap().beacon, state_of(&idle, 0).unwrap().beacon);
+        }
     }
-    run_to(&mut idle, last + 1);
     assert!(busy.checks.oracle.count_final_proposers_blocks() > 500);
     for round in [beat, last].map(Round) {
         let chain = busy.checks.oracle.ancestors(&busy.checks.tips[0].hash);
@@ -98,8 +103,7 @@ fn beat_under_steady_load_has_the_figures_of_an_idle_one() {
         let heartbeats = said.filter(|it| (it.subject, it.round) == (Subject::Heartbeat, round));
         assert_eq!(heartbeats.count(), NODES);
     }
-    assert_eq!(figures(&busy), figures(&idle));
-    assert_eq!(state_of(&busy, 0).unwrap().beacon, state_of(&idle, 0).unwrap().beacon);
+    assert!(figures(&busy).iter().all(|[_, slots, blocks, _]| slots == blocks));
     assert_no_violations(busy);
 }
 
