@@ -1,9 +1,10 @@
 //! Several stores on a simulated chain, by a seed (`docs/internals/programs.md`).
 //!
-//! Members crash between any two commits, lag, start from snapshots, and have wrong clocks. The
-//! chain stalls, loses its quorum, is pruned, and is restored to an older height. One member writes
-//! anything at all. All states must be equal and as a plain model says, no member may use more fuel
-//! than its budget, and no lease may end early or never. `SEED=17` runs that seed alone.
+//! Members crash between any two commits, lose up to 30 seconds of calls that they have run, lag,
+//! start from snapshots, and have wrong clocks. The chain stalls, loses its quorum, is pruned, and
+//! is restored to an older height. One member writes anything at all. All states must be equal and
+//! as a plain model says, no member may use more fuel than its budget, and no lease may end early
+//! or never. `SEED=17` runs that seed alone.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 
@@ -50,6 +51,7 @@ impl Rng {
 #[derive(Debug, Default)]
 struct Coverage {
     crashes: u64,
+    transactions_lost: u64,
     snapshots_loaded: u64,
     states_dropped: u64,
     leases_ended: u64,
@@ -93,7 +95,7 @@ fn stores_stay_equal_and_leases_hold_whatever_the_seed() {
         let run = std::panic::AssertUnwindSafe(|| simulate(seed, &mut seen));
         assert!(std::panic::catch_unwind(run).is_ok(), "seed {seed} has failed");
     }
-    let faults = [seen.crashes, seen.snapshots_loaded, seen.states_dropped];
+    let faults = [seen.crashes, seen.transactions_lost, seen.snapshots_loaded, seen.states_dropped];
     let calls = [seen.leases_ended, seen.waits_for_fuel, seen.signed_groups];
     assert!(faults.iter().chain(&calls).all(|count| *count >= SEEDS / 4), "{seen:?}");
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use heed::types::Bytes;
 use heed::{Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls};
@@ -23,6 +24,8 @@ pub(crate) const GATEWAY_RANGES_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const MAP_SIZE_FACTOR: u64 = 4;
 /// The largest memory map. A 32-bit process can spare only 1 GiB of address space.
 const MAP_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
+/// How long a transaction stays open at most. A commit writes a dozen pages even for one small call.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(30);
 const HEAD_KEY: &[u8] = b"head";
 /// The key of the bare cursor, which release 0.2.0 uses in place of the head. After the switch its
 /// value is empty, so 0.2.0 refuses the state. Before the switch it is deleted while a transaction
@@ -80,6 +83,8 @@ pub(crate) enum Table {
 pub(crate) struct SimulationSettings {
     /// The number of changes at which an open transaction is spilled to disk.
     pub changes_before_spill: usize,
+    /// How long a transaction stays open at most.
+    pub commit_interval: Duration,
     /// In a simulation, the commits left until a power cut. If it is set, nothing is flushed.
     pub commits_until_power_cut: Option<Arc<AtomicU64>>,
 }
@@ -98,7 +103,11 @@ pub(crate) struct Database {
 
 impl Default for SimulationSettings {
     fn default() -> SimulationSettings {
-        SimulationSettings { changes_before_spill: 8_192, commits_until_power_cut: None }
+        SimulationSettings {
+            changes_before_spill: 8_192,
+            commit_interval: COMMIT_INTERVAL,
+            commits_until_power_cut: None,
+        }
     }
 }
 
@@ -106,6 +115,7 @@ impl SimulationSettings {
     pub(crate) fn simulated(changes_before_spill: usize) -> SimulationSettings {
         SimulationSettings {
             changes_before_spill,
+            commit_interval: COMMIT_INTERVAL,
             commits_until_power_cut: Some(Arc::new(AtomicU64::new(u64::MAX))),
         }
     }

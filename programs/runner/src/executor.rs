@@ -1,12 +1,11 @@
 //! The thread that runs the records of a key space, answers reads between them, and commits.
 //!
 //! A result need not wait for the disk: its call is in the chain, and runs again after a crash. So
-//! a transaction stays open for a second, which saves flushes. Reads are sent to this thread,
-//! because no other thread can see the open transaction.
+//! a transaction stays open for up to 30 seconds, which spares the card. Reads are sent to this
+//! thread, because no other thread can see the open transaction.
 
 use std::collections::BTreeMap;
 use std::thread::{Builder, JoinHandle};
-use std::time::Duration;
 
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
@@ -22,8 +21,6 @@ use crate::progress::SharedProgress;
 use crate::snapshot;
 use crate::state::State;
 
-/// How long a transaction stays open at most.
-const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How many reads may wait for the voters, or for the state to catch up.
 pub(crate) const PENDING_READS_MAX: usize = 4_096;
 /// We compute no root for a mark older than this: we are catching up, and nobody waits for it.
@@ -98,7 +95,7 @@ impl<P: Program> Executor<P> {
         while let Ok(first) = inputs.recv_blocking() {
             let mut state = State::new(&database, self.machine.head.cursor.bytes)?;
             let (mut next, mut end, mut after_commit) =
-                (Some(first), Timer::after(COMMIT_INTERVAL), None);
+                (Some(first), Timer::after(database.tuning.commit_interval), None);
             while let Some(input) = next {
                 after_commit = self.handle_input(&mut state, input)?;
                 let timeout = async {
@@ -273,4 +270,114 @@ impl<P: Program> Executor<P> {
 pub(crate) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Fault> {
     let thread = Builder::new().name("space".to_owned()).spawn(work);
     thread.map_err(|error| Fault::Broken(format!("no thread: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::time::Duration;
+
+    use smol::channel;
+
+    use super::*;
+    use crate::batch::{Batch, Entry};
+    use crate::database::SimulationSettings;
+    use crate::program::Call;
+    use crate::state::open_database;
+
+    /// Stores each call as a key.
+    struct Keys;
+
+    impl Program for Keys {
+        const NAME: &'static str = "keys1";
+        const BYTES_MAX: u64 = 1 << 20;
+
+        fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
+            state.put(call.bytes, b"").map(|()| Vec::new())
+        }
+    }
+
+    /// An executor on its thread, which has caught up with an empty chain.
+    struct Running {
+        database: Database,
+        inputs: Sender<ExecutorInput>,
+        thread: JoinHandle<()>,
+        commits_at_start: usize,
+    }
+
+    impl Running {
+        fn start(dir: &Path, tuning: SimulationSettings) -> Running {
+            let (database, head) = open_database(dir, "keys1:a", Keys::BYTES_MAX, tuning).unwrap();
+            let commits_at_start = database.env.info().last_txn_id;
+            let mut executor = Executor::new(Keys, database.clone(), head, Default::default());
+            let (inputs, queue) = channel::unbounded();
+            let thread = spawn(move || executor.run(&queue).unwrap()).unwrap();
+            let running = Running { database, inputs, thread, commits_at_start };
+            running.deliver(News::Through(0));
+            running
+        }
+
+        fn deliver(&self, news: News) {
+            self.inputs.try_send(ExecutorInput::Delivery(ChainStreamItem::News(news))).unwrap();
+        }
+
+        fn put(&self, height: u64) {
+            let text = Batch::new(vec![Entry::Call(height.to_be_bytes().to_vec())]).to_text();
+            let (id, sender) = (height.to_string(), "anna".to_owned());
+            self.deliver(News::Record(Sealed {
+                id,
+                height,
+                sender,
+                is_own: false,
+                time_ms: 1,
+                text,
+            }));
+        }
+
+        /// The number of keys that a read sees, and of the commits so far.
+        fn keys_and_commits(&self) -> (usize, usize) {
+            let (answer, answered) = channel::bounded(1);
+            let read = move |state: &mut State<'_>, _| {
+                Ok(answer.try_send(state.range(&[], &[0xff])?.count()).is_ok())
+            };
+            self.inputs.try_send(ExecutorInput::Read(Box::new(read))).unwrap();
+            let keys = answered.recv_blocking().unwrap();
+            (keys, self.database.env.info().last_txn_id - self.commits_at_start)
+        }
+
+        /// Ends the executor, and returns the number of its commits.
+        fn stop(self) -> usize {
+            self.inputs.close();
+            self.thread.join().unwrap();
+            self.database.env.info().last_txn_id - self.commits_at_start
+        }
+    }
+
+    #[test]
+    fn calls_are_read_at_once_and_share_one_commit() {
+        let dir = tempfile::tempdir().unwrap();
+        let running = Running::start(dir.path(), SimulationSettings::default());
+        (1..=30).for_each(|height| running.put(height));
+        assert_eq!(running.keys_and_commits(), (30, 0));
+        assert_eq!(running.stop(), 1);
+    }
+
+    #[test]
+    fn large_transaction_is_committed_before_its_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let running = Running::start(dir.path(), SimulationSettings::simulated(20));
+        (1..=25).for_each(|height| running.put(height));
+        assert_eq!(running.keys_and_commits(), (25, 2));
+    }
+
+    #[test]
+    fn call_is_committed_when_its_time_is_up_and_reads_commit_nothing() {
+        let (dir, commit_interval) = (tempfile::tempdir().unwrap(), Duration::ZERO);
+        let tuning = SimulationSettings { commit_interval, ..SimulationSettings::default() };
+        let running = Running::start(dir.path(), tuning);
+        assert_eq!(running.keys_and_commits(), (0, 0));
+        running.put(1);
+        assert_eq!([(); 3].map(|()| running.keys_and_commits()), [(1, 1); 3]);
+        assert_eq!(running.stop(), 1);
+    }
 }

@@ -16,6 +16,8 @@ use crate::model::TestStore;
 use crate::{Coverage, Rng};
 
 pub const DAY_MS: i64 = 24 * 3_600_000;
+/// How long the runner keeps a transaction open at most.
+const COMMIT_INTERVAL_MS: u64 = 30_000;
 
 pub struct Member {
     name: &'static str,
@@ -27,6 +29,9 @@ pub struct Member {
     barrier: Option<(u64, u64)>,
     /// The member is stalled or switched off until this time.
     off_until_ms: u64,
+    /// The database as it was when the runner's open transaction began, and the time of that. A
+    /// `Replica` commits in every tick, so a crash puts these bytes back.
+    last_commit: Option<(Vec<u8>, u64)>,
 }
 
 /// A node whose stream of records ends at its newest block.
@@ -54,6 +59,7 @@ impl Member {
             timers: LeaseTimers::default(),
             barrier: None,
             off_until_ms: 0,
+            last_commit: None,
         }
     }
 
@@ -78,15 +84,22 @@ impl Member {
             self.store.take_if(|_| rng.one_in(2));
             if self.store.is_none() && rng.one_in(2) {
                 std::fs::write(self.dir.join("data.mdb"), []).unwrap();
+                self.last_commit = None;
             }
             return;
+        }
+        if !is_calm && rng.one_in(40) {
+            return self.lose_open_transaction(coverage);
         }
         if self.store.is_none() {
             (self.timers, self.barrier) = (LeaseTimers::new(rng.below(u64::MAX)), None);
         }
         let commits = if is_calm || rng.one_in(2) { u64::MAX } else { rng.below(60) };
         match self.follow(chain, commits, coverage) {
-            Ok(true) => self.run_timers(chain, rng),
+            Ok(true) => {
+                self.run_timers(chain, rng);
+                self.commit_if_due(chain.now_ms, rng);
+            }
             Ok(false) => {}
             Err(fault) => self.crash(&fault, coverage),
         }
@@ -101,6 +114,24 @@ impl Member {
             "{} differs",
             self.name
         );
+    }
+
+    /// Ends the open transaction when its time is up, or earlier, as a mark or its size would.
+    fn commit_if_due(&mut self, now_ms: u64, rng: &mut Rng) {
+        let is_due = self.last_commit.as_ref().is_none_or(|it| now_ms >= it.1 + COMMIT_INTERVAL_MS);
+        if is_due || rng.one_in(60) {
+            self.last_commit = Some((std::fs::read(self.dir.join("data.mdb")).unwrap(), now_ms));
+        }
+    }
+
+    /// Crashes, and loses calls whose results the lease timers have acted on already. The node may
+    /// have pruned these calls meanwhile.
+    fn lose_open_transaction(&mut self, coverage: &mut Coverage) {
+        if let Some((bytes, _)) = &self.last_commit {
+            self.store = None;
+            std::fs::write(self.dir.join("data.mdb"), bytes).unwrap();
+            coverage.transactions_lost += 1;
+        }
     }
 
     fn crash(&mut self, fault: &Fault, coverage: &mut Coverage) {
