@@ -83,8 +83,8 @@ impl RequestReader {
                 return Err(hypernode_runner::Error::TooLong.into());
             }
             match self.body.frame().await {
-                Some(frame) => self.unread.extend(
-                    frame.map_err(invalid_argument_error)?.data_ref().into_iter().flatten(),
+                Some(frame) => self.unread.extend_from_slice(
+                    &frame.map_err(invalid_argument_error)?.into_data().unwrap_or_default(),
                 ),
                 None if self.unread.trim_ascii().is_empty() => return Ok(None),
                 None => return Err(invalid_argument_error("the request is cut off")),

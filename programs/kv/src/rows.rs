@@ -78,7 +78,10 @@ impl KeyRange<'_> {
 }
 
 pub(crate) fn row_key(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
-    [&[kind][..], &parts.concat()].concat()
+    let mut key = Vec::with_capacity(1 + parts.iter().map(|it| it.len()).sum::<usize>());
+    key.push(kind);
+    parts.iter().for_each(|part| key.extend_from_slice(part));
+    key
 }
 
 pub(crate) fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, Fault> {

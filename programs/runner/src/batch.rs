@@ -2,11 +2,11 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ct_codecs::{Base64, Decoder, Encoder};
+use ct_codecs::{Base64, Encoder};
 use serde::{Deserialize, Serialize};
 
 use crate::CALL_BYTES_MAX;
-use crate::encoding::{StateRoot, encode};
+use crate::encoding::{StateRoot, decode_base64, encode};
 use crate::group::{CallGroup, Signature};
 
 /// The most bytes that an encoded [`Part`] needs in addition to its payload.
@@ -105,7 +105,7 @@ impl Batch {
 
     /// Returns `None` if the text is not a batch. Every member skips such a record.
     pub(crate) fn parse(text: &str) -> Option<Batch> {
-        postcard::from_bytes(&Base64::decode_to_vec(text, None).ok()?).ok()
+        postcard::from_bytes(&decode_base64(text)?).ok()
     }
 }
 
