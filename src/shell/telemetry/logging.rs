@@ -162,7 +162,8 @@ fn journal_line(record: &Record<'_>) -> String {
 /// Logs a note of the core. Notes that peers can trigger at will are throttled.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
     let target = parts::log_target(note);
-    if target == parts::MEMPOOL_TARGET && !log::log_enabled!(target: target, Level::Debug) {
+    if comes_with_each_write(note) && !log::log_enabled!(target: target, Level::Debug) {
+        debug_assert_eq!(note_line(note, names).0, Level::Debug);
         return;
     }
     let (level, line) = note_line(note, names);
@@ -171,6 +172,21 @@ pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: 
         Some(Some(count)) => log::log!(target: target, level, "{line} ({count} of these lately)"),
         Some(None) => log::debug!(target: target, "{line}"),
     }
+}
+
+/// Whether a note is one of those that each write causes. Their level is `debug`, so it pays to
+/// look at the log's level before their text is made.
+fn comes_with_each_write(note: &Note) -> bool {
+    matches!(
+        note,
+        Note::MessageAccepted { .. }
+            | Note::MessagesMoved { .. }
+            | Note::Forged { .. }
+            | Note::BlockStored { .. }
+            | Note::TipChanged { undone: 0, .. }
+            | Note::ViewEntered { view: 0 | 1, .. }
+            | Note::Sealed { delay_ms: None, .. }
+    )
 }
 
 /// The key under which a note is throttled, or `None` if peers cannot trigger it at will.

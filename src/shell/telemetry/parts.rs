@@ -9,7 +9,7 @@ use log::LevelFilter;
 /// The log target of the status report on SIGUSR1. No log level hides it.
 pub(crate) const STATUS_REPORT_TARGET: &str = "hypernode/asked";
 /// The log target of the notes about single messages, which all have the level `debug`.
-pub(super) const MEMPOOL_TARGET: &str = "hypernode/mempool";
+const MEMPOOL_TARGET: &str = "hypernode/mempool";
 
 /// The name of each part, and the prefixes of its log targets. The first match wins.
 const LOG_TARGETS_BY_PART: [(&str, &[&str]); 11] = [
