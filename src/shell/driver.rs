@@ -23,10 +23,9 @@ use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::{Network, Source};
-use hypernode_http::event_loop::{self, Timer};
-use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
+use smol::{LocalExecutor, Timer};
 
 use super::disk::key_file;
 use super::disk::ledger::Watch;
@@ -144,13 +143,7 @@ pub(crate) fn run_with(
             }
         }
     });
-    event_loop::block_on(executor.run(drive_with(
-        options,
-        extras,
-        reload,
-        Rc::clone(&executor),
-        control,
-    )))
+    smol::block_on(executor.run(drive_with(options, extras, reload, Rc::clone(&executor), control)))
 }
 
 /// Runs a node on an executor until `control` asks it to stop or is closed.

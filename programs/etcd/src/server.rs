@@ -15,7 +15,6 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
-use hypernode_http::event_loop::Socket;
 use hypernode_http::server::{accept_without_eviction, serve_http1};
 use hypernode_http::{RequestSender, timeout};
 use hypernode_kv::{Code, Refusal};
@@ -78,8 +77,7 @@ pub async fn serve(listeners: Listeners, service: Service) -> Error {
         executor.spawn(accept(next, serve_tcp, tasks.clone()))
     });
     let socket = listeners.socket.map(|socket| {
-        let socket = Socket::from(socket);
-        let next = async move || socket.accept().await;
+        let next = async move || Ok(socket.accept().await?.0);
         executor.spawn(accept(next, |it, tasks| answer_http1(it, None, tasks), tasks.clone()))
     });
     let why = executor.run(tasks.service.space.run()).await;
@@ -110,7 +108,6 @@ async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult 
     // HTTP/2 begins with `PRI`, and no HTTP/1 method that we serve begins with `PR`.
     let mut start = [0; 2];
     timeout(CLIENT_TIMEOUT, stream.peek(&mut start)).await.ok_or("timed out")??;
-    let stream = Socket::from(stream);
     if start != *b"PR" {
         return answer_http1(stream, ends, tasks).await;
     }

@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use hypernode_http::event_loop::Timer;
 use hypernode_kv::messages::{
     AuthenticateRequest, AuthenticateResponse, Command, DeleteRangeResponse, Empty, Found,
     HeaderResponse, LeaseGrantRequest, LeaseRequest, LeaseResponse, Member, MemberListResponse,
@@ -13,6 +12,7 @@ use hypernode_kv::messages::{
 };
 use hypernode_kv::{self as kv, Code, Refusal};
 use serde_json::json;
+use smol::Timer;
 use smol::future::FutureExt;
 
 use crate::backend::{Backend, MemoryPermit};

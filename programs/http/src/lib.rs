@@ -2,22 +2,20 @@
 //!
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
 //! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
-//! [`client`]. The threads that carry writes run in [`event_loop`].
+//! [`client`].
 
 #![warn(unreachable_pub)]
 
 pub mod client;
-pub mod event_loop;
 pub mod server;
 mod source;
 
 use std::time::Duration;
 
-use event_loop::Timer;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use smol::future::FutureExt;
-use smol::io;
+use smol::{Timer, io};
 pub use source::RequestSender;
 
 /// Reads a whole body. One of more than `bytes_max` fails with [`io::ErrorKind::FileTooLarge`].

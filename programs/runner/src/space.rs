@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use hypernode_http::event_loop;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
@@ -362,7 +361,7 @@ impl<L: Log> NodeThread<L> {
             executor.spawn(self.serve_read_heights()),
             executor.spawn(checker.run()),
         ];
-        event_loop::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
+        smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
         drop((tasks, executor));
         calls.1.close();
         read_height_requests.close();

@@ -5,6 +5,7 @@
 //! busy. Writing never makes the driver wait: a peer that does not read what we send is closed.
 
 use std::cell::Cell;
+use std::net::Shutdown;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,11 +13,10 @@ use async_net::TcpStream;
 use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
-use hypernode_http::event_loop::{Socket, Timer};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
-use smol::{LocalExecutor, Task};
+use smol::{LocalExecutor, Task, Timer};
 
 use super::byte_count;
 use super::frame::{DecodedFrame, FrameDecoder, Owed};
@@ -55,8 +55,6 @@ pub(super) struct Inbox<T> {
     pub convert: fn(Input) -> Option<T>,
 }
 
-type Stream = Socket<std::net::TcpStream>;
-
 /// A frame encoded once, however many peers it goes to.
 pub type Frame = Rc<Vec<u8>>;
 
@@ -73,7 +71,7 @@ pub struct Connection {
     queued_bytes: Rc<QueuedBytes>,
     expected_responses: Owed,
     rate_limit: Rc<ReadRateLimit>,
-    stream: Rc<Stream>,
+    stream: TcpStream,
     reader: Task<()>,
     writer: Task<()>,
 }
@@ -151,27 +149,27 @@ impl Connection {
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
-        let (inbox, stream) = (Rc::new(inbox), Rc::new(Stream::from(stream)));
+        let inbox = Rc::new(inbox);
         let (sender, frames) = smol::channel::unbounded();
         let (waiting, rate_limit) = (Rc::new(waiting), Rc::new(rate_limit));
         let owed = Owed::default();
         let Channel { sealer, opener, hash: _ } = channel;
         let reader = {
-            let (stream, inbox, owed) = (Rc::clone(&stream), Rc::clone(&inbox), owed.clone());
+            let (stream, inbox, owed) = (stream.clone(), Rc::clone(&inbox), owed.clone());
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
                 inbox
                     .report_disconnect(
-                        read_loop(&stream, opener, decoder, &inbox, &rate_limit).await,
+                        read_loop(stream, opener, decoder, &inbox, &rate_limit).await,
                     )
                     .await;
             })
         };
         let writer = {
-            let (stream, waiting) = (Rc::clone(&stream), Rc::clone(&waiting));
+            let (stream, waiting) = (stream.clone(), Rc::clone(&waiting));
             executor.spawn(async move {
-                if let Err(fault) = write_loop(&stream, sealer, frames, &waiting).await {
+                if let Err(fault) = write_loop(stream, sealer, frames, &waiting).await {
                     inbox.report_disconnect(fault).await;
                 }
             })
@@ -234,7 +232,7 @@ impl Connection {
             queued_bytes: _,
             expected_responses: _,
             rate_limit: _,
-            stream,
+            mut stream,
             reader,
             writer,
         } = self;
@@ -243,17 +241,19 @@ impl Connection {
         let last = async {
             writer.await;
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
-            let mut stream = &*stream;
-            let _ = stream.close().await;
+            let _ = stream.shutdown(Shutdown::Write);
             let mut rest = [0; 1024];
             while matches!(stream.read(&mut rest).await, Ok(1..)) {}
         };
-        last.or(Timer::after(CLOSE_TIMEOUT)).await;
+        let late = async {
+            Timer::after(CLOSE_TIMEOUT).await;
+        };
+        last.or(late).await;
     }
 }
 
 async fn read_loop<T>(
-    mut stream: &Stream,
+    mut stream: TcpStream,
     mut opener: Opener,
     mut decoder: FrameDecoder,
     inbox: &Inbox<T>,
@@ -307,7 +307,7 @@ async fn read_loop<T>(
 }
 
 async fn write_loop(
-    mut stream: &Stream,
+    mut stream: TcpStream,
     mut sealer: Sealer,
     frames: Receiver<Frame>,
     waiting: &QueuedBytes,

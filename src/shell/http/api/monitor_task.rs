@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Monotonic;
-use hypernode_http::event_loop::Timer;
 use smol::channel::Sender;
 use smol::future::FutureExt;
-use smol::{LocalExecutor, Task};
+use smol::{LocalExecutor, Task, Timer};
 
 use super::monitors::write_record;
 use super::service::ApiState;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
-use hypernode_http::event_loop::Timer;
 use hypernode_http::server::Connection;
+use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
 

@@ -10,8 +10,8 @@ use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Slot;
 use hypernode_core::types::clock::words;
 use hypernode_core::types::hash::{Hash, hash};
-use hypernode_http::event_loop::Timer;
 use serde_json::Value;
+use smol::Timer;
 use smol::future::FutureExt;
 
 use super::super::document::{NewRecord, RecordDocument, WrittenDocument, judge_health};
