@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use hypernode_http::event_loop::Timer;
+use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
 use crate::CALL_BYTES_MAX;
@@ -22,7 +22,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The wait for more calls takes half as long as the last request at most, and never longer than
 /// this.
 const LINGER_MAX: Duration = Duration::from_millis(20);
-const LINGER_STEP: Duration = Duration::from_millis(1);
+const LINGER_STEP: Duration = Duration::from_micros(500);
 
 /// Writes queued entries in batches until the key space stops.
 #[allow(clippy::disallowed_methods, reason = "the time decides only how calls are packed")]
