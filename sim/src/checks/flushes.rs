@@ -25,7 +25,14 @@ impl InvariantChecker {
             Effect::Guard(_) => "signs",
             Effect::Reply { answer, .. } if is_acknowledgement(answer) => "acknowledges",
             Effect::Send { message, .. } if has_unflushed_record(host, message) => "sends a record",
-            _ => return,
+            Effect::Reply { .. }
+            | Effect::Send { .. }
+            | Effect::Persist(_)
+            | Effect::Dial { .. }
+            | Effect::Resolve { .. }
+            | Effect::Close { .. }
+            | Effect::Note(_)
+            | Effect::Stop(_) => return,
         };
         self.report_violation(time, Some(index), format!("{what} before its disk is flushed"));
     }

@@ -75,7 +75,10 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
     world.run_until(world.now + 2_000);
     time_write_ms(&mut world, 0);
     let (height, lowest_fresh) = (final_height(&world, 0), Rc::new(Cell::new(None)));
-    (0..NODES).for_each(|host| world.switch_off(host));
+    for host in 0..NODES {
+        world.lose_unflushed_batches(host, 0);
+        world.switch_off(host);
+    }
     let seen = lowest_fresh.clone();
     world.event_observer = Some(Box::new(move |event| {
         for effect in event.effects {
@@ -86,7 +89,8 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
     }));
     (0..NODES).for_each(|host| world.start_at(host, world.now + 1_000));
     world.run_until(world.now + 1_001);
-    assert!((0..NODES).all(|host| final_height(&world, host) < height), "all lose the seal");
+    let heights: Vec<Height> = (0..NODES).map(|host| final_height(&world, host)).collect();
+    assert!(heights.iter().all(|it| *it < height), "all lose the seal: {heights:?} {height}");
     let until = world.now + 3 * round_ms(&world);
     while lowest_fresh.get().is_none() && world.now < until {
         world.send_request(0, world.round().unwrap(), Request::Fresh);

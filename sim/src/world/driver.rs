@@ -249,12 +249,18 @@ impl World {
     }
 
     /// Lets a host's disk lose at least the newest of its unflushed batches.
-    pub(super) fn lose_unflushed_batches(&mut self, index: usize) {
-        let disk = &mut self.hosts[index].disk;
-        if disk.unflushed_count() > 0 {
-            let seals = disk.lose_unflushed(self.rng.index(disk.unflushed_count()));
-            self.checks.on_seals_lost(index, &seals);
+    pub(super) fn lose_some_unflushed_batches(&mut self, index: usize) {
+        let count = self.hosts[index].disk.unflushed_count();
+        if count > 0 {
+            let kept = self.rng.index(count);
+            self.lose_unflushed_batches(index, kept);
         }
+    }
+
+    /// Lets a host's disk lose its unflushed batches, except for the first `kept`.
+    pub(crate) fn lose_unflushed_batches(&mut self, index: usize, kept: usize) {
+        let seals = self.hosts[index].disk.lose_unflushed(kept);
+        self.checks.on_seals_lost(index, &seals);
     }
 
     fn apply_effect(&mut self, index: usize, effect: Effect) -> Result<(), DiskError> {

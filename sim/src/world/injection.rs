@@ -190,7 +190,7 @@ impl World {
         self.queue.set_timer(index, NEVER);
         self.end_incarnation(index, power);
         if power {
-            self.lose_unflushed_batches(index);
+            self.lose_some_unflushed_batches(index);
         }
     }
 

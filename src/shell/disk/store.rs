@@ -59,8 +59,8 @@ mod value;
 mod walk;
 
 /// The memory for one write's dirty pages: twice a response with bodies, and what they change. To
-/// that come the journal's changes, and their dirty pages.
-pub const MEMORY_BYTES: usize = 8 * 1024 * 1024 + 2 * JOURNAL_BYTES;
+/// that come the journal's changes. They share a write only with a small batch.
+pub const MEMORY_BYTES: usize = 8 * 1024 * 1024 + JOURNAL_BYTES;
 /// The map's size is a multiple of this, because memory pages have up to 64 KiB on ARM.
 const MAP_ALIGNMENT_BYTES: u64 = 64 * 1024;
 /// On opening, the map is at least this much larger than the file.
@@ -282,16 +282,27 @@ impl Store {
         Ok(changes)
     }
 
-    /// Writes the journal's changes and then `changes` to LMDB, in one transaction.
+    /// Writes the journal's changes and then `changes` to LMDB. They share one transaction, unless
+    /// its dirty pages would take too much memory.
     fn commit(&mut self, changes: Changes) -> Result<(), StoreError> {
-        while let Err(error) = self.require_open()?.write(&self.journaled, &changes) {
+        if self.journaled.memory_bytes() + changes.memory_bytes() > JOURNAL_BYTES {
+            self.commit_with_journal(&Changes::default())?;
+        }
+        self.commit_with_journal(&changes)?;
+        self.pending_sign_state_mirror = None;
+        Ok(())
+    }
+
+    /// Writes the journal's changes and then `changes` in one transaction, and empties the journal.
+    fn commit_with_journal(&mut self, changes: &Changes) -> Result<(), StoreError> {
+        while let Err(error) = self.require_open()?.write(&self.journaled, changes) {
             if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
                 return Err(StoreError::from_lmdb(&self.dir, "write", error));
             }
             // The transaction was aborted, so all of it is written again in a larger map.
             self.grow_map()?;
         }
-        (self.journaled, self.pending_sign_state_mirror) = Default::default();
+        self.journaled = Changes::default();
         let transaction = self.require_open()?.env.info().last_txn_id;
         if let Some(journal) = &mut self.journal {
             journal.restart(transaction);

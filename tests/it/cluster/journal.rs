@@ -39,24 +39,40 @@ fn export_and_check_see_the_newest_write() {
     text(&net.on("anna", &["write", "--wait", "after the import"]));
 }
 
+/// Asks anna's node once to write a record. Returns whether it has acknowledged that.
+#[cfg(debug_assertions)]
+fn try_write(net: &Village, content: &str) -> bool {
+    use std::io::{Read, Write};
+    let (body, mut answer) = (format!(r#"{{"content":"{content}"}}"#), String::new());
+    let head = format!("POST /v1/records HTTP/1.1\r\nHost: x\r\nContent-Length: {}", body.len());
+    // The node may die at any moment, and then there is no answer.
+    let _ =
+        std::os::unix::net::UnixStream::connect(net.path("anna/api.sock")).and_then(|mut it| {
+            write!(it, "{head}\r\n\r\n{body}")?;
+            it.read_to_string(&mut answer)
+        });
+    answer.starts_with("HTTP/1.1 2")
+}
+
 #[test]
 #[cfg(debug_assertions)]
 fn node_killed_at_any_write_keeps_each_acknowledged_record_once() {
-    /// More than two writes have, of which the first begins the journal.
-    const CRASH_POINTS: u64 = 64;
+    /// More than a record passes on its way from the outbox to its seal.
+    const CRASH_POINTS: u64 = 32;
     let mut net = node_with_journal();
     let (armed, mut acknowledged, mut count) = (net.path("armed"), Vec::new(), 0);
     net.stop("anna");
     for point in 1..=CRASH_POINTS {
-        net.start_to_crash_at("anna", point, &armed);
-        net.wait_until_healthy("anna");
-        fs::write(&armed, "").unwrap();
-        wait_for("the crash", || {
+        let mut write = |net: &Village| {
             count += 1;
             let content = format!("text {count}");
-            if net.on("anna", &["write", &content]).status.success() {
-                acknowledged.push(content);
-            }
+            try_write(net, &content).then(|| acknowledged.push(content))
+        };
+        net.start_to_crash_at("anna", point, &armed);
+        wait_for("a node that takes records", || write(&net));
+        fs::write(&armed, "").unwrap();
+        wait_for("the crash", || {
+            write(&net);
             net.has_aborted("anna").then_some(())
         });
         fs::remove_file(&armed).unwrap();
@@ -67,7 +83,7 @@ fn node_killed_at_any_write_keeps_each_acknowledged_record_once() {
     net.wait_until_healthy("anna");
     text(&net.on("anna", &["write", "--wait", "last"]));
     let log = text(&net.on("anna", &["read", "--last", "1000"]));
-    assert!(acknowledged.len() as u64 > CRASH_POINTS / 2, "{acknowledged:?}");
+    assert!(acknowledged.len() as u64 > CRASH_POINTS, "{acknowledged:?}");
     for content in acknowledged {
         assert_eq!(log.matches(&format!("{content}\n")).count(), 1, "{content} in {log}");
     }

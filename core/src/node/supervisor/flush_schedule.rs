@@ -101,13 +101,11 @@ impl FlushSchedule {
 /// Whether all batches before this output must be on disk when it is carried out.
 fn relies_on_earlier_batches(output: &Output) -> bool {
     match output {
-        // These answers only read what is final, and no power cut here can change that.
-        Output::Effect(Effect::Reply {
-            answer: Answer::Fresh(_) | Answer::SnapshotPart(_),
-            ..
-        }) => false,
-        Output::Effect(effect) => matches!(effect, Effect::Guard(_) | Effect::Reply { .. }),
-        _ => false,
+        // These two answers only read what is final, and no power cut here can change that.
+        Output::Effect(Effect::Reply { answer, .. }) => {
+            !matches!(answer, Answer::Fresh(_) | Answer::SnapshotPart(_))
+        }
+        other => matches!(other, Output::Effect(Effect::Guard(_))),
     }
 }
 

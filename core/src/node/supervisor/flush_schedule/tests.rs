@@ -25,7 +25,8 @@ fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, effects: [Effect;
         Output::Effect(Effect::Persist(_)) => "persist",
         Output::Effect(Effect::Guard(_)) => "guard",
         Output::Effect(Effect::Reply { .. }) => "reply",
-        _ => "send",
+        Output::Effect(Effect::Send { .. }) => "send",
+        other => panic!("{other:?}"),
     });
     names.collect::<Vec<_>>().join(" ")
 }

@@ -197,12 +197,10 @@ fn failed_intake_loses_nothing_and_the_store_can_be_read_meanwhile() {
     assert!(matches!(store.take_in_journal(), Err(StoreError::MapFull { .. })));
     store.recover().unwrap();
     assert_eq!(numbers(&store.reader()), [0, 1]);
-    assert!(store.append(&put(2, 10)).is_err());
-    store.recover().unwrap();
     store.allow_pruning_headroom(true);
-    store.append(&put(3, 10)).unwrap();
+    store.append(&put(2, 10)).unwrap();
     drop(store);
-    assert_eq!(stored(dir.path()), [0, 1, 3]);
+    assert_eq!(stored(dir.path()), [0, 1, 2]);
 }
 
 #[test]
