@@ -42,16 +42,10 @@ fn export_and_check_see_the_newest_write() {
 /// Asks anna's node once to write a record. Returns whether it has acknowledged that.
 #[cfg(debug_assertions)]
 fn try_write(net: &Village, content: &str) -> bool {
-    use std::io::{Read, Write};
-    let (body, mut answer) = (format!(r#"{{"content":"{content}"}}"#), String::new());
-    let head = format!("POST /v1/records HTTP/1.1\r\nHost: x\r\nContent-Length: {}", body.len());
-    // The node may die at any moment, and then there is no answer.
-    let _ =
-        std::os::unix::net::UnixStream::connect(net.path("anna/api.sock")).and_then(|mut it| {
-            write!(it, "{head}\r\n\r\n{body}")?;
-            it.read_to_string(&mut answer)
-        });
-    answer.starts_with("HTTP/1.1 2")
+    let (socket, body) = (net.path("anna/api.sock"), format!(r#"{{"content":"{content}"}}"#));
+    let answer =
+        hypernode::shell::http::client::post(socket.as_ref(), "/v1/records", None, body.as_bytes());
+    answer.is_ok_and(|it| it.status < 300)
 }
 
 #[test]

@@ -100,13 +100,11 @@ impl FlushSchedule {
 
 /// Whether all batches before this output must be on disk when it is carried out.
 fn relies_on_earlier_batches(output: &Output) -> bool {
-    match output {
+    if let Output::Effect(Effect::Reply { answer, .. }) = output {
         // These two answers only read what is final, and no power cut here can change that.
-        Output::Effect(Effect::Reply { answer, .. }) => {
-            !matches!(answer, Answer::Fresh(_) | Answer::SnapshotPart(_))
-        }
-        other => matches!(other, Output::Effect(Effect::Guard(_))),
+        return !matches!(answer, Answer::Fresh(_) | Answer::SnapshotPart(_));
     }
+    matches!(output, Output::Effect(Effect::Guard(_)))
 }
 
 #[cfg(test)]

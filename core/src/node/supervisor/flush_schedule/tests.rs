@@ -18,17 +18,13 @@ fn running() -> FlushSchedule {
 
 fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, effects: [Effect; N]) -> String {
     let outputs = schedule.rewrite(Monotonic(now), effects.map(Output::Effect).into());
-    let names = outputs.iter().map(|output| match output {
-        Output::Append(_) => "append",
-        Output::Flush => "flush",
-        Output::Intake => "intake",
-        Output::Effect(Effect::Persist(_)) => "persist",
-        Output::Effect(Effect::Guard(_)) => "guard",
-        Output::Effect(Effect::Reply { .. }) => "reply",
-        Output::Effect(Effect::Send { .. }) => "send",
-        other => panic!("{other:?}"),
-    });
-    names.collect::<Vec<_>>().join(" ")
+    outputs.iter().map(kind).collect::<Vec<_>>().join(" ")
+}
+
+/// The name of an output's variant, or that of its effect, in lower case.
+fn kind(output: &Output) -> String {
+    let text = format!("{output:?}").replace("Effect(", "");
+    text.chars().take_while(char::is_ascii_alphabetic).collect::<String>().to_lowercase()
 }
 
 fn persist(table: Table, key: &[u8], value: Option<&[u8]>) -> Effect {
