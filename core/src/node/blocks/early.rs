@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::blocks::chain::Chain;
+use crate::blocks::chain::{Chain, previous_of};
 use crate::contract::event::PeerId;
 use crate::p2p::peers::Peers;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
@@ -74,12 +74,12 @@ impl EarlyBlocks {
 
     /// Whether a block waits for the seal of its parent, which has come.
     pub(super) fn has_child_of_final_block(&self, now: Now, chain: &Chain) -> bool {
-        let parent = chain.newest_adopted_seal().block;
+        let parent = Some(chain.newest_adopted_seal().point());
         let round_seal = chain.sealed().checkpoint.index;
         self.blocks.iter().any(|it| {
             let header = &it.header.header;
             let is_ready = header.seal.index <= round_seal && self.has_slot_begun(it, now);
-            it.awaits_parent_seal && header.previous == parent && is_ready
+            it.awaits_parent_seal && previous_of(header) == parent && is_ready
         })
     }
 
