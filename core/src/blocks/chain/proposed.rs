@@ -52,13 +52,13 @@ impl Chain {
             .is_some_and(|it| self.is_by_proposers(&it.anchor))
     }
 
-    /// The earliest time that a proposer's block on the final tip can have, from `now` on. Our clock
+    /// The earliest time that a proposer's block on the final one can have, from `now` on. Our clock
     /// may be behind that of the last forger, or still be in the round that a seal has closed.
     pub(crate) fn next_block_time(&self, now: Timestamp, db: &dyn Reader) -> Timestamp {
         let seal = self.newest_adopted_seal();
-        let next_round = (!seal.is_quick() && self.is_tip_final())
-            .then(|| self.network.clock.start_of(seal.round.next(), Slot(0)));
-        self.timestamp_of(&self.tip.point, db).max(next_round).map_or(now, |it| it.max(now))
+        let next_round =
+            (!seal.is_quick()).then(|| self.network.clock.start_of(seal.round.next(), Slot(0)));
+        self.timestamp_of(&seal.point(), db).max(next_round).map_or(now, |it| it.max(now))
     }
 
     /// The juror whose block is expected next, with its slot: our tip is the first block of a
