@@ -78,11 +78,14 @@ impl World {
         self.checks.oracle.seal_by_id(&adopted.max_by_key(|checkpoint| checkpoint.index)?.id())
     }
 
-    /// The round of the newest seal that an honest host has adopted.
+    /// The round of the newest block that is final at an honest host.
     pub(crate) fn newest_sealed_round(&self) -> Round {
-        let adopted =
-            self.honest_hosts().filter_map(|index| self.checks.seals.newest_adopted(index));
-        adopted.map(|checkpoint| checkpoint.round).max().unwrap_or_default()
+        let rounds = self.honest_hosts().flat_map(|index| {
+            let tip = self.checks.oracle.get(&self.checks.tips[index].hash);
+            let tip = tip.filter(|tip| self.checks.seals.is_certified(&tip.point.hash));
+            [self.checks.seals.newest_adopted(index).map(|it| it.round), tip.map(|it| it.round)]
+        });
+        rounds.flatten().max().unwrap_or_default()
     }
 
     /// Checks that the honest hosts share one tip, that it is in `round`, and that none of them

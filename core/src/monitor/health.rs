@@ -418,7 +418,10 @@ fn check_shared_tip(status: &Status) -> Option<Reason> {
 /// Reports a sealed round that is still in the future by our clock. Every new block must be of a
 /// later round, so nobody forges until then. The seal looks recent, so no other check notices.
 fn check_future_round_sealed(status: &Status) -> Option<Reason> {
-    let (now, sealed) = (status.round?, status.seal.round);
+    // A quick seal does not show its round, but it is that of the tip if the tip is final.
+    let is_tip_final = status.seal.quick.is_some_and(|it| it.height == status.tip.point.height);
+    let sealed = status.tip.round.filter(|_| is_tip_final).unwrap_or(status.seal.round);
+    let now = status.round?;
     let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
     let wait = words(rounds.saturating_mul(status.round_ms));
     let text = format!(
