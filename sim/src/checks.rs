@@ -197,9 +197,16 @@ impl InvariantChecker {
         self.on_votes_sent(time, index, hosts, message);
     }
 
-    /// Records the messages in an extension frame that a host sends.
-    pub(crate) fn on_extension_sent(&mut self, time: u64, message: &ExtensionMessage) {
+    /// Checks an extension frame that a host sends.
+    pub(crate) fn on_extension_sent(
+        &mut self,
+        time: u64,
+        index: usize,
+        host: &Host,
+        message: &ExtensionMessage,
+    ) {
         if let ExtensionMessage::Records(list) = message {
+            self.check_records_flushed(time, index, host, list);
             list.iter().for_each(|tx| self.on_tx_sent(time, tx));
         }
     }
@@ -385,7 +392,7 @@ impl InvariantChecker {
         // A forger that had not heard of the seal yet may have made a block that conflicts with it,
         // or that lies in the sealed round.
         let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
-        let closed = closed && self.held[index].conflicts_with_seal(point, &self.oracle);
+        let closed = closed && self.held[index].is_excluded_by_seal(point, &self.oracle);
         if is_honest && hosts[index].honest && whole && !parted && !closed {
             let what = format!("refuses block {} of an honest HN: {why}", point.hash);
             self.report_violation(time, Some(index), what);

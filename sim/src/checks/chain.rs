@@ -24,6 +24,9 @@ pub(crate) struct HeldBlocks {
     /// If the network file lists that seal with new voters, the children of `sealed_block` must
     /// name it.
     required_seal_ref: Option<SealRef>,
+    /// Whether the newest seal is a quick one that came with the host's last batch. The voting comes
+    /// last in an event, so the tip may have moved beside that seal just before it was decided.
+    pub(super) is_quick_seal_new: bool,
     /// The held blocks that are `sealed_block` or descend from it. `by_weight` indexes all but
     /// genesis.
     sealed_and_descendants: BTreeSet<BlockHash>,
@@ -36,6 +39,7 @@ impl HeldBlocks {
             sealed_block: genesis,
             closed_round: None,
             required_seal_ref: None,
+            is_quick_seal_new: false,
             sealed_and_descendants: BTreeSet::from([genesis.hash]),
             by_weight: BTreeMap::new(),
         }
@@ -86,6 +90,14 @@ impl HeldBlocks {
         let above = above.find(|block| block.point.height == self.sealed_block.height.next());
         let closed = above.is_some_and(|block| self.is_forbidden_child(block));
         closed || !oracle.chain_contains(&tip.hash, &self.sealed_block)
+    }
+
+    /// Like `conflicts_with_seal`, but also before the host has reported the sealed block.
+    pub(super) fn is_excluded_by_seal(&self, block: &Point, oracle: &Oracle) -> bool {
+        let sealed = &self.sealed_block;
+        let is_below = block.height < sealed.height && oracle.get(&sealed.hash).is_some();
+        is_below && !oracle.chain_contains(&sealed.hash, block)
+            || self.conflicts_with_seal(block, oracle)
     }
 
     /// Whether the chain of `block` has a proposer's block that the host's newest seal does not
@@ -148,7 +160,8 @@ impl InvariantChecker {
                 format!("chain with a block {fault}: {}", tip.hash),
             );
         }
-        if host.honest && self.held[index].conflicts_with_seal(&tip, &self.oracle) {
+        let held = &self.held[index];
+        if host.honest && !held.is_quick_seal_new && held.conflicts_with_seal(&tip, &self.oracle) {
             let tip = self.oracle.describe(&tip.hash);
             self.report_violation(
                 time,

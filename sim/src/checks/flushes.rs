@@ -2,7 +2,7 @@
 //! (`docs/protocol/13-storage.md`).
 
 use hypernode_core::contract::event::{Answer, Effect};
-use hypernode_core::contract::tables::Table;
+use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Body, Tx};
 
@@ -24,10 +24,28 @@ impl InvariantChecker {
         let what = match effect {
             Effect::Guard(_) => "signs",
             Effect::Reply { answer, .. } if is_acknowledgement(answer) => "acknowledges",
-            Effect::Send { message, .. } if has_unflushed_record(host, message) => "sends a record",
+            Effect::Send { message, .. } => {
+                if let Message::Messages(list) = &**message {
+                    self.check_records_flushed(time, index, host, list);
+                }
+                return;
+            }
             _ => return,
         };
         self.report_violation(time, Some(index), format!("{what} before its disk is flushed"));
+    }
+
+    /// Checks the messages that a host sends, whether it was asked for them or pushes them.
+    pub(crate) fn check_records_flushed(
+        &mut self,
+        time: u64,
+        index: usize,
+        host: &Host,
+        list: &[Tx],
+    ) {
+        if host.honest && has_unflushed_record(host, list) {
+            self.report_violation(time, Some(index), "sends a record before its disk is flushed");
+        }
     }
 }
 
@@ -41,12 +59,16 @@ fn is_acknowledgement(answer: &Answer) -> bool {
     )
 }
 
-/// Whether a message has a record of the host whose number a power cut would make free again.
-fn has_unflushed_record(host: &Host, message: &Message) -> bool {
-    let Message::Messages(list) = message else { return false };
+/// Whether a list has a record of the host whose number a power cut would make free again.
+fn has_unflushed_record(host: &Host, list: &[Tx]) -> bool {
     let is_unflushed = |tx: &Tx| {
         let Body::Record(record) = &tx.body else { return false };
-        host.disk.is_unflushed_new_row(Table::Outbox, &record.number.to_be_bytes())
+        let key = record.number.to_be_bytes();
+        // A row that begins with 0 has no text. After a restore, it is made for a record that the
+        // node has found in a block.
+        let has_text =
+            host.disk.get(Table::Outbox, &key).is_some_and(|row| row.first() != Some(&0));
+        has_text && host.disk.is_unflushed_new_row(Table::Outbox, &key)
     };
     list.iter().any(|tx| tx.sender == host.public_key() && is_unflushed(tx))
 }

@@ -92,6 +92,7 @@ impl InvariantChecker {
         // Compare the batch with the seal that was adopted before it, even if it brings a newer
         // one.
         let floor = self.seals.newest_adopted_by_host.get(&index).copied();
+        self.held[index].is_quick_seal_new = false;
         for ((table, key), value) in &batch.0 {
             match (table, value) {
                 (Table::Seals, Some(value)) => self.on_seal_written(time, index, host, value),
@@ -140,6 +141,7 @@ impl InvariantChecker {
         }
         if newest {
             self.held[index].set_seal(&checkpoint, host.lists_checkpoint(number), &self.oracle);
+            self.held[index].is_quick_seal_new = checkpoint.is_quick();
         }
         self.seals.decided.entry(id).or_insert((stored.seal.certificate.view, time));
     }
