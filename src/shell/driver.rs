@@ -15,8 +15,9 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
+use hypernode_core::node::Node;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::ExtensionMessage;
@@ -437,7 +438,12 @@ impl Driver {
             Input::Received { peer, message, .. } => Some((*peer, Rc::clone(message))),
             _ => None,
         };
+        let sealed_before = self.sealed_height();
         let outcome = self.engine.borrow_mut().step(self.clock.now(), input, requests);
+        if self.sealed_height() != sealed_before {
+            // Writers and streams wait for this seal.
+            self.yield_before_next_input();
+        }
         // The core goes first, since it closes the connection of a peer that sends too much.
         if let Some((peer, ExtensionMessage::Monitor(frame))) =
             extension.as_ref().map(|(peer, message)| (*peer, &**message))
@@ -448,7 +454,12 @@ impl Driver {
         self.stop_reason = self.stop_reason.or(stop);
         for output in outward {
             match output {
-                Output::Send { peers, message } => self.tcp.send_extension(&peers, &message),
+                Output::Send { peers, message } => {
+                    self.tcp.send_extension(&peers, &message);
+                    if matches!(*message, ExtensionMessage::Records(_)) {
+                        self.yield_before_next_input();
+                    }
+                }
                 Output::DialMember { endpoint } => self.tcp.dial_member(endpoint),
                 Output::Punch { endpoint } => self.tcp.hole_punch(endpoint),
                 Output::OpenRelay { ticket, pair } => self.tcp.open_relay(pair, ticket),
@@ -474,9 +485,8 @@ impl Driver {
             Effect::Send { peers, message } => {
                 peers.iter().for_each(|peer| self.api.record_traffic(*peer, &message, true));
                 self.tcp.send(&peers, &message);
-                // Yield now so that the message leaves: the next input may block on the disk.
                 if is_latency_critical(&message) {
-                    self.inputs_since_yield = INPUTS_PER_YIELD_MAX;
+                    self.yield_before_next_input();
                 }
             }
             Effect::Dial { endpoint } => self.tcp.dial(endpoint),
@@ -492,6 +502,15 @@ impl Driver {
             // The engine has carried these out.
             Effect::Guard(_) | Effect::Persist(_) | Effect::Note(_) | Effect::Stop(_) => {}
         }
+    }
+
+    /// Lets what was just sent or answered leave now, since the next input may block on the disk.
+    fn yield_before_next_input(&mut self) {
+        self.inputs_since_yield = INPUTS_PER_YIELD_MAX;
+    }
+
+    fn sealed_height(&self) -> Option<Height> {
+        self.engine.borrow().node().ok().map(Node::sealed_height)
     }
 
     /// Drops all connections and pending requests, because the core that knew them has failed or

@@ -203,20 +203,21 @@ impl SignStateFile {
         // Change the state in memory before the disk: if the write fails halfway, memory must not
         // know less than the disk.
         self.content = Content { sequence: self.content.sequence + 1, state, ..self.content };
+        let page = page::encode(&self.content);
         for copy in 0..PAGE_COPIES {
             crash::point();
-            self.write_page_copy(copy)?;
+            self.write_page_copy(&page, copy)?;
         }
         crash::point();
         Ok(())
     }
 
-    fn write_page_copy(&self, copy: usize) -> Result<(), SignStateError> {
+    fn write_page_copy(&self, page: &[u8; PAGE_BYTES], copy: usize) -> Result<(), SignStateError> {
         let offset = u64::try_from(copy * PAGE_BYTES).expect("two pages");
         // We overwrite the file in place and its length stays the same. So a full disk does no
         // harm, and it is enough to flush the data without the metadata.
         self.file
-            .write_all_at(&page::encode(&self.content), offset)
+            .write_all_at(page, offset)
             .and_then(|()| self.file.sync_data())
             .map_err(SignStateError::io(&self.path, "write"))
     }
@@ -226,7 +227,7 @@ impl SignStateFile {
         let whole = page::encode(&self.content);
         for (copy, page) in bytes.chunks(PAGE_BYTES).enumerate() {
             if page != whole {
-                self.write_page_copy(copy)?;
+                self.write_page_copy(&whole, copy)?;
             }
         }
         Ok(())
