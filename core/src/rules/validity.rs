@@ -107,10 +107,10 @@ impl Rules<'_> {
         }
         let at = (header.round, header.slot);
         // Whether a juror's block may follow another one of its slot depends on that block, too
-        // (`blocks/chain/proposed.rs`).
+        // (`blocks/chain/proposed.rs`). Without the anchor we cannot tell, which is said below.
         let may_share_slot = || {
             let anchor = self.plans.anchor(&parent.anchor);
-            header.is_further() || anchor.is_some_and(|it| it.state.proposers_forge())
+            header.is_further() || anchor.is_none_or(|it| it.state.proposers_forge())
         };
         let later = parent.at.is_none_or(|of| at > of || at == of && may_share_slot());
         let exists = header.slot.0 < clock.slots + clock.seal_slots;
