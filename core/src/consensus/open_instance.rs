@@ -47,7 +47,7 @@ use crate::rules::names::Names;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Monotonic, Now};
+use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
@@ -64,6 +64,8 @@ use broadcast::connected_members;
 const CACHED_CHECKPOINTS_MAX: usize = 256;
 /// How often a decision is reported again while the state with the next voters is being computed.
 const DECISION_RETRY_MS: u64 = 50;
+/// A proposal is judged again before we prepare it, if our verdict is older than this.
+const VERDICT_AGE_MS_MAX: u64 = 100;
 /// The most silent voters that the status lists.
 const MISSING_VOTERS_SHOWN_MAX: usize = 16;
 /// The voting stands still when nothing has happened in it for this many slots. No time-out of a
@@ -104,6 +106,8 @@ pub(crate) struct OpenInstance {
     certificate: Option<Quorum>,
     proposal_check: ProposalCheck,
     verdict_cache_key: Option<VerdictCacheKey>,
+    /// What our clock showed when we last judged all proposals.
+    judged_at: Timestamp,
     /// Checkpoints by their hashes, since votes contain only the hash.
     checkpoints: VecDeque<(Hash, Checkpoint)>,
     /// Verified proposals by view. Those of earlier views are dropped when a view begins.
@@ -152,6 +156,7 @@ impl OpenInstance {
             certificate: None,
             proposal_check: ProposalCheck::default(),
             verdict_cache_key: None,
+            judged_at: now.wall,
             checkpoints: VecDeque::new(),
             proposals: BTreeMap::new(),
             highest_prepare_quorum: None,
@@ -351,11 +356,22 @@ impl OpenInstance {
         self.fire_timeouts(ctx.now, inputs, timing, outcomes);
         // A time-out may have moved us into a late view, where other proposals are acceptable.
         let later = self.current_cache_key(ctx.now, inputs);
-        if self.verdict_cache_key.replace(later) != Some(later) {
+        if self.verdict_cache_key.replace(later) != Some(later)
+            || self.has_stale_prepare(ctx.now, inputs)
+        {
             self.recheck_proposals(ctx, inputs, outcomes);
         }
         self.offer_candidate(ctx, inputs, outcomes);
         self.pass_on_proposed_block(ctx, inputs);
+    }
+
+    /// Whether we are about to sign a prepare by an old verdict. A verdict on a block's time ages,
+    /// and the clock may have been set while the prepare waited.
+    fn has_stale_prepare(&self, now: Now, inputs: &VoterInputs) -> bool {
+        inputs.may_sign
+            && self.outgoing.has_unsigned()
+            && self.instance.stage() == Step::Prepare
+            && now.wall.0.abs_diff(self.judged_at.0) > VERDICT_AGE_MS_MAX
     }
 
     /// When a record that waits for a proposer's block starts the instance, if one does.
@@ -404,6 +420,7 @@ impl OpenInstance {
         inputs: &VoterInputs,
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
+        self.judged_at = ctx.now.wall;
         let now = self.instance.view();
         let all = self.instance.proposals().all().filter(|(of, _)| Some(*of) >= now);
         let known: Vec<(u32, bool, Checkpoint)> = all
