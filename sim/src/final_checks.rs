@@ -80,12 +80,14 @@ impl World {
 
     /// The round of the newest block that is final at an honest host.
     pub(crate) fn newest_sealed_round(&self) -> Round {
-        let rounds = self.honest_hosts().flat_map(|index| {
-            let tip = self.checks.oracle.get(&self.checks.tips[index].hash);
-            let tip = tip.filter(|tip| self.checks.seals.is_certified(&tip.point.hash));
-            [self.checks.seals.newest_adopted(index).map(|it| it.round), tip.map(|it| it.round)]
-        });
-        rounds.flatten().max().unwrap_or_default()
+        self.honest_hosts().filter_map(|index| self.final_round(index)).max().unwrap_or_default()
+    }
+
+    /// The round of a host's tip if that is certified, or else of its newest round seal.
+    fn final_round(&self, host: usize) -> Option<Round> {
+        let tip = self.checks.oracle.get(&self.checks.tips[host].hash);
+        let tip = tip.filter(|tip| self.checks.seals.is_certified(&tip.point.hash));
+        tip.map(|it| it.round).max(self.checks.seals.newest_adopted(host).map(|it| it.round))
     }
 
     /// Checks that the honest hosts share one tip, that it is in `round`, and that none of them
@@ -353,7 +355,9 @@ impl World {
     pub(crate) fn check_seals(&mut self, round: Round) {
         for index in self.honest_hosts().collect::<Vec<_>>() {
             let adopted = self.checks.seals.newest_adopted(index);
-            if adopted.is_some_and(|checkpoint| checkpoint.round >= round) {
+            // After a quick seal of a later round, this one can have no seal any more.
+            let is_passed = self.final_round(index) > Some(round);
+            if is_passed || adopted.is_some_and(|checkpoint| checkpoint.round >= round) {
                 continue;
             }
             let newest = adopted.map_or_else(

@@ -24,6 +24,10 @@ use super::voting::split_peers;
 use crate::forgery::{self, BlockDefect};
 use crate::oracle::{MARK, ValidSeal};
 
+/// Proposals of later views are not copied, or two Byzantine voters would copy each other's copies
+/// without end.
+const COPIED_VIEWS_MAX: u32 = 8;
+
 /// A way in which a Byzantine proposer misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ProposerAttack {
@@ -204,7 +208,8 @@ impl ByzantineProposer {
     ) -> Option<Effect> {
         let (own, Vote { index, view: number, voter, .. }) = (self.key.public(), proposal.vote);
         let copies = self.is_active && self.attacks.contains(&ProposerAttack::CopyProposal);
-        (copies && voter != own && view.oracle.may_propose_twice(index)).then_some(())?;
+        let is_worth_it = voter != own && number < COPIED_VIEWS_MAX;
+        (copies && is_worth_it && view.oracle.may_propose_twice(index)).then_some(())?;
         let before = view.oracle.seals_at(index.checked_sub(1)?).next()?;
         let mut later = (number + 1..).take(2 * before.state.voters.len());
         let turn = later.find(|it| view.oracle.proposer(before, *it) == Some(own))?;

@@ -26,6 +26,7 @@ pub(crate) struct HeldBlocks {
     required_seal_ref: Option<SealRef>,
     /// Whether the newest seal is a quick one that came with the host's last batch. The voting comes
     /// last in an event, so the tip may have moved beside that seal just before it was decided.
+    /// The chain follows in the next event, or after a crash.
     pub(super) is_quick_seal_new: bool,
     /// The held blocks that are `sealed_block` or descend from it. `by_weight` indexes all but
     /// genesis.

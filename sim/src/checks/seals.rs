@@ -341,6 +341,7 @@ impl InvariantChecker {
         };
         if let Some((_, newest)) = now.last_key_value() {
             self.held[index].set_seal(newest, host.lists_checkpoint(newest.index), &self.oracle);
+            self.held[index].is_quick_seal_new = newest.is_quick();
         }
     }
 }
