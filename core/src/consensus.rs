@@ -125,6 +125,8 @@ pub(crate) struct Consensus {
     last_decision_delay_ms: Option<(u64, u64)>,
     /// How many requests for votes we have answered. It rotates the votes of a truncated answer.
     vote_requests_served: usize,
+    /// The database has no prepare quorum of an index below this one.
+    quorums_deleted_below: u64,
     due: Monotonic,
 }
 
@@ -141,6 +143,7 @@ impl Consensus {
             next_instance_indices: 0..0,
             last_decision_delay_ms: None,
             vote_requests_served: 0,
+            quorums_deleted_below: 0,
             due: Monotonic(0),
         }
     }
@@ -431,13 +434,16 @@ impl Consensus {
     fn wake(&mut self) {
         self.due = Monotonic(0);
     }
-}
 
-/// Deletes the prepare quorums of the instances up to this index. Call it in the event that stores
-/// their certificate, so that it costs no flush of its own.
-pub(crate) fn delete_prepare_quorums(db: &mut Overlay, up_to: u64) {
-    let last = tables::index_key(up_to);
-    while let Some((over, _)) = db.next(Table::Prepared, &[]).filter(|it| it.0 <= last) {
-        db.delete(Table::Prepared, over);
+    /// Deletes the prepare quorums of the instances up to this index. Call it in the event that
+    /// stores their certificate, so that it costs no flush of its own.
+    pub(crate) fn delete_prepare_quorums(&mut self, db: &mut Overlay, up_to: u64) {
+        // A search from the table's start would step over each deleted row that the journal holds.
+        let first = tables::index_key(self.quorums_deleted_below.min(up_to));
+        let last = tables::index_key(up_to);
+        while let Some((over, _)) = db.next(Table::Prepared, &first).filter(|it| it.0 <= last) {
+            db.delete(Table::Prepared, over);
+        }
+        self.quorums_deleted_below = up_to.saturating_add(1);
     }
 }

@@ -7,7 +7,7 @@
 
 use super::replica::Replica;
 use super::setup::Setup;
-use crate::consensus::{self, Consensus, ConsensusOutcome, VoterInputs};
+use crate::consensus::{Consensus, ConsensusOutcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
@@ -431,7 +431,7 @@ impl Signing {
         for index in first..=replica.blocks.certificates().last().index {
             let Some(certificate) = replica.blocks.certify(index, &ctx.db) else { break };
             self.find_own_vote_in_certificate(ctx, replica, &certificate);
-            consensus::delete_prepare_quorums(&mut ctx.db, index);
+            self.consensus.delete_prepare_quorums(&mut ctx.db, index);
             let checkpoint = &certificate.checkpoint;
             if checkpoint.is_quick() {
                 replica.peers.top_up_budgets_after_seal();
