@@ -24,9 +24,9 @@ use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::{Network, Source};
+use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
-use smol::{LocalExecutor, Timer};
 
 use super::disk::key_file;
 use super::disk::ledger::Watch;
@@ -47,6 +47,7 @@ use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
 use super::telemetry::logging;
 
+mod alarm;
 mod error;
 mod reload;
 mod report;
@@ -55,6 +56,7 @@ mod watching;
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
 
+use alarm::Alarm;
 use report::HealthReporter;
 
 /// The most client submissions that may queue before the core sees them.
@@ -144,7 +146,10 @@ pub(crate) fn run_with(
             }
         }
     });
-    smol::block_on(executor.run(drive_with(options, extras, reload, Rc::clone(&executor), control)))
+    // As a task, the driver takes turns with the connections inside the executor. As the main
+    // future, it would go through the reactor for each turn, which takes five system calls.
+    let driver = executor.spawn(drive_with(options, extras, reload, Rc::clone(&executor), control));
+    smol::block_on(executor.run(driver))
 }
 
 /// Runs a node on an executor until `control` asks it to stop or is closed.
@@ -198,6 +203,7 @@ struct Driver {
     last_request_id: u64,
     control: Receiver<Control>,
     reload: Reload,
+    alarm: Alarm,
     /// Whether the last input was a wake-up. If so, network input goes before the next wake-up, so
     /// that a busy core still hears its peers.
     last_input_was_timer: bool,
@@ -292,6 +298,7 @@ impl Driver {
             last_request_id: 0,
             control,
             reload,
+            alarm: Alarm::new(),
             last_input_was_timer: false,
             inputs_since_yield: 0,
             stop_reason: None,
@@ -383,7 +390,7 @@ impl Driver {
             LoopEvent::MonitorFrame(frame.expect("the driver holds a sender"))
         };
         let wake = async {
-            Timer::after(wait.min(SLEEP_MAX)).await;
+            self.alarm.wait(now, wait.min(SLEEP_MAX)).await;
             LoopEvent::Input(Event::Wake.into())
         };
         let ledger = async {

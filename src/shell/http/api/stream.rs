@@ -56,6 +56,9 @@ pub(crate) struct RecordStream {
     /// With `chain=1`, the heights of the switch and of the block that were last sent to the
     /// client.
     last_sent_heights: Option<SentHeights>,
+    /// Expires when a comment may be due. It is not set anew for each event, since that would
+    /// interrupt the reactor each time.
+    keep_alive: Timer,
 }
 
 #[derive(Default)]
@@ -111,6 +114,7 @@ impl RecordStream {
             last_sent_sealed_height,
             last_sent_heights,
             pending_first_event,
+            keep_alive: Timer::after(KEEP_ALIVE_INTERVAL),
         };
         stream.reject_outdated_runner(node)?;
         Ok(stream)
@@ -137,7 +141,7 @@ impl RecordStream {
         if let Some(opening) = self.pending_first_event.take() {
             return Some(opening.into_bytes());
         }
-        let mut quiet = Timer::after(KEEP_ALIVE_INTERVAL);
+        let quiet_since = service.context.clock.now().mono;
         loop {
             let seal = service.next_seal();
             let (piece, is_at_end) = service.throttle(|| self.read_chunk(service)).await?;
@@ -145,7 +149,7 @@ impl RecordStream {
                 return Some(piece);
             }
             let silence = async {
-                (&mut quiet).await;
+                (&mut self.keep_alive).await;
                 true
             };
             let news = async {
@@ -157,7 +161,13 @@ impl RecordStream {
                 false
             };
             if silence.or(news).await {
-                return Some(b":\n\n".to_vec());
+                let quiet_ms = service.context.clock.now().mono.since(quiet_since);
+                let left = KEEP_ALIVE_INTERVAL.saturating_sub(Duration::from_millis(quiet_ms));
+                if left.is_zero() {
+                    self.keep_alive.set_after(KEEP_ALIVE_INTERVAL);
+                    return Some(b":\n\n".to_vec());
+                }
+                self.keep_alive.set_after(left);
             }
         }
     }
