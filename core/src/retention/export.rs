@@ -20,8 +20,8 @@ use crate::types::clock::{Height, Round};
 use crate::types::network::Network;
 use crate::types::seal::Seal;
 
-/// The most certified seals above the adopted one that are exported. Peers supply the rest.
-const UNADOPTED_SEALS_MAX: u64 = 16;
+/// The most certified seals that are exported beyond the end of our chain. Peers supply the rest.
+const SEALS_WITHOUT_BLOCK_MAX: u64 = 16;
 
 /// Why a database cannot be exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -227,18 +227,26 @@ impl<'a> Export<'a> {
                 ))?;
             }
         }
-        let later = (1..=UNADOPTED_SEALS_MAX)
-            .map_while(|it| tables::seal(db, sealed.index + it).filter(|it| it.is_certified()));
-        later.into_iter().try_for_each(|stored| send(ExportPiece::Certified(stored.seal)))?;
+        // A quick seal is all that makes its block final, and a round can have thousands of them.
+        let (mut last_index, mut without_block) = (sealed.index, 0);
+        while let Some(stored) = tables::seal(db, last_index + 1).filter(|it| it.is_certified()) {
+            without_block += u64::from(tables::main_hash(db, stored.checkpoint().height).is_none());
+            if without_block > SEALS_WITHOUT_BLOCK_MAX {
+                break;
+            }
+            send(ExportPiece::Certified(stored.seal))?;
+            last_index += 1;
+        }
+        // The quorum goes before the blocks, since a proposer's block is taken only under it.
+        let prepared = db.get(Table::Prepared, &tables::index_key(last_index + 1));
+        if let Some(quorum) = prepared.and_then(|it| tables::parse(&it)) {
+            send(ExportPiece::Prepared(quorum))?;
+        }
         for (point, stored) in tables::headers(db, sealed.height.next()) {
             let messages = tables::body(db, &point).ok_or(ExportError::Damaged)?;
             send(ExportPiece::Unsealed(Block { header: stored.header, messages }))?;
         }
-        let prepared = db.get(Table::Prepared, &tables::index_key(sealed.index + 1));
-        prepared
-            .and_then(|it| tables::parse(&it))
-            .into_iter()
-            .try_for_each(|it| send(ExportPiece::Prepared(it)))
+        Ok(())
     }
 }
 

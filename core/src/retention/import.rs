@@ -423,6 +423,7 @@ impl Import {
                     .check(&quorum, Step::Prepare, &self.network, &self.verifier)
                     .ok()?;
                 ctx.db.put(Table::Prepared, tables::index_key(quorum.checkpoint.index), &quorum);
+                chain.want(Some(quorum.checkpoint.point()));
             }
             // A prepare quorum is of no use for any seal but the next.
             ExportPiece::Prepared(_) => {}

@@ -505,13 +505,18 @@ fn time_beside_proposers(
 ) -> Timestamp {
     let clock = &inputs.network.clock;
     let start = clock.start_of(at.0, at.1);
-    if inputs.chain.awaited_juror(db).is_some_and(|(_, slot)| slot == at) {
+    if is_awaited(inputs, at, db) {
         start
     } else if inputs.is_voting || inputs.mempool.has_waiting_record() {
         start.plus(clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100)
     } else {
         usual
     }
+}
+
+/// Whether the voters pause for the block of this slot.
+fn is_awaited(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn Reader) -> bool {
+    inputs.chain.awaited_juror(db).is_some_and(|(_, slot)| slot == at)
 }
 
 /// Builds and signs a block on our tip.
@@ -621,8 +626,8 @@ fn may_forge(
     }
     // With half of the others on our tip we are a majority, since we are on it, too. In the second
     // half of the slot we forge all the same: tips can differ for good, and then only a new block
-    // brings the nodes together. A proposer's block is our tip only once a quorum has it.
-    if patient && !is_tip_proposed && (sharing < least || sharing * 2 < connected) {
+    // brings the nodes together. The voters that wait for our block announce their tips too late.
+    if patient && !is_awaited(inputs, at, db) && (sharing < least || sharing * 2 < connected) {
         return Err(MissReason::TipsDiffer);
     }
     Ok(())

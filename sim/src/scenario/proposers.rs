@@ -18,6 +18,7 @@ use super::quiet::{NODES, assert_no_violations, run_to};
 use crate::byzantine::{Byzantine, ProposerAttack};
 use crate::honest_network::{all_sealed_round, run_while, state_of};
 use crate::oracle::CheckedBlock;
+use crate::pruning::{export, import};
 use crate::world::{VoteDropRule, World};
 
 const SLOT_MS: u64 = 10_000;
@@ -152,6 +153,24 @@ fn lock_that_is_older_than_a_slot_is_still_decided() {
     let (view, _) = world.checks.seals.decided.get(&locked).expect("the locked value is decided");
     assert!(*view > 0);
     assert_no_violations(world);
+}
+
+#[test]
+fn export_holds_every_final_block_and_the_one_that_the_voters_are_locked_on() {
+    let mut world = switched_network("export");
+    (0..40).for_each(|_| _ = time_write_ms(&mut world, 0));
+    let last = last_seal(&world, 0);
+    assert!(last.index > world.status(0).unwrap().seal.index + 30);
+    world.write_texts(0, world.round().unwrap(), 1);
+    let (until, next) = (world.now + SLOT_MS, last.index + 1);
+    assert!(run_while(&mut world, until, 1, |it| it.hosts[0].disk.prepare_quorum(next).is_none()));
+
+    let (host, network) = (&world.hosts[0], &world.participants.network);
+    let items = export(&host.disk, network).unwrap();
+    let disk = import(items, network, host.clock.now(world.now)).unwrap();
+    assert_eq!(tables::main_hash(&disk, last.height), Some(last.block));
+    let locked = disk.prepare_quorum(next).unwrap().checkpoint.point();
+    assert!(tables::body(&disk, &locked).is_some());
 }
 
 #[test]

@@ -207,9 +207,9 @@ impl Answer {
             };
             lines.push(match beat {
                 true => format!("will forge  round {round} slot {slot}, {when}"),
-                false => format!(
-                    "may forge   round {round} slot {slot}, {when}, if something is written"
-                ),
+                false => {
+                    format!("may forge   round {round} slot {slot}, {when}, if a block is needed")
+                }
             });
         }
         if self.will_forge.is_empty() {

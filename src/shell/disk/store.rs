@@ -408,6 +408,9 @@ impl OpenStore {
         let Some(salt) = salt.map_err(|error| StoreError::from_lmdb(dir, "read", error))? else {
             return Ok(Changes::default());
         };
+        if !journal::is_file_whole(dir) {
+            log::warn!("the journal in {}: {}", dir.display(), journal::FILE_NOT_WHOLE);
+        }
         journal::replay(dir, JournalId::new(salt, txn.id()))
             .map_err(|error| StoreError::io(dir, "read the journal of", error))
     }

@@ -80,7 +80,12 @@ pub fn inspect(
     let file = File::open(dir.join(super::DATA_FILE)).map_err(failed)?;
     let id = raw::read_metadata(&dir).map_err(failed)?.journal;
     let journaled = id.map(|id| journal::replay(&dir, id)).transpose().map_err(failed)?;
-    inspect_file(&file, &journaled.unwrap_or_default(), network, depth, progress).map_err(failed)
+    let mut found = inspect_file(&file, &journaled.unwrap_or_default(), network, depth, progress)
+        .map_err(failed)?;
+    if id.is_some() && !journal::is_file_whole(&dir) {
+        found.flaws.add(journal::JOURNAL_FILE, None, journal::FILE_NOT_WHOLE);
+    }
+    Ok(found)
 }
 
 fn inspect_file(

@@ -151,6 +151,15 @@ pub(super) fn replay(dir: &Path, id: JournalId) -> io::Result<Changes> {
     }
 }
 
+/// What is lost if [`is_file_whole`] is false.
+pub(super) const FILE_NOT_WHOLE: &str =
+    "its file is missing or too short, so up to 30 seconds of writes may be lost";
+
+/// Whether the file has its full length. It always has while a database holds its salt.
+pub(super) fn is_file_whole(dir: &Path) -> bool {
+    fs::metadata(dir.join(JOURNAL_FILE)).is_ok_and(|it| it.len() >= JOURNAL_BYTES as u64)
+}
+
 /// An entry whose checksum is right.
 struct Entry {
     changes: Changes,

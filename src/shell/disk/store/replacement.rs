@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::types::hash::Hash;
 
-use super::{DATA_FILE, Store, StoreError, make};
+use super::journal::JOURNAL_FILE;
+use super::{DATA_FILE, Store, StoreError, make, raw};
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
 
@@ -82,6 +83,12 @@ fn keep_old_database(dir: &Path) -> io::Result<PathBuf> {
         .chain((2..).map(|it| format!("{REPLACED_DATABASE_FILE}.{it}")));
     let free = names.map(|name| dir.join(name)).find(|it| it.symlink_metadata().is_err());
     let (data, name) = (dir.join(DATA_FILE), free.expect("there are more names than files"));
+    if raw::read_metadata(dir).is_ok_and(|it| it.journal.is_some()) {
+        // The node was not stopped in order, so its newest writes are only in the journal.
+        let mut copy = name.clone().into_os_string();
+        copy.push(".journal");
+        ignore_not_found(fs::copy(dir.join(JOURNAL_FILE), copy).map(drop))?;
+    }
     fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)
 }
 

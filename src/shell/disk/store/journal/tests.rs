@@ -148,10 +148,12 @@ fn truncated_or_missing_journal_leaves_an_older_database() {
     let mut store = journaling(dir.path());
     (1..=2).for_each(|number| store.append(&put(number, 3_000)).unwrap());
     drop(store);
+    let flaws = || inspect(dir.path(), None, Depth::Pages, &mut |_, _| ()).unwrap().flaws.count;
+    assert_eq!(flaws(), 0);
     edit_journal(dir.path(), |bytes| bytes.truncate(PAGE_BYTES));
-    assert_eq!(stored(dir.path()), [0, 1]);
+    assert_eq!((flaws(), stored(dir.path())), (1, vec![0, 1]));
     fs::remove_file(file(dir.path(), JOURNAL_FILE)).unwrap();
-    assert_eq!(stored(dir.path()), [0]);
+    assert_eq!((flaws(), stored(dir.path())), (1, vec![0]));
 }
 
 #[test]
