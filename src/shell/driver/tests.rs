@@ -91,7 +91,7 @@ fn run(options: Vec<RunOptions>, mut is_done: impl FnMut(&[Status]) -> bool) -> 
             if is_done(&statuses) {
                 break statuses;
             }
-            Timer::after(Duration::from_millis(20)).await;
+            smol::Timer::after(Duration::from_millis(20)).await;
         };
         drop((stops, engines));
         for end in ends {
