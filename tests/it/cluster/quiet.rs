@@ -68,7 +68,8 @@ fn slot_with_nothing_to_do_is_idle_and_unknown_to_a_node_that_did_not_see_it() {
     assert_eq!(written["sealed"], false, "{written}");
     idle_round(&net, "anna");
     let written = written["round"].to_string();
-    assert!(outcomes(&net, "anna", &written).contains(&"forged".to_owned()));
+    let round = net.ask("anna", &["round", &written]);
+    assert!(round["blocks"].as_u64() > Some(0) && round["missed"] == 0, "{round}");
     let rewards = stderr(&net.on("anna", &["rewards", "--from", &idle, "--to", &written]));
     assert!(rewards.contains("only beats count"), "{rewards}");
 
