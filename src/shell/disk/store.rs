@@ -87,8 +87,8 @@ const NETWORK_ID_KEY: &str = "network";
 const CLEAN_SHUTDOWN_KEY: &str = "clean";
 /// The name of the metadata record that mirrors the sign state.
 const SIGN_STATE_MIRROR_KEY: &str = "signed";
-/// The name of the metadata record with the journal's salt. A clean close deletes it, since
-/// `db check` of release 0.2.0 would report it.
+/// The name of the metadata record with the salt of the journal that is in use. After a clean close
+/// there is none, so `db check` of release 0.2.0 finds no record that it does not know.
 const JOURNAL_SALT_KEY: &str = "journal";
 
 type Tree = Database<Bytes, Bytes>;
@@ -267,7 +267,7 @@ impl Store {
     pub fn close(mut self) -> Result<(), StoreError> {
         let mut changes = self.changes_of(&Batch::default())?;
         changes.set_metadata(CLEAN_SHUTDOWN_KEY, Some(&[1]));
-        changes.set_metadata(JOURNAL_SALT_KEY, None);
+        self.journal = None;
         self.commit(changes)
     }
 
@@ -295,7 +295,11 @@ impl Store {
 
     /// Writes the journal's changes and then `changes` in one transaction, and empties the journal.
     fn commit_with_journal(&mut self, changes: &Changes) -> Result<(), StoreError> {
-        while let Err(error) = self.require_open()?.write(&self.journaled, changes) {
+        loop {
+            let salt = self.journal.as_ref().map(Journal::salt);
+            let Err(error) = self.require_open()?.write(&self.journaled, changes, salt) else {
+                break;
+            };
             if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
                 return Err(StoreError::from_lmdb(&self.dir, "write", error));
             }
@@ -311,12 +315,9 @@ impl Store {
     }
 
     /// Commits `changes` together with the salt of a new journal, which later batches then use.
-    fn begin_journal(&mut self, mut changes: Changes) -> Result<(), StoreError> {
+    fn begin_journal(&mut self, changes: Changes) -> Result<(), StoreError> {
         match Journal::open(&self.dir) {
-            Ok(journal) => {
-                changes.set_metadata(JOURNAL_SALT_KEY, Some(journal.salt()));
-                self.journal = Some(journal);
-            }
+            Ok(journal) => self.journal = Some(journal),
             Err(error) => {
                 let dir = self.dir.display();
                 log::warn!("cannot make a journal in {dir}: {error}; writes are slower without it");
@@ -496,17 +497,30 @@ impl OpenStore {
         }
     }
 
-    fn write(&self, journaled: &Changes, changes: &Changes) -> heed::Result<()> {
+    /// Commits `journaled`, then `changes`, and the salt of the journal that is in use from now on.
+    ///
+    /// No other salt may stay. If this file is a restored copy, its transactions get numbers that
+    /// were used before, and with the old salt a journal of that time would fit again.
+    fn write(
+        &self,
+        journaled: &Changes,
+        changes: &Changes,
+        salt: Option<&[u8]>,
+    ) -> heed::Result<()> {
         // If the disk is full, the write itself reports that.
         let _ = self.preallocate();
         let mut txn = self.env.write_txn()?;
-        let has_changed = self.apply(&mut txn, journaled)?;
-        if !has_changed && !journaled.is_empty() {
-            // LMDB skips a commit that changes nothing. The journal would then keep its id, and its
-            // old entries would still count.
-            self.tree.put(&mut txn, &layout::metadata_key(FORMAT_KEY), &FORMAT.to_be_bytes())?;
-        }
+        // LMDB skips a commit that changes nothing. The journal would then keep its id, and its old
+        // entries would still count. So in that case the salt is written even if it is the same.
+        let may_be_skipped = !self.apply(&mut txn, journaled)? && !journaled.is_empty();
         self.apply(&mut txn, changes)?;
+        let key = layout::metadata_key(JOURNAL_SALT_KEY);
+        if may_be_skipped || self.tree.get(&txn, &key)? != salt {
+            match salt {
+                Some(salt) => self.tree.put(&mut txn, &key, salt)?,
+                None => _ = self.tree.delete(&mut txn, &key)?,
+            }
+        }
         crash::point();
         txn.commit()
     }

@@ -108,11 +108,15 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
     store.append(&put(2, 10)).unwrap();
     // A program that knows no journal, such as release 0.2.0, writes to LMDB alone.
     let foreign = Changes::from_batch(&put(3, 10)).unwrap();
-    store.require_open().unwrap().write(&Changes::default(), &foreign).unwrap();
+    let salt = store.journal.as_ref().map(Journal::salt);
+    store.require_open().unwrap().write(&Changes::default(), &foreign, salt).unwrap();
     drop(store);
     assert_eq!(stored(dir.path()), [0, 1, 3]);
     fs::write(file(dir.path(), DATA_FILE), older).unwrap();
     assert_eq!(stored(dir.path()), [0]);
+    // This commit gets the number of the one after which the journal was written.
+    open(dir.path()).persist(&put(4, 10)).unwrap();
+    assert_eq!(stored(dir.path()), [0, 4]);
 }
 
 #[test]
