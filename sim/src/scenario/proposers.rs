@@ -204,6 +204,40 @@ fn answered_write_survives_when_all_voters_lose_power() {
 }
 
 #[test]
+fn answered_write_survives_when_its_writer_and_the_quorum_are_gone_for_good() {
+    let mut world = switched_network("gone");
+    let (writer, stayers) = (NODES - 1, 0..2);
+    // The two who stay lock on the block, but never hear the commits.
+    let index = last_seal(&world, 0).index + 1;
+    let to = (0..world.hosts.len()).map(|host| stayers.contains(&host)).collect();
+    let (step, for_ms) = (Step::Commit, SLOT_MS);
+    world.vote_drop_rules.push(VoteDropRule { index, step, to, for_ms, since: None });
+    time_write_ms(&mut world, writer);
+    let answered = last_seal(&world, writer);
+    (stayers.end..NODES).for_each(|host| world.switch_off(host));
+    run_to(&mut world, FIRST_ROUND + 2);
+    assert!(stayers.clone().all(|host| last_seal(&world, host).index < answered.index));
+
+    let gone: Vec<_> = (stayers.end..NODES).map(|host| world.participants.address(host)).collect();
+    let listed = [0, 1].map(|host| {
+        let host = &world.hosts[host];
+        host.node().unwrap().listing_without(&gone, host.clock.now(world.now), &host.disk).unwrap()
+    });
+    assert_eq!(listed[0], listed[1]);
+    assert_eq!(listed[0].checkpoint.point(), answered.point());
+    world.checks.oracle.add_listed_checkpoint(&listed[0]);
+    stayers.clone().for_each(|host| world.restart_with_checkpoint(host, &listed[0]));
+    run_to(&mut world, FIRST_ROUND + 5);
+    for host in stayers {
+        assert!(last_seal(&world, host).index > answered.index);
+        assert_eq!(
+            tables::main_hash(&world.hosts[host].disk, answered.height),
+            Some(answered.block)
+        );
+    }
+}
+
+#[test]
 fn restarted_member_rejoins_the_voting_under_steady_load() {
     for down_ms in [100, 3_000, 70_000] {
         let mut world = switched_network("rejoins");

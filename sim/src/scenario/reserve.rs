@@ -15,7 +15,7 @@ use hypernode_core::types::extension::ExtensionMessage;
 use hypernode_core::types::extension::reserve::Refused;
 use hypernode_core::types::key::SecretKey;
 
-use super::quick::paced_network;
+use super::quick::{paced_network, switched_network};
 use super::quiet::{NODES, assert_no_violations};
 use crate::honest_network::{round_ms, state_of};
 use crate::world::World;
@@ -23,14 +23,16 @@ use crate::world::World;
 /// The host that writes without pause.
 const HEAVY_WRITER: usize = NODES - 1;
 
-/// Five members, of which `HEAVY_WRITER` has stored most. The disks of `hosts` are down to their
-/// reserve.
-fn network_with_low_disks(seed: &str, hosts: &[usize]) -> World {
-    let mut world = paced_network(seed, 10, 30, 1_000);
-    world.write_padded(HEAVY_WRITER, world.round().unwrap(), 50_000);
-    flood(&mut world, 1);
-    set_reserve(&mut world, hosts, DiskReserve::InUse);
-    world
+/// Five members, of which `HEAVY_WRITER` has stored most, before and after the switch. The disks of
+/// `hosts` are down to their reserve.
+fn networks_with_low_disks(seed: &str, hosts: &[usize]) -> [World; 2] {
+    [paced_network, switched_network].map(|network| {
+        let mut world = network(seed, 10, 30, 1_000);
+        world.write_padded(HEAVY_WRITER, world.round().unwrap(), 50_000);
+        flood(&mut world, 1);
+        set_reserve(&mut world, hosts, DiskReserve::InUse);
+        world
+    })
 }
 
 fn set_reserve(world: &mut World, hosts: &[usize], level: DiskReserve) {
@@ -107,75 +109,80 @@ fn make_writer_ignore_refusals(world: &mut World) {
 
 #[test]
 fn largest_writer_is_refused_and_can_be_voted_out_although_it_forges_its_records() {
-    let mut world = network_with_low_disks("two low", &[0, 1]);
-    make_writer_ignore_refusals(&mut world);
-    let before = sealed_record_count(&world, HEAVY_WRITER);
-    for _ in 0..3 {
-        assert!(time_write_seconds(&mut world) <= 30);
+    for mut world in networks_with_low_disks("two low", &[0, 1]) {
+        make_writer_ignore_refusals(&mut world);
+        let before = sealed_record_count(&world, HEAVY_WRITER);
+        for _ in 0..3 {
+            assert!(time_write_seconds(&mut world) <= 30);
+        }
+        assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
+        assert_eq!(
+            [health_reason_codes(&world, 0), health_reason_codes(&world, 2)],
+            [["disk_reserve"], ["records_refused"]]
+        );
+        let hog = address(&world, &world.participants.keys[HEAVY_WRITER]);
+        vote_out(&mut world, 0..HEAVY_WRITER, hog);
+        flood(&mut world, 4);
+        assert!(!is_member(&world, &hog));
+        assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
     }
-    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
-    assert_eq!(
-        [health_reason_codes(&world, 0), health_reason_codes(&world, 2)],
-        [["disk_reserve"], ["records_refused"]]
-    );
-    let hog = address(&world, &world.participants.keys[HEAVY_WRITER]);
-    vote_out(&mut world, 0..HEAVY_WRITER, hog);
-    flood(&mut world, 4);
-    assert!(!is_member(&world, &hog));
-    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
 }
 
 #[test]
 fn one_low_node_that_is_not_needed_delays_no_seal() {
-    let mut world = network_with_low_disks("one low", &[0]);
-    let before = sealed_record_count(&world, HEAVY_WRITER);
-    assert!(time_write_seconds(&mut world) <= 3);
-    assert!(sealed_record_count(&world, HEAVY_WRITER) > before);
-    assert_eq!(
-        (health_reason_codes(&world, 0), health_reason_codes(&world, 1).len()),
-        (vec!["disk_reserve".to_owned()], 0)
-    );
-    assert_no_violations(world);
+    for mut world in networks_with_low_disks("one low", &[0]) {
+        let before = sealed_record_count(&world, HEAVY_WRITER);
+        assert!(time_write_seconds(&mut world) <= 3);
+        assert!(sealed_record_count(&world, HEAVY_WRITER) > before);
+        assert_eq!(
+            (health_reason_codes(&world, 0), health_reason_codes(&world, 1).len()),
+            (vec!["disk_reserve".to_owned()], 0)
+        );
+        assert_no_violations(world);
+    }
 }
 
 #[test]
 fn one_low_node_that_is_needed_stops_only_the_largest_writer_until_it_has_room() {
-    let mut world = network_with_low_disks("needed", &[1]);
-    world.switch_off(2);
-    run_rounds(&mut world, 3);
-    let before = sealed_record_count(&world, HEAVY_WRITER);
-    assert!(time_write_seconds(&mut world) <= 30);
-    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
-    set_reserve(&mut world, &[1], DiskReserve::Untouched);
-    run_rounds(&mut world, 3);
-    assert!(
-        sealed_record_count(&world, HEAVY_WRITER) > before + 30,
-        "the records that have waited are written"
-    );
-    assert_no_violations(world);
+    for mut world in networks_with_low_disks("needed", &[1]) {
+        world.switch_off(2);
+        run_rounds(&mut world, 3);
+        let before = sealed_record_count(&world, HEAVY_WRITER);
+        assert!(time_write_seconds(&mut world) <= 30);
+        assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
+        set_reserve(&mut world, &[1], DiskReserve::Untouched);
+        run_rounds(&mut world, 3);
+        assert!(
+            sealed_record_count(&world, HEAVY_WRITER) > before + 30,
+            "the records that have waited are written"
+        );
+        assert_no_violations(world);
+    }
 }
 
 #[test]
 fn seals_go_on_although_a_needed_voter_follows_the_refused_blocks() {
-    let mut world = network_with_low_disks("deaf and needed", &[1]);
-    world.switch_off(2);
-    run_rounds(&mut world, 3);
-    make_writer_ignore_refusals(&mut world);
-    let before = sealed_record_count(&world, HEAVY_WRITER);
-    flood(&mut world, 2);
-    println!("a write takes {} s", time_write_seconds(&mut world));
-    assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
+    for mut world in networks_with_low_disks("deaf and needed", &[1]) {
+        world.switch_off(2);
+        run_rounds(&mut world, 3);
+        make_writer_ignore_refusals(&mut world);
+        let before = sealed_record_count(&world, HEAVY_WRITER);
+        flood(&mut world, 2);
+        println!("a write takes {} s", time_write_seconds(&mut world));
+        assert_eq!(sealed_record_count(&world, HEAVY_WRITER), before);
+    }
 }
 
 #[test]
 fn half_of_the_reserve_is_kept_from_all_writers_for_ballots() {
-    let mut world = network_with_low_disks("half", &[0, 1]);
-    set_reserve(&mut world, &[0, 1], DiskReserve::HalfUsed);
-    world.write_texts(2, world.round().unwrap(), 1);
-    let hog = address(&world, &world.participants.keys[HEAVY_WRITER]);
-    vote_out(&mut world, 0..HEAVY_WRITER, hog);
-    run_rounds(&mut world, 4);
-    assert_eq!((sealed_record_count(&world, 2), is_member(&world, &hog)), (0, false));
+    for mut world in networks_with_low_disks("half", &[0, 1]) {
+        set_reserve(&mut world, &[0, 1], DiskReserve::HalfUsed);
+        world.write_texts(2, world.round().unwrap(), 1);
+        let hog = address(&world, &world.participants.keys[HEAVY_WRITER]);
+        vote_out(&mut world, 0..HEAVY_WRITER, hog);
+        run_rounds(&mut world, 4);
+        assert_eq!((sealed_record_count(&world, 2), is_member(&world, &hog)), (0, false));
+    }
 }
 
 #[test]
