@@ -273,9 +273,8 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let data_dir = Some(options.data_dir.as_path());
-        let api =
-            Api::start_supervised(executor, socket, &options.api_socket, view, data_dir, &tasks);
+        let (path, data_dir) = (&options.api_socket, Some(options.data_dir.as_path()));
+        let api = Api::start_supervised(executor, socket, path, view, data_dir, &tasks);
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
         let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));

@@ -60,7 +60,7 @@ struct HttpExchange<'a> {
 enum Reply {
     /// The status, the media type and the complete body.
     Whole(StatusCode, &'static str, Bytes),
-    Stream(RecordStream),
+    Stream(Box<RecordStream>),
 }
 
 /// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
@@ -107,7 +107,7 @@ impl HttpExchange<'_> {
             }
             Ok(Reply::Whole(status, media_type, bytes)) => response(status, media_type, bytes),
             Ok(Reply::Stream(records)) => {
-                hand_over.try_send(records).unwrap_or_default();
+                hand_over.try_send(*records).unwrap_or_default();
                 smol::future::pending().await
             }
             Err(error) => error_response(&error),
@@ -170,7 +170,9 @@ impl HttpExchange<'_> {
             }
             (Handler::Stream, _) => {
                 let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
-                return service.mark_long_lived(connection).map(|()| Reply::Stream(records));
+                return service
+                    .mark_long_lived(connection)
+                    .map(|()| Reply::Stream(Box::new(records)));
             }
             (Handler::Store, _) => {
                 service.mark_long_lived(connection)?;
