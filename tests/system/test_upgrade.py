@@ -141,6 +141,20 @@ def go_back(net, old, new):
     replace(net[2], new)
 
 
+def return_with_old_program(net, node, other):
+    """Starts a node that has missed a switch. It must ask for an update, while the others go on sealing."""
+    node.start()
+
+    def asks_for_update():
+        status = node.status()
+        return status["update"] and status["update"]["since"] and status["peers"]["masternodes"] == 3
+
+    wait("the old program to ask for an update", 4 * net.round_seconds, asks_for_update)
+    since = newest_seal(other)
+    wait("a round seal beside it", 3 * net.round_seconds, lambda: newest_seal(other) > since)
+    check_peace(net)
+
+
 def switch(net, new):
     """Node 4 still has the old program."""
     check_peace(net)
@@ -148,16 +162,7 @@ def switch(net, new):
     for node in net[1], net[3]:
         vote(node, "--force")
     wait("a quick seal", 8 * net.round_seconds, lambda: net[1].status()["seal"]["quick"])
-    net[4].start()
-
-    def asks_for_update():
-        status = net[4].status()
-        return status["update"] and status["update"]["since"] and status["peers"]["masternodes"] == 3
-
-    wait("the old program to ask for an update", 4 * net.round_seconds, asks_for_update)
-    since = newest_seal(net[1])
-    wait("a round seal beside it", 3 * net.round_seconds, lambda: newest_seal(net[1]) > since)
-    check_peace(net)
+    return_with_old_program(net, net[4], net[1])
     print("rules 2 hold, and the old program asks for an update")
     replace(net[4], new)
     wait("node 4 to vote", 4 * net.round_seconds, lambda: net[4].status()["health"] == "healthy")
@@ -205,16 +210,7 @@ def switch_to_proposers(net, new):
         assert "error" not in vote(node, "--force"), f"{node} does not vote for the switch"
     height = wait("the switch", 8 * net.round_seconds, lambda: net[2].request("/v1/status")["switch"]["height"])
     wait("a proposer's block", 4 * net.round_seconds, lambda: has_proposers_block(net[2], height))
-    net[1].start()
-
-    def asks_for_update():
-        status = net[1].status()
-        return status["update"] and status["update"]["since"] and status["peers"]["masternodes"] == 3
-
-    wait("the old program to ask for an update", 4 * net.round_seconds, asks_for_update)
-    since = newest_seal(net[2])
-    wait("a round seal beside it", 3 * net.round_seconds, lambda: newest_seal(net[2]) > since)
-    check_peace(net)
+    return_with_old_program(net, net[1], net[2])
     print("proposers forge, and the old program asks for an update")
     replace(net[1], new)
 
