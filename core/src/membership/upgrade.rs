@@ -80,7 +80,7 @@ impl UpgradeVotes {
             Some(until) if round < until => true,
             Some(_) | None => self.last_readiness_check.is_some_and(|(_, are_ready)| are_ready),
         };
-        let is_open = state.has_rules_2() && state.rule_switch_height().is_none();
+        let is_open = state.has_rules_2() && !state.has_switch();
         (is_for && is_open)
             .then_some(Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, value: 1 }))
     }

@@ -157,7 +157,7 @@ impl<E> Supervisor<E> {
 }
 
 fn has_switched(node: &Node) -> bool {
-    node.sealed_state().rule_switch_height().is_some()
+    node.sealed_state().has_switch()
 }
 
 #[cfg(test)]
