@@ -377,6 +377,10 @@ impl Monitoring {
         if self.progress.chain_position != position {
             (self.progress.chain_position, self.progress.last_progress_at) = (position, now);
             self.progress.peer_changes_at_last_check = None;
+            // A quorum has just certified our tip. Under load it moves on before peers announce it.
+            if chain.is_tip_final() {
+                self.progress.tip_diverged_since = None;
+            }
         }
         let changes = Some(replica.peers.changes());
         if self.progress.peer_changes_at_last_check == changes {

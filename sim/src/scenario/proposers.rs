@@ -238,6 +238,23 @@ fn answered_write_survives_when_its_writer_and_the_quorum_are_gone_for_good() {
 }
 
 #[test]
+fn node_whose_tips_become_final_is_not_apart_although_peers_announce_theirs_late() {
+    let mut world = switched_network("fast");
+    // Many blocks become final between two tips of a peer.
+    world.net.set_latency(2);
+    world.hosts.iter_mut().for_each(|host| host.flush_ms = 0);
+    let mut longest_ms = 0;
+    for number in 0..600 {
+        world.write_texts(number % NODES, world.round().unwrap(), 1);
+        world.run_until(world.now + 2);
+        let apart = (0..NODES).filter_map(|host| world.status(host).unwrap().peers.apart_ms);
+        longest_ms = apart.fold(longest_ms, u64::max);
+    }
+    assert!(longest_ms < 50, "apart for {longest_ms} ms");
+    assert_no_violations(world);
+}
+
+#[test]
 fn restarted_member_rejoins_the_voting_under_steady_load() {
     for down_ms in [100, 3_000, 70_000] {
         let mut world = switched_network("rejoins");
