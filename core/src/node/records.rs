@@ -269,10 +269,10 @@ impl Records {
         let start = Round(replica.network.first_round.0.saturating_sub(1));
         let last = replica.chain().tip().at.map_or(start, |(round, _)| round);
         let beats = replica.chain().beats(present);
-        // A beat has no block if the network is split during it. Then no member has a recent one
-        // until somebody writes.
+        // A beat has no block if the network is split during it, or if its jurors are off. Then no
+        // member has a recent one.
         let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
-            || self.has_caught_up && beats != Beats::ALWAYS && most_peers_share_tip(replica);
+            || self.has_caught_up && most_peers_share_tip(replica);
         // Our last vote shows a seal that the database lacks, however recent its last block is.
         let last_vote = signing.sign_state().vote;
         let lacks_seal =
