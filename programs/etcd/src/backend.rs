@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use hypernode_kv::messages::{Command, Found, Query};
-use hypernode_kv::{Code, Refusal};
+use hypernode_kv::{Code, Refusal, STORE_QUOTA_BYTES};
 use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
 use hypernode_runner::{Error, Space, now_ms};
 use prost::Message;
@@ -18,6 +18,20 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Refusal>> + 'a
 /// Reserves memory for one answer until it is dropped. The default reserves nothing.
 #[derive(Default)]
 pub struct MemoryPermit(Option<SemaphoreGuardArc>);
+
+/// How much room a key space takes, and how much it may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The size of all keys and values, with their history.
+    pub bytes_in_use: u64,
+    /// The size of the database's file. It is never less than `bytes_in_use`.
+    pub file_bytes: u64,
+    /// The value of `bytes_in_use` at which the space is full.
+    pub bytes_max: u64,
+    /// Whether puts are refused. Members that have stored little may still use a reserve.
+    pub is_full: bool,
+}
 
 /// The key space that a server serves. The server drops futures that take too long.
 pub trait Backend {
@@ -35,6 +49,17 @@ pub trait Backend {
     /// Waits for a permit for a write whose result may have the maximum size.
     fn large_write_permit(&self) -> BoxFuture<'_, MemoryPermit> {
         Box::pin(async { Ok(MemoryPermit::default()) })
+    }
+
+    /// Returns how much room the key space takes on this member. It needs no quorum.
+    fn usage(&self) -> BoxFuture<'_, Usage> {
+        Box::pin(async { Ok(Usage::new(self.query(Query::default()).await?.bytes, 0)) })
+    }
+
+    /// Gives the free pages of the database's file back to the file system. The default does
+    /// nothing, which suits a backend without such a file.
+    fn defragment(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
     }
 
     /// Returns how many calls of each gateway have run.
@@ -56,6 +81,17 @@ pub trait Backend {
     /// Runs a group of calls that its gateway has signed.
     fn call_signed(&self, group: CallGroup, _: Signature) -> BoxFuture<'_, GroupResult> {
         self.call_numbered(group)
+    }
+}
+
+impl Usage {
+    pub(crate) fn new(bytes_in_use: u64, file_bytes: u64) -> Usage {
+        Usage {
+            bytes_in_use,
+            file_bytes: file_bytes.max(bytes_in_use),
+            bytes_max: STORE_QUOTA_BYTES,
+            is_full: bytes_in_use >= STORE_QUOTA_BYTES,
+        }
     }
 }
 

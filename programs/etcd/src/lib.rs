@@ -18,7 +18,7 @@ mod wire;
 
 #[doc(hidden)]
 pub use backend::BoxFuture as Later;
-pub use backend::{Backend, BoxFuture, MemoryPermit};
+pub use backend::{Backend, BoxFuture, MemoryPermit, Usage};
 pub use local::LocalStore;
 pub use plain::is_write;
 pub use server::{Listeners, serve};

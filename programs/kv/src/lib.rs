@@ -27,5 +27,6 @@ pub use json::Json;
 pub use lease::next_expiries;
 pub use query::{Reader, query};
 pub use refusal::{Code, Refusal};
+pub use rows::STORE_QUOTA_BYTES;
 pub use store::{Store, appended_key};
 pub use timers::{LeaseAction, LeaseTimers};

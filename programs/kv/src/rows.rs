@@ -26,7 +26,7 @@ pub(crate) const LEASE_PREFIX: u8 = b'l';
 pub(crate) const REVISION_KEY: u8 = b'r';
 
 /// The size of the store, history included, at which puts are refused. Deletes still work.
-pub(crate) const STORE_QUOTA_BYTES: u64 = 256 * 1024 * 1024;
+pub const STORE_QUOTA_BYTES: u64 = 256 * 1024 * 1024;
 /// Extra space in a full store, for members that have stored little.
 const LIGHT_USER_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
 
