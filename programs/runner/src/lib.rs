@@ -81,6 +81,7 @@ mod node;
 mod position;
 mod program;
 mod progress;
+mod quorum;
 pub mod ranges;
 #[doc(hidden)]
 pub mod simulation;
@@ -100,6 +101,7 @@ pub use log::{
 };
 pub use node::Node;
 pub use program::{Call, Program};
+pub use quorum::Quorum;
 pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
 pub use standalone::{find_call, with_state, write_call};

@@ -46,6 +46,12 @@ pub trait Log: Send + 'static {
         Ok(self.fresh().await.ok())
     }
 
+    /// Asks the voters once, and fails if too few answer. Voters that run and cannot be asked count
+    /// as answering. With this default, the quorum is never lost.
+    async fn check_quorum(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Reports the key space's status to the node, which answers with the voters and snapshots.
     async fn report(&self, report: &Report) -> Result<Outlook, Error>;
 

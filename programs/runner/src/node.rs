@@ -81,6 +81,29 @@ struct NewRecord<'a> {
 }
 
 impl Node {
+    /// Returns `None` if the voters run and cannot be asked. An error comes with the time after
+    /// which the node advises to ask again.
+    async fn ask_for_fresh_height(&self) -> Result<Option<u64>, (Error, Duration)> {
+        let read = async |response| {
+            serde_json::from_slice(&http::whole(response).await?).map_err(unavailable)
+        };
+        let response = self.server.ask(build_get_request("/v1/fresh"), read).await;
+        match response.map_err(|error| (error, Duration::ZERO))? {
+            FreshHeightResponse::Known(FreshHeight { height }) => Ok(Some(height)),
+            FreshHeightResponse::Refused { error: Refusal { code, retry_after: None, .. } }
+                if code == "no_quorum" =>
+            {
+                Ok(None)
+            }
+            FreshHeightResponse::Refused {
+                error: Refusal { message, action, retry_after, .. },
+            } => {
+                let retry_after = Duration::from_secs(retry_after.unwrap_or(0));
+                Err((unavailable(format_args!("{message}; {action}")), retry_after))
+            }
+        }
+    }
+
     /// A client of the node with this socket. The node need not be running yet.
     pub fn at(socket: &Path) -> Node {
         Node { server: Server::Socket(socket.to_owned()), network_id: Arc::default() }
@@ -207,32 +230,21 @@ impl Log for Node {
     }
 
     async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
-        let read = async |response| {
-            serde_json::from_slice(&http::whole(response).await?).map_err(unavailable)
-        };
         let mut deadline = Timer::after(FRESH_READ_TIMEOUT);
         loop {
-            let error = match self.server.ask(build_get_request("/v1/fresh"), read).await {
-                Ok(FreshHeightResponse::Known(FreshHeight { height })) => return Ok(Some(height)),
-                Ok(FreshHeightResponse::Refused {
-                    error: Refusal { code, message, action, retry_after },
-                }) => {
-                    let error = unavailable(format_args!("{message}; {action}"));
-                    match retry_after {
-                        None if code == "no_quorum" => return Ok(None),
-                        Some(seconds) if seconds > FRESH_READ_TIMEOUT.as_secs() => {
-                            return Err(error);
-                        }
-                        None | Some(_) => error,
-                    }
-                }
-                Err(error) => error,
+            let (error, retry_after) = match self.ask_for_fresh_height().await {
+                Ok(height) => return Ok(height),
+                Err(failure) => failure,
             };
-            if poll_once(&mut deadline).await.is_some() {
+            if retry_after > FRESH_READ_TIMEOUT || poll_once(&mut deadline).await.is_some() {
                 return Err(error);
             }
             Timer::after(RETRY_PAUSE).await;
         }
+    }
+
+    async fn check_quorum(&self) -> Result<(), Error> {
+        self.ask_for_fresh_height().await.map(drop).map_err(|(error, _)| error)
     }
 
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {

@@ -19,6 +19,8 @@ pub(crate) struct Progress {
     pub stopped: Option<String>,
     /// Set while the node is behind the state: the reason with which all requests then fail.
     pub node_behind_reason: Option<String>,
+    /// Whether the voters have been silent for seconds, and have not answered since.
+    pub has_lost_quorum: bool,
     /// Whether records that are written now will run by the rules of the switch.
     pub has_switched_rules: bool,
     /// Whether a call has come since the last mark.

@@ -21,6 +21,7 @@ use crate::machine::Reply;
 use crate::position::AppliedPosition;
 use crate::program::Program;
 use crate::progress::SharedProgress;
+use crate::quorum::{self, Quorum, QuorumChecker};
 use crate::ranges::{self, CallGroup, Epoch, GroupResult, Signature};
 use crate::state::{State, open_database};
 use crate::{CALL_BYTES_MAX, TOPIC_BYTES_MAX, writer};
@@ -43,6 +44,7 @@ pub struct Space {
     executor_inputs: Sender<ExecutorInput>,
     read_height_requests: Sender<ReadHeightSender>,
     shared: SharedProgress,
+    quorum: Quorum,
     retry_permits: Semaphore,
     /// Held while the parts of an entry are queued, since no others may come between them.
     split_entry_lock: Mutex<()>,
@@ -57,6 +59,7 @@ struct NodeThread<L> {
     dir: PathBuf,
     calls: (Sender<QueuedEntry>, Receiver<QueuedEntry>),
     read_height_requests: Receiver<ReadHeightSender>,
+    quorum_checker: QuorumChecker,
     executor_inputs: Sender<ExecutorInput>,
     shared: SharedProgress,
 }
@@ -94,11 +97,13 @@ impl Space {
         let (alive, stopped_signal) = channel::bounded::<()>(1);
         let (executor_alive, executor_ended) = channel::bounded::<()>(1);
         let position = AppliedPosition::new(&head);
+        let (quorum, quorum_checker) = quorum::new(&shared);
         let mut space = Space {
             calls: calls.0.clone(),
             executor_inputs: inputs.clone(),
             read_height_requests: reads,
             shared: shared.clone(),
+            quorum,
             retry_permits: Semaphore::new(CONCURRENT_RETRIES_MAX),
             split_entry_lock: Mutex::new(()),
             stopped_signal,
@@ -123,6 +128,7 @@ impl Space {
             dir: dir.to_owned(),
             calls,
             read_height_requests: read_queue,
+            quorum_checker,
             executor_inputs: inputs,
             shared,
         };
@@ -187,6 +193,12 @@ impl Space {
     /// never writes.
     pub async fn check_quorum_reachable(&self) -> Result<(), Error> {
         self.linearizable_read_height().await.map(drop)
+    }
+
+    /// Tells whether this member has a quorum. A server uses it to refuse its clients quickly, since
+    /// [`Space::call`] waits for as long as there is none.
+    pub fn quorum(&self) -> &Quorum {
+        &self.quorum
     }
 
     /// Reads this member's state, which may lag. Whatever `read` changes is rolled back.
@@ -333,7 +345,8 @@ impl Drop for Space {
 impl<L: Log> NodeThread<L> {
     /// Runs until the executor has ended.
     fn run(self, position: AppliedPosition, executor_ended: &Receiver<()>) {
-        let NodeThread { log, dir, calls, read_height_requests, executor_inputs, shared } = &self;
+        let NodeThread { log, dir, calls, read_height_requests, executor_inputs, shared, .. } =
+            &self;
         let topic = shared.with(|it| it.report.topic.clone());
         let retry_pause = Duration::from_secs(2);
         let follower = LogFollower {
@@ -359,12 +372,14 @@ impl<L: Log> NodeThread<L> {
             executor.spawn(follower.run(&topic)),
             executor.spawn(writer::run(log, &topic, &calls.1, executor_inputs)),
             executor.spawn(self.serve_read_heights()),
+            executor.spawn(self.quorum_checker.run(log)),
             executor.spawn(checker.run()),
         ];
         smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
         drop((tasks, executor));
         calls.1.close();
         read_height_requests.close();
+        self.quorum_checker.close();
         while calls.1.try_recv().is_ok() || read_height_requests.try_recv().is_ok() {}
         send_last_report(log, shared);
     }
