@@ -79,6 +79,16 @@ impl MemoryClass {
         }
     }
 
+    /// How many connections the port of the key-value store takes. Kubernetes opens one for each
+    /// kind of resource.
+    pub(crate) fn kv_connections_max(self) -> usize {
+        match self {
+            MemoryClass::Small32 | MemoryClass::Small => 1_024,
+            MemoryClass::Medium => 2_048,
+            MemoryClass::Large => 4_096,
+        }
+    }
+
     /// The limits on a node's connections, queues and caches in this class.
     pub fn bounds(self) -> Bounds {
         let usual = Limits::default();

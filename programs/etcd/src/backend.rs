@@ -5,7 +5,7 @@ use std::pin::Pin;
 use hypernode_kv::messages::{Command, Found, Query};
 use hypernode_kv::{Code, Refusal, STORE_QUOTA_BYTES};
 use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
-use hypernode_runner::{Error, Space, now_ms};
+use hypernode_runner::{Error, Quorum, Space, now_ms};
 use prost::Message;
 use smol::future::FutureExt;
 use smol::lock::SemaphoreGuardArc;
@@ -60,6 +60,11 @@ pub trait Backend {
     /// nothing, which suits a backend without such a file.
     fn defragment(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Tells whether this member has a quorum. Without it, requests wait until they time out.
+    fn quorum(&self) -> Option<&Quorum> {
+        None
     }
 
     /// Returns how many calls of each gateway have run.
@@ -126,6 +131,10 @@ impl Backend for Space {
             }
             Ok(self.wait_for(move |state| hypernode_kv::query(state, &query, now_ms())).await?)
         })
+    }
+
+    fn quorum(&self) -> Option<&Quorum> {
+        Some(Space::quorum(self))
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {

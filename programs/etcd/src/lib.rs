@@ -6,11 +6,17 @@
 
 #![warn(unreachable_pub)]
 
+mod authority;
 mod backend;
 mod expiry;
 mod keep_alive;
 mod local;
+mod maintenance;
+mod messages;
+mod method;
 mod plain;
+mod queue;
+mod quorum;
 mod server;
 mod service;
 mod watch;
@@ -21,5 +27,5 @@ pub use backend::BoxFuture as Later;
 pub use backend::{Backend, BoxFuture, MemoryPermit, Usage};
 pub use local::LocalStore;
 pub use plain::is_write;
-pub use server::{Listeners, serve};
+pub use server::{ClientLimits, Listeners, serve, serve_with_limits};
 pub use service::{Access, Guard, Service};

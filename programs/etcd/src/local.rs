@@ -11,7 +11,7 @@ use std::sync::Arc;
 use hypernode_kv::messages::{Command, Found, Query};
 use hypernode_kv::{ANSWER_BYTES_MAX, Reader, Refusal};
 use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
-use hypernode_runner::{Error, Space};
+use hypernode_runner::{Error, Quorum, Space};
 use smol::future::FutureExt;
 use smol::lock::Semaphore;
 
@@ -96,6 +96,10 @@ impl Backend for LocalStore {
 
     fn large_write_permit(&self) -> BoxFuture<'_, MemoryPermit> {
         Box::pin(async { Ok(MemoryPermit::new(self.large_write_permits.acquire_arc().await)) })
+    }
+
+    fn quorum(&self) -> Option<&Quorum> {
+        Some(self.space.quorum())
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {

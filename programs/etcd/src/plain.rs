@@ -17,8 +17,10 @@ use hypernode_kv::{Code, Json, Refusal};
 use hypernode_runner::{Error, ranges};
 use prost::Message;
 use serde_json::json;
+use smol::future::FutureExt;
 
 use crate::backend::MemoryPermit;
+use crate::quorum;
 use crate::service::{Access, Client, RequestContext, Service, require_write_access, with_timeout};
 use crate::wire::{Codec, REQUEST_BYTES_MAX, ResponseBody, ResponseWriter, invalid_argument_error};
 use options::RequestOptions;
@@ -139,9 +141,16 @@ async fn answer_gateway(
                 return Err(invalid_argument_error("expected the calls of a gateway"));
             }
         };
-        return Ok(ranges::encode(&with_timeout(ran).await?));
+        return Ok(ranges::encode(&service.write(ran).await?));
     }
-    match run_query(service, right, Query::decode(body).map_err(invalid_argument_error)?).await {
+    let query = Query::decode(body).map_err(invalid_argument_error)?;
+    let (is_watch, mut found) =
+        (!query.watches.is_empty(), run_query(service, right, query).boxed_local());
+    if is_watch {
+        // No changes come without a quorum, so the gateway should watch at another member.
+        found = quorum::guard(&*service.space, quorum::no_leader, found).boxed_local();
+    }
+    match found.await {
         // Another member may be able to answer.
         Err(refusal) if refusal.status() == Code::Unavailable => Err(refusal),
         Err(refusal) => {
@@ -188,6 +197,14 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
             "ask for a revision between the last compaction and the present one",
         ),
         Code::Unimplemented => (400, "not_here", "leave that out, or ask there"),
+        Code::Unavailable if *refusal == quorum::no_leader() => {
+            (503, "unavailable", "`hypernode status` says who is missing; nothing was changed")
+        }
+        Code::Unavailable if *refusal == quorum::write_interrupted() => (
+            503,
+            "unavailable",
+            "`hypernode status` says who is missing; the write may still happen",
+        ),
         Code::Unavailable => {
             (503, "unavailable", "try again later; if this was a write, it may still happen")
         }
@@ -206,7 +223,10 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
         _ => (400, "bad_request", "correct the request"),
     };
     let status = StatusCode::from_u16(status).expect("they are valid");
-    let message = refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: ");
+    let message = match [quorum::no_leader(), quorum::write_interrupted()].contains(refusal) {
+        true => "too few members answer for a quorum",
+        false => refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: "),
+    };
     let error = json!({ "error": { "code": code, "message": message, "action": action } });
     ResponseBody::full_response(status, JSON, format!("{error}\n").into_bytes())
 }

@@ -15,29 +15,55 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
-use hypernode_http::server::{accept_without_eviction, serve_http1};
+use hypernode_http::server::{accept_or_refuse, serve_http1};
 use hypernode_http::{RequestSender, timeout};
 use hypernode_kv::{Code, Refusal};
 use hypernode_runner::Error;
 use smol::LocalExecutor;
-use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::Semaphore;
 use smol::net::unix::UnixListener;
 use smol::net::{TcpListener, TcpStream};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
+use crate::authority::AnyAuthority;
 use crate::plain;
 use crate::service::{Client, Service};
 use crate::wire::{Codec, RequestReader, ResponseBody, ResponseWriter};
 
-/// The most connections on one listener. Further clients wait until one is closed.
-const CONNECTIONS_MAX: usize = 512;
-/// The most calls in progress on one connection, including watches.
-const STREAMS_PER_CONNECTION_MAX: u32 = 1_024;
-const CALLS_IN_FLIGHT_MAX: usize = 2_048;
 /// How long a client may take to begin its first request, and to answer a ping.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The most connections on the socket. The node forwards fewer requests than that at once.
+const SOCKET_CONNECTIONS_MAX: usize = 512;
+
+/// How many clients a server takes. Beyond that it refuses them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClientLimits {
+    connections: usize,
+}
+
+impl ClientLimits {
+    /// The limits for this many connections on the port. It allows twice as many requests in
+    /// progress, and as many watches on a stream as it allows requests.
+    pub fn for_connections(connections: usize) -> ClientLimits {
+        ClientLimits { connections }
+    }
+
+    fn requests(self) -> usize {
+        self.connections.saturating_mul(2)
+    }
+
+    pub(crate) fn watches_per_stream(self) -> usize {
+        self.requests()
+    }
+}
+
+impl Default for ClientLimits {
+    fn default() -> ClientLimits {
+        ClientLimits::for_connections(1_024)
+    }
+}
 
 /// What all connections of one server share. It also spawns the tasks of hyper's HTTP/2.
 #[derive(Clone)]
@@ -45,6 +71,9 @@ struct ServerContext {
     executor: Weak<LocalExecutor<'static>>,
     call_permits: Arc<Semaphore>,
     service: Rc<Service>,
+    limits: ClientLimits,
+    /// Set for a connection beyond the limit, whose requests are all refused.
+    is_refused: bool,
 }
 
 /// The client's IP address and our own address. `None` on the Unix socket.
@@ -69,16 +98,31 @@ pub struct Listeners {
 
 /// Answers clients until the key space stops, and returns why it stopped.
 pub async fn serve(listeners: Listeners, service: Service) -> Error {
+    serve_with_limits(listeners, service, ClientLimits::default()).await
+}
+
+/// Like [`serve`], with other limits than the default ones.
+pub async fn serve_with_limits(
+    listeners: Listeners,
+    service: Service,
+    limits: ClientLimits,
+) -> Error {
     let executor = Rc::new(LocalExecutor::new());
-    let (service, call_permits) = (Rc::new(service), Arc::new(Semaphore::new(CALLS_IN_FLIGHT_MAX)));
-    let tasks = ServerContext { executor: Rc::downgrade(&executor), call_permits, service };
+    let tasks = ServerContext {
+        executor: Rc::downgrade(&executor),
+        call_permits: Arc::new(Semaphore::new(limits.requests())),
+        service: Rc::new(service),
+        limits,
+        is_refused: false,
+    };
     let port = listeners.port.map(|port| {
         let next = async move || Ok(port.accept().await?.0);
-        executor.spawn(accept(next, serve_tcp, tasks.clone()))
+        executor.spawn(accept(limits.connections, next, serve_tcp, tasks.clone()))
     });
     let socket = listeners.socket.map(|socket| {
         let next = async move || Ok(socket.accept().await?.0);
-        executor.spawn(accept(next, |it, tasks| answer_http1(it, None, tasks), tasks.clone()))
+        let serve = |it, tasks| answer_http1(it, None, tasks);
+        executor.spawn(accept(SOCKET_CONNECTIONS_MAX, next, serve, tasks.clone()))
     });
     let why = executor.run(tasks.service.space.run()).await;
     drop((port, socket));
@@ -86,12 +130,13 @@ pub async fn serve(listeners: Listeners, service: Service) -> Error {
 }
 
 async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
+    connections_max: usize,
     next: impl AsyncFn() -> io::Result<S>,
     serve: fn(S, ServerContext) -> F,
     tasks: ServerContext,
 ) {
-    let serve = |stream| {
-        let tasks = tasks.clone();
+    let serve = |stream, is_refused| {
+        let tasks = ServerContext { is_refused, ..tasks.clone() };
         async move {
             if let Err(error) = serve(stream, tasks).await {
                 log::debug!("the store has lost a connection: {error}");
@@ -99,7 +144,7 @@ async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
         }
     };
     let warn = |error| log::warn!("the store accepts no connection: {error}");
-    accept_without_eviction(tasks.executor.clone(), CONNECTIONS_MAX, next, serve, warn).await
+    accept_or_refuse(tasks.executor.clone(), connections_max, next, serve, warn).await
 }
 
 async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult {
@@ -112,13 +157,18 @@ async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult 
         return answer_http1(stream, ends, tasks).await;
     }
     let mut http = http2::Builder::new(tasks.clone());
-    http.timer(SmolTimer::new()).max_concurrent_streams(STREAMS_PER_CONNECTION_MAX);
+    // A client would let a call beyond this limit wait. Ours is reached first, and refuses it.
+    let streams_max = u32::try_from(tasks.limits.requests()).unwrap_or(u32::MAX).saturating_add(64);
+    http.timer(SmolTimer::new()).max_concurrent_streams(streams_max);
+    // A date would enter the table of headers that both ends keep, once a second. Without it the
+    // table stays the same, as with etcd, and a client survives a proxy that has dropped an answer.
+    http.auto_date_header(false);
     http.keep_alive_interval(3 * CLIENT_TIMEOUT).keep_alive_timeout(CLIENT_TIMEOUT);
     let answer = service_fn(move |request| {
         let tasks = tasks.clone();
         async move { Ok::<_, Infallible>(respond(request, ends, tasks).await) }
     });
-    Ok(http.serve_connection(FuturesIo::new(stream), answer).await?)
+    Ok(http.serve_connection(FuturesIo::new(AnyAuthority::new(stream)), answer).await?)
 }
 
 async fn answer_http1(
@@ -138,6 +188,14 @@ async fn respond(
     let ((head, body), permit) = (request.into_parts(), tasks.call_permits.try_acquire_arc());
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
+        // With this code a client tries another member.
+        _ if tasks.is_refused => Err(Refusal::new(
+            Code::Unavailable,
+            format!(
+                "this member takes {} connections, and has that many",
+                tasks.limits.connections
+            ),
+        )),
         None => Err(Refusal::with_etcd_prefix(Code::ResourceExhausted, "too many requests")),
         // Loopback needs no token, and any web site could have a browser ask there.
         Some(_) if RequestSender::new(&head).is_foreign_site(&[]) => Err(Refusal {
@@ -158,27 +216,29 @@ async fn respond(
         };
         return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
     }
+    if head.method != Method::POST && admitted.is_ok() {
+        if let Some(response) = tasks.service.answer_get(&head.uri).await {
+            return response;
+        }
+    }
     let is_grpc = head
         .headers
         .get(CONTENT_TYPE)
         .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
     let codec = if is_grpc { Codec::Grpc } else { Codec::Json };
     let ((responses, parts), service) = (ResponseWriter::new(codec), Rc::clone(&tasks.service));
+    let limits = tasks.limits;
     tasks.execute(async move {
         let work = async {
             let _permit = admitted?;
-            if head.method != Method::POST && head.uri.path() != "/version" {
-                return Err(Refusal::new(
-                    Code::Unimplemented,
-                    "this port takes POST, and GET /version",
-                ));
+            if head.method != Method::POST {
+                let message = "this port takes POST, and GET /version, /health, /livez and /readyz; metrics are on the node's HTTP port";
+                return Err(Refusal::new(Code::Unimplemented, message));
             }
-            let requests = RequestReader::new(codec, body);
-            service
-                .answer(head.uri.path(), identify_client(&head, ends), requests, &responses)
-                .await
+            let (client, requests) = (identify_client(&head, ends), RequestReader::new(codec, body));
+            service.answer(head.uri.path(), client, limits, requests, &responses).await
         };
-        let outcome = work.or(async { Err(responses.wait_for_disconnect().await) }).await;
+        let outcome = work.await;
         responses.end(outcome).await;
     });
     parts.into_response().await
@@ -193,5 +253,9 @@ fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
     let is_proxied = |ip: IpAddr| ip.is_loopback() && !RequestSender::new(head).is_local(ip);
     let ends =
         ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
-    Client { remote_and_local_address: ends, token, idempotency_key: text("idempotency-key") }
+    // etcd's JSON gateway takes gRPC's metadata under a prefix.
+    let requires_leader =
+        text("hasleader").or_else(|| text("grpc-metadata-hasleader")) == Some("true");
+    let idempotency_key = text("idempotency-key");
+    Client { remote_and_local_address: ends, token, idempotency_key, requires_leader }
 }

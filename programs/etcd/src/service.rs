@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use hypernode_kv::messages::{
     AuthenticateRequest, AuthenticateResponse, Command, DeleteRangeResponse, Empty, Found,
-    HeaderResponse, LeaseGrantRequest, LeaseRequest, LeaseResponse, Member, MemberListResponse,
-    PutResponse, Query, RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest,
-    TxnResponse,
+    HeaderResponse, LeaseGrantRequest, LeaseRequest, LeaseResponse, PutResponse, Query,
+    RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
 };
 use hypernode_kv::{self as kv, Code, Refusal};
-use serde_json::json;
 use smol::Timer;
-use smol::future::FutureExt;
+use smol::future::{FutureExt, pending};
 
-use crate::backend::{Backend, MemoryPermit};
+use crate::backend::{Backend, BoxFuture, MemoryPermit};
+use crate::messages::{AuthStatusResponse, HealthCheckResponse, ServingStatus};
+use crate::method::{KvMethod, LeaseMethod, Method, QueueMethod};
+use crate::queue::Queues;
+use crate::server::ClientLimits;
 use crate::wire::{RequestReader, ResponseWriter, WireMessage};
-use crate::{keep_alive, watch};
+use crate::{keep_alive, quorum, watch};
 
-/// The etcd version that we imitate. Clients choose their URL paths by it.
-const ETCD_VERSION: &str = "3.4.16";
 /// The timeout of a request. It is long because a call may wait out the slots of a dead member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -53,6 +53,8 @@ pub(crate) struct Client<'a> {
     pub token: Option<&'a str>,
     /// The request's `Idempotency-Key` header.
     pub idempotency_key: Option<&'a str>,
+    /// Whether the request must end when the member loses its quorum, even if it needs none.
+    pub requires_leader: bool,
 }
 
 /// The access level, idempotency key and memory permit of one request.
@@ -65,69 +67,52 @@ pub(crate) struct RequestContext<'a> {
     pub permit: &'a RefCell<MemoryPermit>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Method {
-    Range,
-    Put,
-    Delete,
-    Txn,
-    Compact,
-    Watch,
-    Grant,
-    Revoke,
-    KeepAlive,
-    TimeToLive,
-    Leases,
-    Members,
-    Status,
-    Authenticate,
-    Version,
-}
-
-impl Method {
-    fn from_path(path: &str) -> Option<Method> {
-        let prefixes = ["/etcdserverpb.", "/v3/", "/v3beta/", "/v3alpha/"];
-        Some(match prefixes.into_iter().find_map(|it| path.strip_prefix(it)).unwrap_or(path) {
-            "KV/Range" | "kv/range" => Method::Range,
-            "KV/Put" | "kv/put" => Method::Put,
-            "KV/DeleteRange" | "kv/deleterange" => Method::Delete,
-            "KV/Txn" | "kv/txn" => Method::Txn,
-            "KV/Compact" | "kv/compaction" => Method::Compact,
-            "Watch/Watch" | "watch" => Method::Watch,
-            "Lease/LeaseGrant" | "lease/grant" => Method::Grant,
-            "Lease/LeaseRevoke" | "lease/revoke" | "kv/lease/revoke" => Method::Revoke,
-            "Lease/LeaseKeepAlive" | "lease/keepalive" => Method::KeepAlive,
-            "Lease/LeaseTimeToLive" | "lease/timetolive" | "kv/lease/timetolive" => {
-                Method::TimeToLive
-            }
-            "Lease/LeaseLeases" | "lease/leases" | "kv/lease/leases" => Method::Leases,
-            "Cluster/MemberList" | "cluster/member/list" => Method::Members,
-            "Maintenance/Status" | "maintenance/status" => Method::Status,
-            "Auth/Authenticate" | "auth/authenticate" => Method::Authenticate,
-            "/version" => Method::Version,
-            _ => return None,
-        })
-    }
-}
-
 impl Service {
+    /// Answers a request of etcd's API, until it is done or its client has gone.
     pub(crate) async fn answer(
         &self,
         path: &str,
         client: Client<'_>,
+        limits: ClientLimits,
+        requests: RequestReader,
+        out: &ResponseWriter,
+    ) -> Result<(), Refusal> {
+        let method = Method::from_path(path)?;
+        // Boxed, since the futures of all methods together are too large to be moved about.
+        let work = Box::pin(self.run_method(method, client, limits, requests, out));
+        match method {
+            // A client that goes while it waits for a lock must still be taken out of the queue.
+            Method::Queue(QueueMethod::Lock | QueueMethod::Campaign) => work.await,
+            _ => work.or(async { Err(out.wait_for_disconnect().await) }).await,
+        }
+    }
+
+    async fn run_method(
+        &self,
+        method: Method,
+        client: Client<'_>,
+        limits: ClientLimits,
         mut requests: RequestReader,
         out: &ResponseWriter,
     ) -> Result<(), Refusal> {
-        let method = Method::from_path(path).ok_or_else(|| {
-            Refusal::new(Code::Unimplemented, format!("hypernode does not implement {path}"))
-        })?;
         let context = self.request_context(client, &out.permit);
+        let serving = HealthCheckResponse { status: ServingStatus::Serving.into() };
+        if client.requires_leader {
+            quorum::require(&*self.space).await?;
+        }
         match (method, context.access, client.token) {
-            (Method::Version, ..) => {
-                out.send_json(&json!({ "etcdserver": ETCD_VERSION, "etcdcluster": "3.4.0" })).await
-            }
             (Method::Authenticate, ..) => {
                 out.send_unary(&self.authenticate(client, requests.read_unary().await?)?).await
+            }
+            (Method::AuthStatus, ..) => {
+                let enabled = self.access_level(Client { token: None, ..client }) == Access::None;
+                out.send_unary(&AuthStatusResponse { header: self.response_header(None), enabled })
+                    .await
+            }
+            (Method::HealthCheck, ..) => out.send_unary(&serving).await,
+            (Method::HealthWatch, ..) => {
+                out.send_streamed(&serving).await?;
+                pending().await
             }
             (_, Access::None, None) => {
                 Err(Refusal::with_etcd_prefix(Code::InvalidArgument, "user name is empty"))
@@ -135,32 +120,38 @@ impl Service {
             (_, Access::None, Some(_)) => {
                 Err(Refusal::with_etcd_prefix(Code::Unauthenticated, "invalid auth token"))
             }
-            (Method::Range | Method::Put | Method::Delete | Method::Txn, ..) => {
-                self.handle_kv(method, context, requests, out).await
-            }
+            (Method::Kv(method), ..) => self.handle_kv(method, context, requests, out).await,
             (Method::Watch, ..) => {
-                let header = |revision| self.response_header(ResponseHeader::at(revision));
-                watch::run(&*self.space, &header, requests, out).await
-            }
-            (Method::Members | Method::Status, ..) => {
-                requests.read_unary::<Empty>().await?;
-                self.describe_server(method, client.remote_and_local_address.map(|it| it.1), out)
+                self.stream(client, watch::run(self, limits.watches_per_stream(), requests, out))
                     .await
             }
-            (Method::Compact, ..) => {
-                let command =
-                    Command { compact: Some(requests.read_unary().await?), ..Command::default() };
-                let done: HeaderResponse = self.call(context, command).await?;
-                out.send_unary(&HeaderResponse { header: self.response_header(done.header) }).await
+            (Method::Lease(method @ LeaseMethod::KeepAlive), ..) => {
+                self.stream(client, self.handle_lease(method, context, requests, out)).await
             }
-            (
-                Method::Grant
-                | Method::Revoke
-                | Method::KeepAlive
-                | Method::TimeToLive
-                | Method::Leases,
-                ..,
-            ) => self.handle_lease(method, context, requests, out).await,
+            (Method::Lease(method), ..) => self.handle_lease(method, context, requests, out).await,
+            (Method::Maintenance(method), ..) => {
+                let own_address = client.remote_and_local_address.map(|it| it.1);
+                self.handle_maintenance(method, context, own_address, requests, out).await
+            }
+            (Method::Queue(method @ QueueMethod::Observe), ..) => {
+                self.stream(client, Queues { service: self, context, out }.answer(method, requests))
+                    .await
+            }
+            (Method::Queue(method), ..) => {
+                Queues { service: self, context, out }.answer(method, requests).await
+            }
+        }
+    }
+
+    /// Runs a stream. It ends with the quorum only if its client has asked for that.
+    async fn stream(
+        &self,
+        client: Client<'_>,
+        work: impl Future<Output = Result<(), Refusal>>,
+    ) -> Result<(), Refusal> {
+        match client.requires_leader {
+            true => quorum::guard(&*self.space, quorum::no_leader, work).await,
+            false => work.await,
         }
     }
 
@@ -184,31 +175,24 @@ impl Service {
 
     async fn handle_kv(
         &self,
-        method: Method,
+        method: KvMethod,
         context: RequestContext<'_>,
         mut requests: RequestReader,
         out: &ResponseWriter,
     ) -> Result<(), Refusal> {
-        let run_step = async |step: RequestOp| {
-            let TxnResponse { header, mut responses, .. } = self.txn(context, step.into()).await?;
-            Ok::<_, Refusal>((header, responses.pop().unwrap_or_default()))
-        };
         match method {
-            Method::Range => {
-                let request_range = Some(requests.read_unary().await?);
-                let (header, done) =
-                    run_step(RequestOp { request_range, ..RequestOp::default() }).await?;
-                out.send_unary(&RangeResponse { header, ..done.response_range.unwrap_or_default() })
-                    .await
+            KvMethod::Range => {
+                out.send_unary(&self.range(context, requests.read_unary().await?).await?).await
             }
-            Method::Delete => {
+            KvMethod::Delete => {
                 let request_delete_range = Some(requests.read_unary().await?);
-                let (header, done) =
-                    run_step(RequestOp { request_delete_range, ..RequestOp::default() }).await?;
-                let deleted = done.response_delete_range.unwrap_or_default();
-                out.send_unary(&DeleteRangeResponse { header, ..deleted }).await
+                let step = RequestOp { request_delete_range, ..RequestOp::default() };
+                let TxnResponse { header, mut responses, .. } =
+                    self.txn(context, step.into()).await?;
+                let deleted = responses.pop().and_then(|it| it.response_delete_range);
+                out.send_unary(&DeleteRangeResponse { header, ..deleted.unwrap_or_default() }).await
             }
-            Method::Put => {
+            KvMethod::Put => {
                 let put = requests.read_unary().await?;
                 kv::check_put(&put)?;
                 let command = Command { put: Some(put), ..Command::default() };
@@ -216,8 +200,27 @@ impl Service {
                 out.send_unary(&PutResponse { header: self.response_header(done.header), ..done })
                     .await
             }
-            _ => out.send_unary(&self.txn(context, requests.read_unary().await?).await?).await,
+            KvMethod::Txn => {
+                out.send_unary(&self.txn(context, requests.read_unary().await?).await?).await
+            }
+            KvMethod::Compact => {
+                let command =
+                    Command { compact: Some(requests.read_unary().await?), ..Command::default() };
+                let done: HeaderResponse = self.call(context, command).await?;
+                out.send_unary(&HeaderResponse { header: self.response_header(done.header) }).await
+            }
         }
+    }
+
+    pub(crate) async fn range(
+        &self,
+        context: RequestContext<'_>,
+        request: RangeRequest,
+    ) -> Result<RangeResponse, Refusal> {
+        let step = RequestOp { request_range: Some(request), ..RequestOp::default() };
+        let TxnResponse { header, mut responses, .. } = self.txn(context, step.into()).await?;
+        let found = responses.pop().and_then(|it| it.response_range);
+        Ok(RangeResponse { header, ..found.unwrap_or_default() })
     }
 
     pub(crate) async fn txn(
@@ -250,7 +253,7 @@ impl Service {
 
     async fn handle_lease(
         &self,
-        method: Method,
+        method: LeaseMethod,
         context: RequestContext<'_>,
         mut requests: RequestReader,
         out: &ResponseWriter,
@@ -261,18 +264,18 @@ impl Service {
             ..done
         };
         match method {
-            Method::Grant => {
+            LeaseMethod::Grant => {
                 let asked: LeaseGrantRequest = requests.read_unary().await?;
                 let id = if asked.id == 0 { random_lease_id() } else { asked.id };
                 command.grant = Some(LeaseGrantRequest { id, ..asked });
                 out.send_unary(&with_header(self.call(context, command).await?)).await
             }
-            Method::Revoke => {
+            LeaseMethod::Revoke => {
                 command.revoke = Some(requests.read_unary().await?);
                 let done: HeaderResponse = self.call(context, command).await?;
                 out.send_unary(&HeaderResponse { header: self.response_header(done.header) }).await
             }
-            Method::KeepAlive => {
+            LeaseMethod::KeepAlive => {
                 let renew = async |id| {
                     let keep_alive = Some(LeaseRequest { id, keys: false });
                     Ok(with_header(
@@ -281,7 +284,7 @@ impl Service {
                 };
                 keep_alive::run(requests, out, renew).await
             }
-            Method::TimeToLive => {
+            LeaseMethod::TimeToLive => {
                 let time_to_live = Some(requests.read_unary().await?);
                 let query = Query { fresh: true, time_to_live, ..Query::default() };
                 let mut found =
@@ -289,7 +292,7 @@ impl Service {
                 found.header = self.response_header(found.header);
                 out.send_unary(&found).await
             }
-            _ => {
+            LeaseMethod::Leases => {
                 requests.read_unary::<Empty>().await?;
                 let query = Query { fresh: true, leases: true, ..Query::default() };
                 let mut found = self.read(context.permit, query).await?.leases.unwrap_or_default();
@@ -297,36 +300,6 @@ impl Service {
                 out.send_unary(&found).await
             }
         }
-    }
-
-    /// Answers `MemberList` and `Status`. Each server presents itself as a cluster of one, since
-    /// there is no leader and it does not know the other members' ports.
-    async fn describe_server(
-        &self,
-        method: Method,
-        at: Option<SocketAddr>,
-        out: &ResponseWriter,
-    ) -> Result<(), Refusal> {
-        let Found { revision, bytes, .. } = self.read(&out.permit, Query::default()).await?;
-        let header = self.response_header(ResponseHeader::at(revision));
-        if method == Method::Members {
-            let url = |at: SocketAddr| {
-                format!("http://{}", SocketAddr::new(at.ip().to_canonical(), at.port()))
-            };
-            let (name, client_urls) = (self.name.clone(), at.map(url).into_iter().collect());
-            let member = Member { id: self.member_id, name, client_urls, peer_urls: Vec::new() };
-            return out.send_unary(&MemberListResponse { header, members: vec![member] }).await;
-        }
-        let (version, db_size) = (ETCD_VERSION.to_owned(), bytes.try_into().unwrap_or(i64::MAX));
-        out.send_unary(&StatusResponse {
-            header,
-            version,
-            db_size,
-            leader: self.member_id,
-            raft_index: revision.unsigned_abs(),
-            raft_term: 1,
-        })
-        .await
     }
 
     /// Answers a login. The password must be an access token, and the user name is ignored.
@@ -353,7 +326,12 @@ impl Service {
         command: Command,
     ) -> Result<M, Refusal> {
         require_write_access(right)?;
-        decode(&with_timeout(self.space.call(&command, right.idempotency_key)).await?)
+        decode(&self.write(self.space.call(&command, right.idempotency_key)).await?)
+    }
+
+    /// Waits for the result of a write, unless the quorum is lost or the time is up.
+    pub(crate) async fn write<T>(&self, write: BoxFuture<'_, T>) -> Result<T, Refusal> {
+        with_timeout(quorum::guard(&*self.space, quorum::write_interrupted, write)).await
     }
 
     pub(crate) async fn read(
@@ -361,12 +339,19 @@ impl Service {
         held: &RefCell<MemoryPermit>,
         query: Query,
     ) -> Result<Found, Refusal> {
-        let (found, share) = with_timeout(self.space.query_with_share(query)).await?;
+        let (is_fresh, mut read) = (query.fresh, self.space.query_with_share(query));
+        if is_fresh {
+            read = Box::pin(quorum::guard(&*self.space, quorum::no_leader, read));
+        }
+        let (found, share) = with_timeout(read).await?;
         held.replace(share);
         Ok(found)
     }
 
-    fn response_header(&self, of_store: Option<ResponseHeader>) -> Option<ResponseHeader> {
+    pub(crate) fn response_header(
+        &self,
+        of_store: Option<ResponseHeader>,
+    ) -> Option<ResponseHeader> {
         Some(ResponseHeader {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
@@ -397,7 +382,7 @@ fn decode<M: WireMessage>(bytes: &[u8]) -> Result<M, Refusal> {
 }
 
 /// A random positive id, large enough that two servers will not pick the same.
-fn random_lease_id() -> i64 {
+pub(crate) fn random_lease_id() -> i64 {
     let drawn = getrandom::u64().expect("Linux has random bytes");
     i64::try_from(drawn >> 1).expect("it has 63 bits").max(1)
 }

@@ -145,16 +145,11 @@ impl ResponseWriter {
         self.send(message, "{\"result\":", "}\n").await
     }
 
-    /// Sends a JSON document as it is, whatever the client's encoding.
-    pub(crate) async fn send_json(&self, json: &Value) -> Result<(), Refusal> {
-        self.send_bytes(format!("{json}\n").into_bytes()).await
-    }
-
     /// Ends the response.
     pub(crate) async fn end(self, outcome: Result<(), Refusal>) {
         let part = match outcome {
             Ok(()) if self.codec == Codec::Json => return,
-            Ok(()) => Ok(trailers(&Refusal::new(Code::Ok, String::new()))),
+            Ok(()) => Ok(Frame::trailers(grpc_status(&Refusal::new(Code::Ok, String::new())))),
             Err(refusal) => Err(refusal),
         };
         drop(self.permit);
@@ -234,26 +229,32 @@ impl ResponseBody {
         response
     }
 
-    /// Wraps this body in a response. In JSON it waits for the first frame, which decides the
-    /// status.
+    /// Wraps this body in a response, once its first frame has come. If that is a refusal, JSON has
+    /// it in the status, and gRPC in the head: its clients try another server only before they have
+    /// got a head without one.
     pub(crate) async fn into_response(mut self) -> Response<ResponseBody> {
-        let (mut status, mut content_type) = (StatusCode::OK, "application/grpc");
-        if self.codec == Codec::Json {
-            let first = self.rest.recv().await.ok();
-            let refusal = first.as_ref().and_then(|it| it.as_ref().err());
-            status = refusal.map_or(status, |it| http_status(it.status()));
-            (self.first, content_type) =
-                (first.map(|part| self.to_frame(part)), "application/json");
+        let first = self.rest.recv().await.ok();
+        let refusal = first.as_ref().and_then(|it| it.as_ref().err());
+        let (status, content_type) = match self.codec {
+            Codec::Grpc => (StatusCode::OK, "application/grpc"),
+            Codec::Json => {
+                (refusal.map_or(StatusCode::OK, |it| http_status(it.status())), "application/json")
+            }
+        };
+        let mut headers = HeaderMap::new();
+        match refusal.filter(|_| self.codec == Codec::Grpc) {
+            Some(refusal) => (headers, _) = (grpc_status(refusal), self.rest.close()),
+            None => self.first = first.map(|part| self.to_frame(part)),
         }
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         let mut response = Response::new(self);
-        *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        (*response.status_mut(), *response.headers_mut()) = (status, headers);
         response
     }
 
     fn to_frame(&self, part: BodyItem) -> Frame<Bytes> {
         part.unwrap_or_else(|refusal| match (self.codec, &refusal) {
-            (Codec::Grpc, _) => trailers(&refusal),
+            (Codec::Grpc, _) => Frame::trailers(grpc_status(&refusal)),
             (Codec::Json, Refusal { code, message }) => Frame::data(
                 format!("{}\n", json!({ "error": message, "message": message, "code": code }))
                     .into(),
@@ -279,9 +280,13 @@ impl Body for ResponseBody {
                 .map(|part| part.map(|part| Ok(self.to_frame(part)))),
         }
     }
+
+    fn is_end_stream(&self) -> bool {
+        self.first.is_none() && self.rest.is_closed() && self.rest.is_empty()
+    }
 }
 
-fn trailers(Refusal { code, message }: &Refusal) -> Frame<Bytes> {
+fn grpc_status(Refusal { code, message }: &Refusal) -> HeaderMap {
     let escape = |byte: u8| match byte {
         b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
@@ -290,7 +295,7 @@ fn trailers(Refusal { code, message }: &Refusal) -> Frame<Bytes> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", u16::from(*code).into());
     trailers.insert("grpc-message", message.parse().expect("it is escaped"));
-    Frame::trailers(trailers)
+    trailers
 }
 
 /// The HTTP status that etcd's JSON gateway gives a refusal.

@@ -30,7 +30,7 @@ use serde_json::{Map, Value, json};
 
 const SEPARATOR: &str = "\n----\n";
 /// The fields that hold bytes.
-const BYTE_FIELDS: [&str; 4] = ["key", "range_end", "value", "keys"];
+const BYTE_FIELDS: [&str; 5] = ["key", "range_end", "value", "keys", "name"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]

@@ -21,6 +21,9 @@ use smol_hyper::rt::{FuturesIo, SmolTimer};
 /// A connection younger than this is not evicted, so a burst of clients only waits a moment.
 const EVICTION_GRACE: Duration = Duration::from_millis(250);
 const EVICTION_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How many connections beyond a listener's limit may be open to be told so, and for how long.
+const REFUSED_CONNECTIONS_MAX: usize = 64;
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The open connections of one listener, the oldest first. Dropping the last clone closes them.
 #[derive(Clone, Default)]
@@ -150,6 +153,45 @@ pub async fn accept_without_eviction<'a, S, F: Future<Output = ()> + 'a>(
         let Err(error) = connections.accept(&executor, usize::MAX, &next, hold_permit).await;
         warn(error);
         Timer::after(Duration::from_secs(1)).await;
+    }
+}
+
+/// Like [`Connections::accept`] for a port whose clients keep their connections open, so nobody is
+/// evicted. Beyond `max`, `serve` is told to refuse the client, and has a moment to say why. When
+/// many are being refused, further ones are just closed. No client is left waiting.
+///
+/// An error is passed to `warn`, and retried after a pause.
+pub async fn accept_or_refuse<'a, S, F: Future<Output = ()> + 'a>(
+    executor: Weak<LocalExecutor<'a>>,
+    max: usize,
+    next: impl AsyncFn() -> io::Result<S>,
+    serve: impl Fn(S, bool) -> F,
+    warn: impl Fn(io::Error),
+) -> ! {
+    let [served, refused] = [max, REFUSED_CONNECTIONS_MAX].map(|it| Arc::new(Semaphore::new(it)));
+    loop {
+        let stream = match next().await {
+            Ok(stream) => stream,
+            Err(error) => {
+                warn(error);
+                Timer::after(Duration::from_secs(1)).await;
+                continue;
+            }
+        };
+        let permit = served.try_acquire_arc().map(|it| (it, false));
+        let permit = permit.or_else(|| Some((refused.try_acquire_arc()?, true)));
+        if let (Some((permit, is_refused)), Some(executor)) = (permit, executor.upgrade()) {
+            let serving = Box::pin(serve(stream, is_refused));
+            let task = async move {
+                match is_refused {
+                    true => drop(crate::timeout(REFUSAL_TIMEOUT, serving).await),
+                    false => serving.await,
+                }
+                drop(permit);
+            };
+            executor.spawn(task).detach();
+        }
+        smol::future::yield_now().await;
     }
 }
 

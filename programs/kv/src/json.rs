@@ -1,5 +1,7 @@
 //! Messages in the JSON of etcd's gateway: bytes are base64, 64-bit numbers are strings, and what
 //! is zero or empty is left out.
+//!
+//! The module is public only so that the server can declare messages too. It promises nothing.
 
 use ct_codecs::{Base64, Base64NoPadding, Base64UrlSafeNoPadding, Decoder, Encoder};
 use serde_json::{Map, Value};
@@ -39,7 +41,7 @@ macro_rules! numbers {
     )*};
 }
 
-numbers!(i64: number_as_string, u64: number_as_string, i32: Value::from);
+numbers!(i64: number_as_string, u64: number_as_string, i32: Value::from, u32: Value::from);
 
 fn number_as_string(number: impl ToString) -> Value {
     number.to_string().into()
@@ -115,7 +117,7 @@ impl<T: Json> Json for Option<T> {
 }
 
 /// Adds a field to an object unless it has its default value. For an enum, `names` lists variants.
-pub(crate) fn insert_field<T: Json + Default + PartialEq>(
+pub fn insert_field<T: Json + Default + PartialEq>(
     object: &mut Map<String, Value>,
     name: &str,
     names: &[&str],
@@ -127,7 +129,7 @@ pub(crate) fn insert_field<T: Json + Default + PartialEq>(
 }
 
 /// Appends a field to the JSON text of an object, unless it has its default value.
-pub(crate) fn write_field<T: Json + Default + PartialEq>(
+pub fn write_field<T: Json + Default + PartialEq>(
     out: &mut Vec<u8>,
     name: &str,
     names: &[&str],
@@ -154,7 +156,7 @@ fn push_comma(out: &mut Vec<u8>) {
 }
 
 /// Reads a field, whose name may also be in camel case.
-pub(crate) fn read_field<T: Json + Default>(
+pub fn read_field<T: Json + Default>(
     object: &Value,
     name: &str,
     names: &[&str],
@@ -178,13 +180,15 @@ pub(crate) fn read_field<T: Json + Default>(
 
 /// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then
 /// its name in JSON if that differs, then in brackets the enum whose numbers it holds.
-macro_rules! messages {
-    ($($(#[$doc:meta])* $message:ident {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! protobuf_messages {
+    ($visibility:vis, $($(#[$doc:meta])* $message:ident {
         $($tag:tt $field:ident: $kind:ty = ($($prost:tt)*) $(as $json:literal)? $([$enum:ident])?,)*
     })*) => {$(
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, prost::Message)]
-        pub struct $message {
+        $visibility struct $message {
             $(#[prost($($prost)*, tag = $tag)] pub $field: $kind,)*
         }
 
@@ -216,19 +220,20 @@ macro_rules! messages {
 
 /// Declares protobuf enums. A variant is `number Name "NAME_IN_JSON"`, numbered from 0 without
 /// gaps. The first variant is the default.
-macro_rules! enums {
-    ($($(#[$doc:meta])* $enum:ident { $($number:tt $variant:ident $json:literal),* $(,)? })*) => {$(
+#[doc(hidden)]
+#[macro_export]
+macro_rules! protobuf_enums {
+    ($visibility:vis, $($(#[$doc:meta])* $enum:ident { $($number:tt $variant:ident $json:literal),* $(,)? })*) => {$(
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
         #[non_exhaustive]
-        pub enum $enum {
+        $visibility enum $enum {
             $($variant = $number,)*
         }
 
         impl $enum {
-            const NAMES: &[&str] = &[$($json),*];
+            #[doc(hidden)]
+            pub const NAMES: &[&str] = &[$($json),*];
         }
     )*};
 }
-
-pub(crate) use {enums, messages};

@@ -1,4 +1,4 @@
-//! A key-value store with the semantics of etcd 3.4: revisions, ranges, transactions, leases and
+//! A key-value store with the semantics of etcd 3.5: revisions, ranges, transactions, leases and
 //! compaction (`docs/internals/programs.md`).
 //!
 //! [`Store`] is the program. Its calls and results are etcd's own [`messages`], in protobuf.
@@ -8,7 +8,8 @@
 mod answer;
 mod check;
 mod counts;
-mod json;
+#[doc(hidden)]
+pub mod json;
 mod lease;
 pub mod messages;
 mod query;

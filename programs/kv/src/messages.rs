@@ -2,7 +2,9 @@
 //! message with optional fields.
 
 // The fields of messages hold these enums as `i32`, since a client can send any number.
-crate::json::enums! {
+crate::protobuf_enums! {
+    pub,
+
     /// Whether an [`Event`] has written or deleted its key.
     EventType { 0 Put "PUT", 1 Delete "DELETE" }
 
@@ -24,7 +26,9 @@ crate::json::enums! {
     FilterType { 0 NoPut "NOPUT", 1 NoDelete "NODELETE" }
 }
 
-crate::json::messages! {
+crate::protobuf_messages! {
+    pub,
+
     /// The header of every response: who answered, and at which revision.
     ResponseHeader {
         1 cluster_id: u64 = (uint64),

@@ -24,6 +24,19 @@ pub(crate) struct WatchBatch {
     pub history_bytes_read: usize,
 }
 
+/// The key of an [`Event`]. Every watch looks at every change, and so must not copy its values.
+#[derive(Message)]
+struct EventKey {
+    #[prost(message, optional, tag = 2)]
+    kv: Option<Key>,
+}
+
+#[derive(Message)]
+struct Key {
+    #[prost(bytes = "vec", tag = 1)]
+    key: Vec<u8>,
+}
+
 /// Reads whole revisions from the watch's start revision on, while their events fit `bytes_max`.
 pub(crate) fn read_changes(
     state: &State<'_>,
@@ -44,15 +57,16 @@ pub(crate) fn read_changes(
             }
         }
         found.history_bytes_read += row.len();
+        if !rows::decode::<EventKey>(row)?.kv.is_some_and(|kv| span.contains(&kv.key)) {
+            continue;
+        }
         let mut event: Event = rows::decode(row)?;
         event.prev_kv.take_if(|_| !watch.prev_kv || revision <= compacted);
         let filter = match event.kind.try_into().unwrap_or_default() {
             EventType::Put => FilterType::NoPut,
             EventType::Delete => FilterType::NoDelete,
         };
-        if event.kv.as_ref().is_some_and(|kv| span.contains(&kv.key))
-            && !watch.filters.contains(&filter.into())
-        {
+        if !watch.filters.contains(&filter.into()) {
             found.bytes += event.encoded_len() + ITEM_OVERHEAD_BYTES;
             found.events.push(event);
         }

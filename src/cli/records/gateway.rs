@@ -7,7 +7,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_etcd::{Access, Listeners, Service};
 use hypernode_gateway::{Error, Options, Server};
 
-use super::kv::serve::{etcd_id, listen, parse_space_name};
+use super::kv::serve::{client_limits, etcd_id, listen, parse_space_name};
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::{self, TOKEN_ENV_VAR};
@@ -15,6 +15,7 @@ use crate::base::input::config::value;
 use crate::base::text::output::{escape_path, start_log};
 use crate::shell::disk::tokens::TokenFile;
 use crate::shell::http::api::DEFAULT_KEY_SPACE;
+use crate::shell::memory::MemoryClass;
 
 /// The environment variable with the token that clients on other machines must show.
 const CLIENT_TOKEN_ENV_VAR: &str = "HYPERNODE_GATEWAY_TOKEN";
@@ -113,10 +114,9 @@ impl Gateway {
             space_name: self.space,
         };
         log::info!("the gateway answers at http://{at}");
-        Err(stopped(smol::block_on(hypernode_etcd::serve(
-            Listeners { port, socket: None },
-            service,
-        ))))
+        let (listeners, limits) =
+            (Listeners { port, socket: None }, client_limits(MemoryClass::of_machine()));
+        Err(stopped(smol::block_on(hypernode_etcd::serve_with_limits(listeners, service, limits))))
     }
 }
 

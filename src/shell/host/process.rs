@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use async_signal::{Signal, Signals};
-use rustix::process::{Pid, PidfdFlags, Resource, getrlimit};
+use rustix::process::{Pid, PidfdFlags, Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use smol::Async;
 use smol::stream::StreamExt;
@@ -14,6 +14,13 @@ use smol::stream::StreamExt;
 /// Descriptors that this process may hold; `None` for no limit.
 pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
+}
+
+/// Allows this process as many descriptors as it may ask for. Most shells start with 1,024.
+pub(crate) fn raise_open_files_max() {
+    let limit = getrlimit(Resource::Nofile);
+    // If this fails, the old limit holds, and `open_files_max` says so.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 
 /// The bytes that this process has written to disk, which measure the wear on an SD card. The file

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use hypernode_etcd::{Access, Listeners, LocalStore, Service, serve};
+use hypernode_etcd::{Access, ClientLimits, Listeners, LocalStore, Service, serve_with_limits};
 use hypernode_kv::Store;
 use hypernode_runner::{
     ChainStreamItem, Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms,
@@ -14,12 +14,17 @@ use smol::channel::Sender;
 use smol::future::FutureExt;
 use tempfile::TempDir;
 
+/// Few enough that a test can open both ends of all of them.
+pub const CONNECTIONS_MAX: usize = 100;
+
 /// The records of one topic. Each is final at once, in a block of its own.
 #[derive(Default)]
 struct Chain {
     records: Vec<Sealed>,
     /// Followers wait for these channels to close.
     followers: Vec<Sender<()>>,
+    /// While this is set, no write or fresh read is answered.
+    lacks_quorum: bool,
 }
 
 /// By which rules a network runs its calls.
@@ -37,8 +42,21 @@ struct MemoryLog {
     chain: Arc<Mutex<Chain>>,
 }
 
+impl MemoryLog {
+    async fn wait_for_quorum(&self) {
+        while self.check_quorum().await.is_err() {
+            let (sender, changed) = smol::channel::bounded(1);
+            self.chain.lock().unwrap().followers.push(sender);
+            if self.check_quorum().await.is_err() {
+                let _ = changed.recv().await;
+            }
+        }
+    }
+}
+
 impl Log for MemoryLog {
     async fn write(&self, _: &str, _: &str, texts: &[String]) -> Result<(), Error> {
+        self.wait_for_quorum().await;
         let mut chain = self.chain.lock().unwrap();
         for text in texts {
             let height = chain.records.len() as u64 + 1;
@@ -87,7 +105,15 @@ impl Log for MemoryLog {
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
+        self.wait_for_quorum().await;
         Ok(self.chain.lock().unwrap().records.len() as u64)
+    }
+
+    async fn check_quorum(&self) -> Result<(), Error> {
+        match self.chain.lock().unwrap().lacks_quorum {
+            true => Err(Error::Unavailable("two voters are off".to_owned())),
+            false => Ok(()),
+        }
     }
 
     async fn report(&self, _: &Report) -> Result<Outlook, Error> {
@@ -106,6 +132,7 @@ impl Log for MemoryLog {
 /// A running server of the store. Dropping it ends the server.
 pub struct Member {
     pub address: SocketAddr,
+    chain: Arc<Mutex<Chain>>,
     stop: Sender<()>,
     thread: Option<JoinHandle<()>>,
     _directory: TempDir,
@@ -124,7 +151,16 @@ pub fn start<const COUNT: usize>(rules: Rules) -> [Member; COUNT] {
 }
 
 impl Member {
+    /// Gives the whole network a quorum, or takes it away.
+    #[allow(dead_code, reason = "not every test needs it")]
+    pub fn set_quorum(&self, has_quorum: bool) {
+        let mut chain = self.chain.lock().unwrap();
+        chain.lacks_quorum = !has_quorum;
+        chain.followers.clear();
+    }
+
     fn start(log: MemoryLog) -> Member {
+        let chain = log.chain.clone();
         let directory = tempfile::tempdir().unwrap();
         let space = Space::open(directory.path(), "default", Store, log).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -140,11 +176,12 @@ impl Member {
                 name: "member".to_owned(),
             };
             let listeners = Listeners { port: Some(listener.try_into().unwrap()), socket: None };
-            let failure = async { Some(serve(listeners, service).await) };
+            let limits = ClientLimits::for_connections(CONNECTIONS_MAX);
+            let failure = async { Some(serve_with_limits(listeners, service, limits).await) };
             let end = async { stopped.recv().await.ok().and(None) };
             assert_eq!(smol::block_on(failure.or(end)), None, "the store has stopped");
         });
-        Member { address, stop, thread: Some(thread), _directory: directory }
+        Member { address, chain, stop, thread: Some(thread), _directory: directory }
     }
 }
 

@@ -8,7 +8,7 @@ use argh::{ArgsInfo, FromArgs};
 use async_signal::{Signal, Signals};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
-use hypernode_etcd::{Access, Listeners, LocalStore, Service};
+use hypernode_etcd::{Access, ClientLimits, Listeners, LocalStore, Service, serve_with_limits};
 use hypernode_kv::Store;
 use hypernode_runner::{Error, Node, Program, Space};
 use smol::future::FutureExt;
@@ -21,8 +21,13 @@ use crate::base::input::config::{Layers, value};
 use crate::base::input::parent;
 use crate::base::text::output::start_log;
 use crate::shell::disk::tokens::TokenFile;
+use crate::shell::host::process;
 use crate::shell::http::api::DEFAULT_KEY_SPACE;
+use crate::shell::memory::MemoryClass;
 use crate::shell::net::tcp;
+
+/// The descriptors for all but the clients on the port: the node's requests, refused clients, files.
+const RESERVED_FILES: usize = 768;
 
 /// Run another key space beside a running node, until SIGTERM or Ctrl-C. The node runs the default
 /// one itself.
@@ -93,7 +98,8 @@ impl Serve {
             .map(|at| format!(", and answers the clients of etcd at http://{at}"))
             .unwrap_or_default();
         log::info!("the key space {} runs{clients}", service.space_name);
-        let serving = hypernode_etcd::serve(Listeners { port, socket: Some(socket) }, service);
+        let listeners = Listeners { port, socket: Some(socket) };
+        let serving = serve_with_limits(listeners, service, client_limits(config.memory));
         let stopped = async {
             Err(failed(
                 &serving.await,
@@ -117,6 +123,15 @@ async fn wait_for_stop_signal() -> CommandResult {
 /// Validates the name of a key space.
 pub(crate) fn parse_space_name(text: &str) -> Result<String, String> {
     hypernode_runner::topic(Store::NAME, text).map(|_| text.to_owned())
+}
+
+/// The limits for etcd's clients. They leave descriptors over, since a process without one could
+/// not even refuse a client.
+pub(crate) fn client_limits(memory: MemoryClass) -> ClientLimits {
+    process::raise_open_files_max();
+    let files = process::open_files_max().and_then(|it| usize::try_from(it).ok());
+    let spare = files.map_or(usize::MAX, |files| files - (files / 2).min(RESERVED_FILES));
+    ClientLimits::for_connections(memory.kv_connections_max().min(spare))
 }
 
 /// Opens the port for etcd's clients.

@@ -1,0 +1,208 @@
+//! What a server says about itself: its status, alarms, hashes and health.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use blake2::{Blake2s256, Digest};
+use hyper::{Response, StatusCode, Uri};
+use hypernode_http::timeout;
+use hypernode_kv::messages::{
+    Empty, HeaderResponse, Member, MemberListResponse, Query, RangeRequest, ResponseHeader,
+    WatchCreateRequest,
+};
+use hypernode_kv::{Code, Refusal};
+use prost::Message;
+use serde_json::json;
+
+use crate::messages::{
+    AlarmAction, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, HashRequest, HashResponse,
+    ServerStatus,
+};
+use crate::method::MaintenanceMethod;
+use crate::quorum;
+use crate::service::{RequestContext, Service, require_write_access};
+use crate::wire::{RequestReader, ResponseBody, ResponseWriter};
+
+/// The etcd version that we imitate. Clients choose their paths and features by it: Kubernetes
+/// relies on progress requests from 3.5.13 on.
+const ETCD_VERSION: &str = "3.5.21";
+const ETCD_CLUSTER_VERSION: &str = "3.5.0";
+/// How many keys a hash reads at once, at most. Other requests run between two reads.
+const HASHED_KEYS_PER_READ_MAX: i64 = 1_024;
+/// How long a health check waits for the state, which does not answer while it catches up.
+const HEALTH_READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Service {
+    /// `own_address` is the one that the client has dialled.
+    pub(crate) async fn handle_maintenance(
+        &self,
+        method: MaintenanceMethod,
+        context: RequestContext<'_>,
+        own_address: Option<SocketAddr>,
+        mut requests: RequestReader,
+        out: &ResponseWriter,
+    ) -> Result<(), Refusal> {
+        let revision = self.read(context.permit, Query::default()).await?.revision;
+        let header = self.response_header(ResponseHeader::at(revision));
+        match method {
+            // A server does not know the other members' ports, so it is a cluster of one.
+            MaintenanceMethod::Members => {
+                requests.read_unary::<Empty>().await?;
+                let url = |at: SocketAddr| {
+                    format!("http://{}", SocketAddr::new(at.ip().to_canonical(), at.port()))
+                };
+                let (id, name) = (self.member_id, self.name.clone());
+                let client_urls = own_address.map(url).into_iter().collect();
+                let members = vec![Member { id, name, client_urls, peer_urls: Vec::new() }];
+                out.send_unary(&MemberListResponse { header, members }).await
+            }
+            MaintenanceMethod::Status => {
+                requests.read_unary::<Empty>().await?;
+                out.send_unary(&ServerStatus { header, ..self.status(revision).await? }).await
+            }
+            MaintenanceMethod::Alarm => {
+                let alarms = self.alarms(requests.read_unary().await?).await?;
+                out.send_unary(&AlarmResponse { header, alarms }).await
+            }
+            MaintenanceMethod::Hash => {
+                let asked = requests.read_unary::<HashRequest>().await?.revision;
+                let hash_revision = if asked > 0 { asked } else { revision };
+                let hash = self.hash(context, hash_revision).await?;
+                let compact_revision = self.compacted_revision(context).await?.unwrap_or(-1);
+                out.send_unary(&HashResponse { header, hash, compact_revision, hash_revision })
+                    .await
+            }
+            MaintenanceMethod::Defragment => {
+                requests.read_unary::<Empty>().await?;
+                require_write_access(context)?;
+                self.space.defragment().await?;
+                out.send_unary(&HeaderResponse { header }).await
+            }
+        }
+    }
+
+    /// A server with a quorum calls itself the leader, since it takes writes like any other.
+    async fn status(&self, revision: i64) -> Result<ServerStatus, Refusal> {
+        let (usage, quorum) = (self.space.usage().await?, quorum::check(&*self.space).await);
+        let mut errors = Vec::new();
+        if let Err(cause) = &quorum {
+            errors.extend([quorum::no_leader().message, cause.message.clone()]);
+        }
+        if usage.is_full {
+            errors.push(format!("memberID:{} alarm:NOSPACE", self.member_id));
+        }
+        Ok(ServerStatus {
+            header: None,
+            version: ETCD_VERSION.to_owned(),
+            db_size: usage.file_bytes,
+            leader: quorum.map_or(0, |()| self.member_id),
+            raft_index: revision.unsigned_abs(),
+            raft_term: 1,
+            raft_applied_index: revision.unsigned_abs(),
+            errors,
+            db_size_in_use: usage.bytes_in_use,
+            db_size_quota: usage.bytes_max,
+        })
+    }
+
+    /// The only alarm is that of a full space. It is not stored, but follows from the size.
+    async fn alarms(&self, request: AlarmRequest) -> Result<Vec<AlarmMember>, Refusal> {
+        let is_full = self.space.usage().await?.is_full;
+        let no_space = AlarmMember { member_id: self.member_id, alarm: AlarmType::NoSpace.into() };
+        let is_raised =
+            is_full && [AlarmType::None.into(), no_space.alarm].contains(&request.alarm);
+        match request.action.try_into().unwrap_or_default() {
+            AlarmAction::Get => Ok(Vec::from_iter(is_raised.then_some(no_space))),
+            AlarmAction::Activate => {
+                Err(Refusal::new(Code::Unimplemented, "hypernode takes no alarms from clients"))
+            }
+            AlarmAction::Deactivate if is_raised => Err(Refusal::new(
+                Code::FailedPrecondition,
+                "the key space is still full: delete keys and compact, and the alarm ends by itself",
+            )),
+            AlarmAction::Deactivate => Ok(Vec::new()),
+        }
+    }
+
+    /// Hashes all keys as they were at a revision. Unlike etcd, it leaves out their older versions.
+    async fn hash(&self, context: RequestContext<'_>, revision: i64) -> Result<u32, Refusal> {
+        let (mut hasher, limit) = (Blake2s256::new(), HASHED_KEYS_PER_READ_MAX);
+        let mut page = RangeRequest {
+            key: vec![0],
+            range_end: vec![0],
+            revision,
+            limit,
+            ..Default::default()
+        };
+        page.serializable = true;
+        loop {
+            let found = match self.range(context, page.clone()).await {
+                Err(refusal) if refusal.is_answer_too_large() && page.limit > 1 => {
+                    page.limit /= 2;
+                    continue;
+                }
+                found => found?,
+            };
+            found.kvs.iter().for_each(|it| hasher.update(it.encode_length_delimited_to_vec()));
+            let Some(last) = found.kvs.last().filter(|_| found.more) else { break };
+            page.key = [&last.key[..], &[0]].concat();
+            // The next read may have to wait for this very permit.
+            drop(context.permit.take());
+        }
+        Ok(u32::from_be_bytes(*hasher.finalize().first_chunk().expect("it has 32 bytes")))
+    }
+
+    /// The store names this revision only to a watch that begins before it.
+    async fn compacted_revision(
+        &self,
+        context: RequestContext<'_>,
+    ) -> Result<Option<i64>, Refusal> {
+        let watch = WatchCreateRequest { key: vec![0], start_revision: 1, ..Default::default() };
+        drop(context.permit.take());
+        let found = self.read(context.permit, Query { watches: vec![watch], ..Query::default() });
+        Ok(found.await?.news.first().map(|it| it.compact_revision).filter(|it| *it > 0))
+    }
+
+    /// Answers `/version` and the health checks, which need no token, as in etcd.
+    pub(crate) async fn answer_get(&self, uri: &Uri) -> Option<Response<ResponseBody>> {
+        let has = |name: &str, value: &str| {
+            let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+            pairs.any(|it| it == (name.into(), value.into()))
+        };
+        let (is_json, needs_quorum, needs_space) = match uri.path() {
+            "/version" => {
+                let body =
+                    json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION });
+                let body = format!("{body}\n").into_bytes();
+                return Some(ResponseBody::full_response(StatusCode::OK, "application/json", body));
+            }
+            "/health" => (true, !has("serializable", "true"), !has("exclude", "NOSPACE")),
+            "/livez" => (false, false, false),
+            "/readyz" => (false, !has("exclude", "linearizable_read"), false),
+            _ => return None,
+        };
+        let reason = self.ill_health(needs_quorum, needs_space).await;
+        let status = reason.as_ref().map_or(StatusCode::OK, |_| StatusCode::SERVICE_UNAVAILABLE);
+        let (media_type, body) = if is_json {
+            let (health, reason) = (reason.is_none().to_string(), reason.unwrap_or_default());
+            ("application/json", json!({ "health": health, "reason": reason }).to_string())
+        } else {
+            ("text/plain; charset=utf-8", reason.unwrap_or_else(|| "ok".to_owned()) + "\n")
+        };
+        Some(ResponseBody::full_response(status, media_type, body.into_bytes()))
+    }
+
+    /// Why the server is not healthy, in etcd's words.
+    async fn ill_health(&self, needs_quorum: bool, needs_space: bool) -> Option<String> {
+        match timeout(HEALTH_READ_TIMEOUT, self.space.usage()).await {
+            None => return Some("RANGE ERROR:the key space does not answer".to_owned()),
+            Some(Err(refusal)) => return Some(format!("RANGE ERROR:{}", refusal.message)),
+            Some(Ok(usage)) if usage.is_full && needs_space => {
+                return Some("ALARM NOSPACE".to_owned());
+            }
+            Some(Ok(_)) => {}
+        }
+        (needs_quorum && quorum::check(&*self.space).await.is_err())
+            .then(|| "RAFT NO LEADER".to_owned())
+    }
+}
