@@ -61,11 +61,40 @@ const {Etcd3} = require("etcd3");
 })();
 """
 
+# Both ends of HTTP/2 number the headers that they have seen. If a lost answer has a new one, such as the date of a
+# new second, the client misreads all later answers.
+LOST_ANSWER = """
+const assert = require("node:assert");
+const {once} = require("node:events");
+const net = require("node:net");
+const {setTimeout: after} = require("node:timers/promises");
+const {Etcd3} = require("etcd3");
+let drops = false;
+const proxy = net.createServer((client) => {
+  const server = net.connect(2379, process.argv[1].split(":")[0]);
+  client.pipe(server);
+  server.on("data", (bytes) => drops ? proxy.emit("dropped", bytes) : client.write(bytes));
+});
+(async () => {
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  const client = new Etcd3({hosts: `127.0.0.1:${proxy.address().port}`});
+  await client.put("lost").value("marker");
+  await after(1100);
+  drops = true;
+  client.get("lost").string().catch(() => {});
+  while (!(await once(proxy, "dropped"))[0].includes("marker"));
+  drops = false;
+  assert.equal(await Promise.race([client.get("lost").string(), after(30000, "no answer")]), "marker");
+  process.exit(0);
+})();
+"""
+
 
 def test_libraries_use_keys_watches_leases_and_locks(network):
     _, hosts = start_etcd_devnet(network)
     run("/usr/bin/python3", "-c", PYTHON, *hosts)
     run("env", f"NODE_PATH={CACHE}/etcd3/node_modules", "node", "-e", JAVASCRIPT, *hosts)
+    run("env", f"NODE_PATH={CACHE}/etcd3/node_modules", "node", "-e", LOST_ANSWER, *hosts)
 
 
 def start_patroni(network, number, host):
