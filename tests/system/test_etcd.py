@@ -58,9 +58,8 @@ def check_keys(network, hosts):
     assert "has been compacted" in run(*etcdctl(two, "get", "door", "--rev=2"), fails=True)
     assert "has been compacted" in run(*etcdctl(two, "watch", "door", "--rev=2"), fails=True)
     assert run(*etcdctl(one, "put", "k" * 500, "v" * 45_000)) == "OK\n"
-    assert "longer than 500" in run(*etcdctl(one, "put", "k" * 501, "v"), fails=True)
-    for size in 46_100, 1_000_000:
-        assert "too large" in run(*etcdctl(one, "put", "k"), given="v" * size, fails=True)
+    assert "longer than" in run(*etcdctl(one, "put", "k" * 1_901, "v"), fails=True)
+    assert "too large" in run(*etcdctl(one, "put", "k"), given="v" * 1_600_000, fails=True)
     assert "Unimplemented" in run(*etcdctl(one, "user", "list"), fails=True)
     assert f"http://{two}" in run(*etcdctl(two, "member", "list"))
     run(*etcdctl(",".join(hosts), "endpoint", "health"))

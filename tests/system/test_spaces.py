@@ -92,7 +92,7 @@ def check_commands(net, kv):
     assert kv(3, "get", "--revision=2", "a") == "one\x1b[2J"
     assert kv(3, "delete", "--prefix", "a") == "2 keys deleted in revision 5\n"
     assert "no key a" in kv(1, "get", "a", fails=True)
-    assert "more than 44000" in kv(1, "put", "a", given="x" * 44_001, fails=True)
+    assert "more than 1572864" in kv(1, "put", "a", given="x" * 1_572_865, fails=True)
     changes = [watch.stdout.readline() for _ in range(5)]
     assert changes[0] == "2 a = one\\u{1b}[2J\n" and changes[4] == "5 ab is deleted\n", changes
     watch.kill()

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use super::Node;
+use super::replica::Replica;
 use crate::contract::event::PeerId;
 use crate::contract::pruned;
 use crate::contract::status::{BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember};
@@ -157,6 +158,16 @@ impl Node {
         number <= self.records.last_own_record_number(&self.replica)
             && own_records::height_of(db, number)
                 .is_some_and(|it| it <= self.replica.sealed_height())
+    }
+
+    /// This node's quota of records in bytes, and how much of it no block of this round has used.
+    pub fn record_quota(&self, now: Now) -> (u64, u64) {
+        let Replica { network, key, own_address, .. } = &self.replica;
+        let quota = self.replica.sealed_state().record_share(own_address);
+        let state = self.replica.chain().state();
+        let round = network.clock.at(now.wall).map(|(round, _)| round);
+        let used = round.map_or(0, |round| state.record_bytes_used_in(round, &key.public()));
+        (quota, quota.saturating_sub(used))
     }
 
     /// Whether the records of this node wait because disk space is short, here or at other members.

@@ -3,21 +3,20 @@
 use std::pin::Pin;
 
 use hypernode_kv::messages::{Command, Found, Query};
-use hypernode_kv::{Code, Refusal, STORE_QUOTA_BYTES};
+use hypernode_kv::{Code, Refusal, STORE_QUOTA_BYTES, check_command_length};
 use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
-use hypernode_runner::{Error, Quorum, Space, now_ms};
+use hypernode_runner::{CALL_BYTES_MAX, Error, Quorum, Space, now_ms};
 use prost::Message;
 use smol::future::FutureExt;
-use smol::lock::SemaphoreGuardArc;
 
 use crate::expiry::{self, Clock};
+pub(crate) use crate::memory::MemoryPermit;
+
+/// The size of the large requests that a server reads at once, unless its backend says otherwise.
+pub(crate) const REQUEST_MEMORY_BYTES: usize = 6 * 1024 * 1024;
 
 /// The boxed future that the methods of a [`Backend`] return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Refusal>> + 'a>>;
-
-/// Reserves memory for one answer until it is dropped. The default reserves nothing.
-#[derive(Default)]
-pub struct MemoryPermit(Option<SemaphoreGuardArc>);
 
 /// How much room a key space takes, and how much it may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +43,27 @@ pub trait Backend {
     /// Like [`Backend::query`], with a permit that the caller holds until the answer is sent.
     fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
         Box::pin(async { Ok((self.query(query).await?, MemoryPermit::default())) })
+    }
+
+    /// Like [`Backend::query_with_share`], for a client that cannot take more than about
+    /// `encoded_bytes` of keys and values. The default ignores that.
+    fn query_within(
+        &self,
+        query: Query,
+        _encoded_bytes: usize,
+    ) -> BoxFuture<'_, (Found, MemoryPermit)> {
+        self.query_with_share(query)
+    }
+
+    /// The longest encoded command that the key space takes at present.
+    fn call_bytes_max(&self) -> BoxFuture<'_, usize> {
+        Box::pin(async { Ok(CALL_BYTES_MAX) })
+    }
+
+    /// The size of the large requests that the server may read at once. Each takes about three
+    /// times its size until it is answered.
+    fn request_memory_bytes(&self) -> usize {
+        REQUEST_MEMORY_BYTES
     }
 
     /// Waits for a permit for a write whose result may have the maximum size.
@@ -100,21 +120,14 @@ impl Usage {
     }
 }
 
-impl MemoryPermit {
-    pub fn new(guard: SemaphoreGuardArc) -> MemoryPermit {
-        MemoryPermit(Some(guard))
-    }
-
-    /// Whether this permit reserves memory, which other requests may be waiting for.
-    pub(crate) fn is_reserved(&self) -> bool {
-        self.0.is_some()
-    }
-}
-
 /// The space must run [`hypernode_kv::Store`]. [`crate::LocalStore`] also bounds answers' memory.
 impl Backend for Space {
     fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> BoxFuture<'a, Vec<u8>> {
         Box::pin(async move {
+            let bytes = command.encoded_len();
+            if bytes > CALL_BYTES_MAX {
+                check_command_length(bytes, Space::call_bytes_max(self).await?)?;
+            }
             match key {
                 None => Ok(Space::call(self, command.encode_to_vec()).await?),
                 Some(_) => {
@@ -135,6 +148,20 @@ impl Backend for Space {
 
     fn quorum(&self) -> Option<&Quorum> {
         Some(Space::quorum(self))
+    }
+
+    fn call_bytes_max(&self) -> BoxFuture<'_, usize> {
+        Box::pin(async { Ok(Space::call_bytes_max(self).await?) })
+    }
+
+    fn usage(&self) -> BoxFuture<'_, Usage> {
+        Box::pin(async {
+            Ok(Usage::new(self.read(|state| Ok(state.bytes())).await?, self.file_bytes()?))
+        })
+    }
+
+    fn defragment(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { Ok(Space::defragment(self).await?) })
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {

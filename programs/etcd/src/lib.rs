@@ -8,15 +8,18 @@
 
 mod authority;
 mod backend;
+mod compaction;
 mod expiry;
 mod keep_alive;
 mod local;
 mod maintenance;
+mod memory;
 mod messages;
 mod method;
 mod plain;
 mod queue;
 mod quorum;
+mod request_body;
 mod server;
 mod service;
 mod watch;
@@ -24,8 +27,9 @@ mod wire;
 
 #[doc(hidden)]
 pub use backend::BoxFuture as Later;
-pub use backend::{Backend, BoxFuture, MemoryPermit, Usage};
+pub use backend::{Backend, BoxFuture, Usage};
 pub use local::LocalStore;
+pub use memory::MemoryPermit;
 pub use plain::is_write;
 pub use server::{ClientLimits, Listeners, serve, serve_with_limits};
 pub use service::{Access, Guard, Service};

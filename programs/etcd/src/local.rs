@@ -1,5 +1,5 @@
-//! The store that runs on this member, as a server uses it: with the timers of its leases, and a
-//! bound on the memory of answers.
+//! The store that runs on this member, as a server uses it: with the timers of its leases, the
+//! compaction of its history, and a bound on the memory of answers.
 //!
 //! The size of an answer is known only once it is built. So a read first tries with a small budget,
 //! which is nearly always enough. Otherwise it waits for one of a few permits for a larger budget,
@@ -9,14 +9,16 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use hypernode_kv::messages::{Command, Found, Query};
-use hypernode_kv::{ANSWER_BYTES_MAX, Reader, Refusal};
+use hypernode_kv::{ANSWER_BYTES_MAX, AnswerLimit, Code, Reader, Refusal, Retention};
 use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
 use hypernode_runner::{Error, Quorum, Space};
 use smol::future::FutureExt;
 use smol::lock::Semaphore;
 
-use crate::backend::{Backend, BoxFuture, MemoryPermit};
+use crate::backend::{Backend, BoxFuture, REQUEST_MEMORY_BYTES, Usage};
+use crate::compaction;
 use crate::expiry::{self, Clock};
+use crate::memory::{MemoryPermit, MemoryPool};
 
 /// The memory that an answer may use without a permit.
 const SMALL_ANSWER_BYTES: usize = 32 * 1024;
@@ -30,8 +32,11 @@ pub struct LocalStore {
     space: Space,
     reader: Arc<Reader>,
     clock: Clock,
-    medium_answer_permits: Arc<Semaphore>,
-    large_answer_permits: Arc<Semaphore>,
+    retention: Retention,
+    medium_answers: MemoryPool,
+    /// Memory in units of `ANSWER_BYTES_MAX`. An answer that needs more takes all of them.
+    large_answers: MemoryPool,
+    request_memory_bytes: usize,
     /// Permits for writes that may return many keys. They are held until the seal, so they are
     /// separate from those that reads wait for.
     large_write_permits: Arc<Semaphore>,
@@ -39,26 +44,63 @@ pub struct LocalStore {
 
 impl LocalStore {
     /// `answer_bytes` is split evenly between medium and large answers. One of each always fits.
+    /// Large requests get a quarter of that in addition.
     pub fn new(space: Space, answer_bytes: usize) -> LocalStore {
-        let permits = |bytes: usize| Arc::new(Semaphore::new((answer_bytes / 2 / bytes).max(1)));
-        let (medium_answer_permits, large_answer_permits) =
-            (permits(MEDIUM_ANSWER_BYTES), permits(ANSWER_BYTES_MAX));
-        let large_write_permits = Arc::new(Semaphore::new(LARGE_WRITES_IN_FLIGHT_MAX));
         LocalStore {
             space,
             reader: expiry::new_query_reader(),
             clock: Clock::start(),
-            medium_answer_permits,
-            large_answer_permits,
-            large_write_permits,
+            retention: Retention::Forever,
+            medium_answers: MemoryPool::new(answer_bytes / 2, MEDIUM_ANSWER_BYTES),
+            large_answers: MemoryPool::new(answer_bytes / 2, ANSWER_BYTES_MAX),
+            request_memory_bytes: REQUEST_MEMORY_BYTES.max(answer_bytes / 4),
+            large_write_permits: Arc::new(Semaphore::new(LARGE_WRITES_IN_FLIGHT_MAX)),
         }
     }
 
-    async fn read(&self, query: &Arc<Query>, bytes_max: usize) -> Result<Found, Refusal> {
+    /// Makes this server compact the history by age, for all members.
+    pub fn with_retention(self, retention: Retention) -> LocalStore {
+        LocalStore { retention, ..self }
+    }
+
+    /// Tries a read with ever larger budgets, until its answer fits.
+    async fn read(
+        &self,
+        query: Query,
+        encoded_bytes: usize,
+    ) -> Result<(Found, MemoryPermit), Refusal> {
+        let memory_bytes_max = self.large_answers.bytes().min(encoded_bytes.max(ANSWER_BYTES_MAX));
+        let (query, mut permit) = (Arc::new(query), MemoryPermit::default());
+        let tries = [
+            (None, SMALL_ANSWER_BYTES),
+            (Some(&self.medium_answers), MEDIUM_ANSWER_BYTES),
+            (Some(&self.large_answers), ANSWER_BYTES_MAX),
+            (Some(&self.large_answers), memory_bytes_max),
+        ];
+        for (pool, memory_bytes) in tries {
+            if let Some(pool) = pool {
+                drop(permit);
+                permit = pool.reserve(memory_bytes).await;
+            }
+            let mut limit = AnswerLimit::new(memory_bytes);
+            (limit.encoded_bytes, limit.is_last_try) =
+                (encoded_bytes, memory_bytes == memory_bytes_max);
+            match self.try_read(&query, limit).await {
+                Err(refusal) if refusal.is_answer_too_large() && limit.is_last_try => break,
+                Err(refusal) if refusal.is_answer_too_large() => {}
+                found => return Ok((found?, permit)),
+            }
+        }
+        let mib = memory_bytes_max.min(encoded_bytes).div_ceil(1 << 20);
+        let message = format!("etcdserver: the answer is larger than {mib} MiB: ask with a limit");
+        Err(Refusal::new(Code::ResourceExhausted, message))
+    }
+
+    async fn try_read(&self, query: &Arc<Query>, limit: AnswerLimit) -> Result<Found, Refusal> {
         let (query, reader, clock) = (Arc::clone(query), Arc::clone(&self.reader), self.clock);
         Ok(self
             .space
-            .wait_for(move |state| reader.query(state, &query, clock.now(), bytes_max))
+            .wait_for(move |state| reader.query_within(state, &query, clock.now(), limit))
             .await?)
     }
 }
@@ -73,25 +115,36 @@ impl Backend for LocalStore {
     }
 
     fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
+        self.query_within(query, usize::MAX)
+    }
+
+    fn query_within(
+        &self,
+        query: Query,
+        encoded_bytes: usize,
+    ) -> BoxFuture<'_, (Found, MemoryPermit)> {
         Box::pin(async move {
             if query.fresh {
                 self.space.catch_up().await?;
             }
-            let query = Arc::new(query);
-            let mut found = self.read(&query, SMALL_ANSWER_BYTES).await;
-            let mut share = MemoryPermit::default();
-            for (permits, bytes_max) in [
-                (&self.medium_answer_permits, MEDIUM_ANSWER_BYTES),
-                (&self.large_answer_permits, ANSWER_BYTES_MAX),
-            ] {
-                if found.as_ref().is_err_and(Refusal::is_answer_too_large) {
-                    drop(share);
-                    share = MemoryPermit::new(permits.acquire_arc().await);
-                    found = self.read(&query, bytes_max).await;
-                }
-            }
-            Ok((found?, share))
+            self.read(query, encoded_bytes).await
         })
+    }
+
+    fn call_bytes_max(&self) -> BoxFuture<'_, usize> {
+        Backend::call_bytes_max(&self.space)
+    }
+
+    fn request_memory_bytes(&self) -> usize {
+        self.request_memory_bytes
+    }
+
+    fn usage(&self) -> BoxFuture<'_, Usage> {
+        Backend::usage(&self.space)
+    }
+
+    fn defragment(&self) -> BoxFuture<'_, ()> {
+        Backend::defragment(&self.space)
     }
 
     fn large_write_permit(&self) -> BoxFuture<'_, MemoryPermit> {
@@ -108,7 +161,8 @@ impl Backend for LocalStore {
 
     fn run(&self) -> Pin<Box<dyn Future<Output = Error> + '_>> {
         let expire = expiry::run(&self.space, Arc::clone(&self.reader), self.clock);
-        Box::pin(self.space.stopped().or(expire))
+        let compact = compaction::run(&self.space, self.retention, self.clock);
+        Box::pin(self.space.stopped().or(expire).or(compact))
     }
 
     fn call_numbered(&self, group: CallGroup) -> BoxFuture<'_, GroupResult> {

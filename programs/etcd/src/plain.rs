@@ -8,25 +8,28 @@ mod records;
 use std::cell::RefCell;
 use std::time::Duration;
 
-use hyper::body::Incoming;
 use hyper::http::request::Parts as Head;
 use hyper::{Method, Response, StatusCode};
-use hypernode_http::{read_body, timeout};
+use hypernode_http::timeout;
 use hypernode_kv::messages::{Found, Query, TxnRequest};
-use hypernode_kv::{Code, Json, Refusal};
-use hypernode_runner::{Error, ranges};
+use hypernode_kv::{Code, Json, MessageKind, Refusal, check_step_count};
+use hypernode_runner::ranges::{self, CallGroup};
+use hypernode_runner::{Error, http};
 use prost::Message;
 use serde_json::json;
 use smol::future::FutureExt;
 
 use crate::backend::MemoryPermit;
 use crate::quorum;
+use crate::request_body::RequestBody;
 use crate::service::{Access, Client, RequestContext, Service, require_write_access, with_timeout};
-use crate::wire::{Codec, REQUEST_BYTES_MAX, ResponseBody, ResponseWriter, invalid_argument_error};
+use crate::wire::{Codec, ResponseBody, ResponseWriter, invalid_argument_error};
 use options::RequestOptions;
 
 /// A request for changes is answered after this time, even if there are none.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(8);
+/// The most bytes of keys and values in an answer, so that the node can pass it on.
+const FORWARDED_ANSWER_BYTES_MAX: usize = http::ANSWER_BYTES_MAX - 64 * 1024;
 /// The first of three refusal codes that only the plain routes use. gRPC's own codes end at 16.
 const BAD_QUERY_CODE: u8 = 17;
 const BAD_TOKEN_CODE: u8 = 18;
@@ -44,7 +47,7 @@ pub(crate) async fn answer(
     service: &Service,
     head: &Head,
     client: Client<'_>,
-    body: Incoming,
+    body: RequestBody,
 ) -> Result<(Response<ResponseBody>, impl Future + use<>), Refusal> {
     let (out, parts) = ResponseWriter::new(Codec::Json);
     let (kind, body) = answer_body(service, head, client, &out.permit, body).await?;
@@ -58,7 +61,7 @@ async fn answer_body(
     head: &Head,
     client: Client<'_>,
     share: &RefCell<MemoryPermit>,
-    body: Incoming,
+    mut request: RequestBody,
 ) -> Result<(&'static str, Vec<u8>), Refusal> {
     let (right, path) = (service.request_context(client, share), head.uri.path());
     if right.access == Access::None {
@@ -70,26 +73,32 @@ async fn answer_body(
     if is_write(&head.method, path) {
         require_write_access(right)?;
     }
-    let body = read_body(body, REQUEST_BYTES_MAX).await.map_err(|_| Error::TooLong)?;
+    request.read_to_end().await?.then_some(()).ok_or(Error::TooLong)?;
+    if !matches!(path, "/v1/kv/calls" | "/v1/kv/query") {
+        request.check_json_value_count()?;
+    }
+    let body = &request.unread;
     let mut query = RequestOptions::from_query(head.uri.query().unwrap_or_default())?;
     query.check_key_space_name(&service.space_name)?;
-    let fields = || RequestOptions::from_body(&body);
+    let fields = || RequestOptions::from_body(body);
     let (schema, document) = match (head.method.as_str(), path) {
         ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
         ("GET", "/v1/kv/changes") => ("changes", keys::poll_changes(service, right, query).await?),
         ("GET", "/v1/kv/records") => ("appended", records::list(service, right, query).await?),
         ("GET", "/v1/kv/epoch") => {
             query.reject_unknown()?;
-            ("epoch", json!(with_timeout(service.space.epoch()).await?))
+            let mut epoch = json!(with_timeout(service.space.epoch()).await?);
+            epoch["call_bytes_max"] = with_timeout(service.space.call_bytes_max()).await?.into();
+            ("epoch", epoch)
         }
         ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
             query.reject_unknown()?;
-            return Ok((BYTES, answer_gateway(service, right, path, &body).await?));
+            return Ok((BYTES, answer_gateway(service, right, path, body).await?));
         }
         ("POST", "/v1/kv/txn") => {
             query.reject_unknown()?;
             let mut text = Vec::new();
-            service.txn(right, parse_txn(&body)?).await?.write_json(&mut text);
+            service.txn(right, parse_txn(body)?).await?.write_json(&mut text);
             return Ok((JSON, with_schema("txn", text)));
         }
         ("POST", _) => {
@@ -133,16 +142,20 @@ async fn answer_gateway(
     body: &[u8],
 ) -> Result<Vec<u8>, Refusal> {
     if path == "/v1/kv/calls" {
+        if CallGroup::has_too_many_calls(body) {
+            return Ok(ranges::encode(&ranges::GroupResult::Full));
+        }
         // A gateway of release 0.2.0 sends no signature, and a member of that release ignores it.
-        let ran = match (ranges::decode(body), ranges::decode(body)) {
-            (Ok((group, signature)), _) => service.space.call_signed(group, signature),
-            (Err(_), Ok(group)) => service.space.call_numbered(group),
-            (Err(_), Err(_)) => {
-                return Err(invalid_argument_error("expected the calls of a gateway"));
-            }
+        let ran = match ranges::decode(body) {
+            Ok((group, signature)) => service.space.call_signed(group, signature),
+            Err(_) => service.space.call_numbered(
+                ranges::decode(body)
+                    .map_err(|_| invalid_argument_error("expected the calls of a gateway"))?,
+            ),
         };
-        return Ok(ranges::encode(&service.write(ran).await?));
+        return Ok(ranges::encode(&service.write(body.len(), ran).await?));
     }
+    check_step_count(body, MessageKind::Query)?;
     let query = Query::decode(body).map_err(invalid_argument_error)?;
     let (is_watch, mut found) =
         (!query.watches.is_empty(), run_query(service, right, query).boxed_local());
@@ -171,10 +184,10 @@ async fn run_query(
     query: Query,
 ) -> Result<Found, Refusal> {
     if query.watches.is_empty() {
-        return service.read(right.permit, query).await;
+        return service.read_within(right.permit, query, FORWARDED_ANSWER_BYTES_MAX).await;
     }
-    let waited = timeout(LONG_POLL_TIMEOUT, service.space.query_with_share(query)).await;
-    let (found, share) = waited.transpose()?.unwrap_or_default();
+    let read = service.space.query_within(query, FORWARDED_ANSWER_BYTES_MAX);
+    let (found, share) = timeout(LONG_POLL_TIMEOUT, read).await.transpose()?.unwrap_or_default();
     right.permit.replace(share);
     Ok(found)
 }
@@ -217,8 +230,8 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
         _ if refusal.code == FOREIGN_ORIGIN_CODE => {
             (403, "foreign_origin", "ask from a program, or use the page of a node")
         }
-        _ if *refusal == Error::TooLong.into() => {
-            (413, "too_large", "a write has about 46,000 bytes at most")
+        _ if refusal.is_request_too_large() => {
+            (413, "too_large", "spread it over several writes; one has 1.5 MiB at most")
         }
         _ => (400, "bad_request", "correct the request"),
     };

@@ -28,6 +28,9 @@ use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use crate::authority::AnyAuthority;
 use crate::plain;
+use crate::request_body::{
+    CONNECTION_WINDOW_BYTES, RequestBody, RequestMemory, STREAM_WINDOW_BYTES,
+};
 use crate::service::{Client, Service};
 use crate::wire::{Codec, RequestReader, ResponseBody, ResponseWriter};
 
@@ -70,6 +73,7 @@ impl Default for ClientLimits {
 struct ServerContext {
     executor: Weak<LocalExecutor<'static>>,
     call_permits: Arc<Semaphore>,
+    request_memory: Rc<RequestMemory>,
     service: Rc<Service>,
     limits: ClientLimits,
     /// Set for a connection beyond the limit, whose requests are all refused.
@@ -111,6 +115,7 @@ pub async fn serve_with_limits(
     let tasks = ServerContext {
         executor: Rc::downgrade(&executor),
         call_permits: Arc::new(Semaphore::new(limits.requests())),
+        request_memory: Rc::new(RequestMemory::new(service.space.request_memory_bytes())),
         service: Rc::new(service),
         limits,
         is_refused: false,
@@ -163,6 +168,8 @@ async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult 
     // A date would enter the table of headers that both ends keep, once a second. Without it the
     // table stays the same, as with etcd, and a client survives a proxy that has dropped an answer.
     http.auto_date_header(false);
+    http.initial_stream_window_size(STREAM_WINDOW_BYTES);
+    http.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
     http.keep_alive_interval(3 * CLIENT_TIMEOUT).keep_alive_timeout(CLIENT_TIMEOUT);
     let answer = service_fn(move |request| {
         let tasks = tasks.clone();
@@ -186,6 +193,7 @@ async fn respond(
     tasks: ServerContext,
 ) -> Response<ResponseBody> {
     let ((head, body), permit) = (request.into_parts(), tasks.call_permits.try_acquire_arc());
+    let body = RequestBody::new(body, Rc::clone(&tasks.request_memory));
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
         // With this code a client tries another member.

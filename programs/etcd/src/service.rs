@@ -10,6 +10,7 @@ use hypernode_kv::messages::{
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
 };
 use hypernode_kv::{self as kv, Code, Refusal};
+use prost::Message;
 use smol::Timer;
 use smol::future::{FutureExt, pending};
 
@@ -201,7 +202,7 @@ impl Service {
                     .await
             }
             KvMethod::Txn => {
-                out.send_unary(&self.txn(context, requests.read_unary().await?).await?).await
+                out.send_unary(&self.txn(context, requests.read_txn().await?).await?).await
             }
             KvMethod::Compact => {
                 let command =
@@ -326,12 +327,18 @@ impl Service {
         command: Command,
     ) -> Result<M, Refusal> {
         require_write_access(right)?;
-        decode(&self.write(self.space.call(&command, right.idempotency_key)).await?)
+        let call = self.space.call(&command, right.idempotency_key);
+        decode(&self.write(command.encoded_len(), call).await?)
     }
 
-    /// Waits for the result of a write, unless the quorum is lost or the time is up.
-    pub(crate) async fn write<T>(&self, write: BoxFuture<'_, T>) -> Result<T, Refusal> {
-        with_timeout(quorum::guard(&*self.space, quorum::write_interrupted, write)).await
+    /// Waits for the result of a write of `bytes`, unless the quorum is lost or the time is up.
+    pub(crate) async fn write<T>(
+        &self,
+        bytes: usize,
+        write: BoxFuture<'_, T>,
+    ) -> Result<T, Refusal> {
+        let write = quorum::guard(&*self.space, quorum::write_interrupted, write);
+        with_timeout_of(kv::write_timeout(bytes), write).await
     }
 
     pub(crate) async fn read(
@@ -339,7 +346,17 @@ impl Service {
         held: &RefCell<MemoryPermit>,
         query: Query,
     ) -> Result<Found, Refusal> {
-        let (is_fresh, mut read) = (query.fresh, self.space.query_with_share(query));
+        self.read_within(held, query, usize::MAX).await
+    }
+
+    /// Like [`Service::read`], for an answer with at most `encoded_bytes` of keys and values.
+    pub(crate) async fn read_within(
+        &self,
+        held: &RefCell<MemoryPermit>,
+        query: Query,
+        encoded_bytes: usize,
+    ) -> Result<Found, Refusal> {
+        let (is_fresh, mut read) = (query.fresh, self.space.query_within(query, encoded_bytes));
         if is_fresh {
             read = Box::pin(quorum::guard(&*self.space, quorum::no_leader, read));
         }
@@ -370,8 +387,15 @@ pub(crate) fn require_write_access(right: RequestContext<'_>) -> Result<(), Refu
 pub(crate) async fn with_timeout<T>(
     work: impl Future<Output = Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
+    with_timeout_of(REQUEST_TIMEOUT, work).await
+}
+
+async fn with_timeout_of<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, Refusal>>,
+) -> Result<T, Refusal> {
     let late = async {
-        Timer::after(REQUEST_TIMEOUT).await;
+        Timer::after(time).await;
         Err(Refusal::with_etcd_prefix(Code::Unavailable, "request timed out"))
     };
     work.or(late).await

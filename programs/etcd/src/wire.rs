@@ -6,11 +6,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http_body_util::BodyExt;
-use hyper::body::{Body, Bytes, Frame, Incoming};
+use hyper::body::{Body, Bytes, Frame};
 use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
-use hypernode_kv::{Code, Json, Refusal};
+use hypernode_kv::messages::TxnRequest;
+use hypernode_kv::{Code, Json, MessageKind, Refusal, check_step_count};
 use prost::Message;
 use serde_json::{Value, json};
 use smol::Timer;
@@ -19,9 +19,10 @@ use smol::future::FutureExt;
 use smol::stream::Stream;
 
 use crate::backend::MemoryPermit;
+use crate::request_body::{MESSAGE_BYTES_MAX, RequestBody, SMALL_REQUEST_BYTES};
 
-/// The maximum size of a request. The longest call fits, even in JSON.
-pub(crate) const REQUEST_BYTES_MAX: usize = 128 * 1024;
+/// The longest message in a stream of watches or keep-alives.
+const STREAMED_MESSAGE_BYTES_MAX: usize = 128 * 1024;
 /// The size of a gRPC message's prefix: a compression flag, and a length of four bytes.
 const GRPC_PREFIX_BYTES: usize = 5;
 /// A large answer is sent in pieces of this size. A client that reads none for `STALL_TIMEOUT`
@@ -45,8 +46,7 @@ pub(crate) enum Codec {
 /// Decodes the messages in the body of a request.
 pub(crate) struct RequestReader {
     codec: Codec,
-    body: Incoming,
-    unread: Vec<u8>,
+    body: RequestBody,
 }
 
 /// Encodes messages, and sends them into the body of a response.
@@ -68,40 +68,84 @@ pub(crate) struct ResponseBody {
 }
 
 impl RequestReader {
-    pub(crate) fn new(codec: Codec, body: Incoming) -> RequestReader {
-        RequestReader { codec, body, unread: Vec::new() }
+    pub(crate) fn new(codec: Codec, body: RequestBody) -> RequestReader {
+        RequestReader { codec, body }
     }
 
     /// Reads the next message, or `None` at the end of the body. It is safe to cancel.
     pub(crate) async fn next<M: WireMessage>(&mut self) -> Result<Option<M>, Refusal> {
         loop {
             if let Some((message, bytes)) = self.parse()? {
-                self.unread.drain(..bytes);
+                self.body.unread.drain(..bytes);
                 return Ok(Some(message));
             }
-            if self.unread.len() > REQUEST_BYTES_MAX {
+            if self.body.unread.len() > STREAMED_MESSAGE_BYTES_MAX {
                 return Err(hypernode_runner::Error::TooLong.into());
             }
-            match self.body.frame().await {
-                Some(frame) => self.unread.extend_from_slice(
-                    &frame.map_err(invalid_argument_error)?.into_data().unwrap_or_default(),
-                ),
-                None if self.unread.trim_ascii().is_empty() => return Ok(None),
-                None => return Err(invalid_argument_error("the request is cut off")),
+            match self.body.read_more().await? {
+                true => {}
+                false if self.body.unread.trim_ascii().is_empty() => return Ok(None),
+                false => return Err(invalid_argument_error("the request is cut off")),
             }
         }
     }
 
     /// Reads the message of a unary request. As in etcd, an empty body is an empty message.
     pub(crate) async fn read_unary<M: WireMessage>(&mut self) -> Result<M, Refusal> {
-        Ok(self.next().await?.unwrap_or_default())
+        self.buffer_unary().await?;
+        self.decode_unary().await
+    }
+
+    /// Like [`RequestReader::read_unary`], and refuses more steps than fit into memory.
+    pub(crate) async fn read_txn(&mut self) -> Result<TxnRequest, Refusal> {
+        self.buffer_unary().await?;
+        if self.codec == Codec::Grpc {
+            let message = self.body.unread.get(GRPC_PREFIX_BYTES..).unwrap_or_default();
+            check_step_count(message, MessageKind::Txn)?;
+        }
+        self.decode_unary().await
+    }
+
+    /// Reads the bytes of a unary request, with a permit if they are many.
+    async fn buffer_unary(&mut self) -> Result<(), Refusal> {
+        let body = &mut self.body;
+        if self.codec == Codec::Json {
+            return match body.read_to_end().await? {
+                true => body.check_json_value_count(),
+                false => Err(message_too_large_error(format_args!("over {MESSAGE_BYTES_MAX}"))),
+            };
+        }
+        loop {
+            let length = body.unread.first_chunk::<GRPC_PREFIX_BYTES>();
+            match length.map(|&[_, length @ ..]| u32::from_be_bytes(length) as usize) {
+                Some(length) if length > MESSAGE_BYTES_MAX => {
+                    return Err(message_too_large_error(length));
+                }
+                Some(length) if length > SMALL_REQUEST_BYTES => {
+                    return body.read_large(GRPC_PREFIX_BYTES + length).await;
+                }
+                Some(length) if body.unread.len() >= GRPC_PREFIX_BYTES + length => return Ok(()),
+                Some(_) | None if !body.read_more().await? => return Ok(()),
+                Some(_) | None => {}
+            }
+        }
+    }
+
+    async fn decode_unary<M: WireMessage>(&mut self) -> Result<M, Refusal> {
+        let message: M = self.next().await?.unwrap_or_default();
+        self.body.unread = Vec::new();
+        // etcd turns JSON into a gRPC message, which has the same limit as any other.
+        match message.encoded_len() {
+            length if length > MESSAGE_BYTES_MAX => Err(message_too_large_error(length)),
+            _ => Ok(message),
+        }
     }
 
     /// Decodes the first buffered message and returns it with its length, or `None` if incomplete.
     fn parse<M: WireMessage>(&self) -> Result<Option<(M, usize)>, Refusal> {
         if self.codec == Codec::Json {
             let mut values =
-                serde_json::Deserializer::from_slice(&self.unread).into_iter::<Value>();
+                serde_json::Deserializer::from_slice(&self.body.unread).into_iter::<Value>();
             return match values.next() {
                 Some(Ok(value)) => Ok(Some((
                     M::from_json(&value).map_err(invalid_argument_error)?,
@@ -112,7 +156,7 @@ impl RequestReader {
             };
         }
         let Some((&[is_compressed, length @ ..], rest)) =
-            self.unread.split_first_chunk::<GRPC_PREFIX_BYTES>()
+            self.body.unread.split_first_chunk::<GRPC_PREFIX_BYTES>()
         else {
             return Ok(None);
         };
@@ -316,6 +360,12 @@ fn http_status(code: Code) -> StatusCode {
 
 pub(crate) fn invalid_argument_error(why: impl ToString) -> Refusal {
     Refusal::new(Code::InvalidArgument, why.to_string())
+}
+
+fn message_too_large_error(length: impl std::fmt::Display) -> Refusal {
+    let message =
+        format!("grpc: received message larger than max ({length} vs. {MESSAGE_BYTES_MAX})");
+    Refusal::new(Code::ResourceExhausted, message)
 }
 
 fn client_disconnected() -> Refusal {

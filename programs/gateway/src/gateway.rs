@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
 use hypernode_etcd::{Backend, BoxFuture, MemoryPermit};
 use hypernode_kv::messages::{Command, Found, PutRequest, Query, RangeRequest, RequestOp};
-use hypernode_kv::{Code, Refusal};
+use hypernode_kv::{COMMAND_BYTES_MAX, Code, Refusal, check_command_length, write_timeout};
 use hypernode_runner::http::Server;
 use hypernode_runner::ranges::{self, CallGroup, Epoch, Outcome};
 use hypernode_runner::{CALL_BYTES_MAX, Error};
@@ -25,9 +26,11 @@ use crate::servers::FailoverServers;
 const QUEUED_SUBMISSIONS_MAX: usize = 1_024;
 /// How many reads that may return many keys can be in flight, or waiting for their clients.
 const LARGE_READS_IN_FLIGHT_MAX: usize = 8;
+/// An answer of more than this counts as a large read, too.
+const SMALL_ANSWER_BYTES: usize = 64 * 1024;
 const WATCH_TIMEOUT: Duration = Duration::from_secs(12);
-/// After this time a client learns why its write waits, just before the server's own timeout.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(29);
+/// A client learns why its write waits this long before the server's own timeout.
+const WRITE_TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
 const WATCH_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// How a gateway is set up.
@@ -50,6 +53,8 @@ pub struct Gateway {
     nodes: Arc<MemberClient>,
     submissions: Sender<Submission>,
     large_read_permits: Arc<Semaphore>,
+    /// Whether a member has said that calls may span records, which then holds for ever.
+    takes_long_calls: AtomicBool,
     stop_reason: Arc<OnceLock<Error>>,
     /// Carries no messages. It closes when the gateway's thread ends.
     thread_exit_signal: Receiver<()>,
@@ -97,6 +102,7 @@ impl Gateway {
             nodes,
             submissions,
             large_read_permits,
+            takes_long_calls: AtomicBool::new(false),
             stop_reason,
             thread_exit_signal,
             thread,
@@ -108,7 +114,7 @@ impl Gateway {
     pub async fn submit(&self, command: &Command, key: Option<&str>) -> Result<Ticket, Refusal> {
         let call = command.encode_to_vec();
         if CallGroup::default().bytes() + CallGroup::bytes_of(&call) > CALL_BYTES_MAX {
-            return Err(Error::TooLong.into());
+            self.check_long_call(call.len()).await?;
         }
         let ((stored, number), (result, outcome)) = (channel::bounded(1), channel::bounded(1));
         let submission =
@@ -142,12 +148,7 @@ impl Gateway {
         let time = if query.watches.is_empty() { READ_TIMEOUT } else { WATCH_TIMEOUT };
         let body = Some(query.encode_to_vec().into());
         let asked = self.nodes.servers.ask(&self.nodes.url_path("query"), body, time).await;
-        let (_, answer) = asked.map_err(|error| match error {
-            Error::Stopped(why) | Error::Unavailable(why) => {
-                Refusal::new(Code::Unavailable, format!("no member answers: {why}"))
-            }
-            error => error.into(),
-        })?;
+        let (_, answer) = asked.map_err(no_answer_error)?;
         let found = Found::decode(answer).map_err(|error| Error::Unavailable(error.to_string()))?;
         if found.refusal.is_empty() { Ok(found) } else { Err(Error::Refused(found.refusal).into()) }
     }
@@ -165,6 +166,18 @@ impl Gateway {
     pub async fn stopped(&self) -> Error {
         self.thread_exit_signal.recv().await.unwrap_or_default();
         self.stop_error()
+    }
+
+    /// Refuses a call that does not fit a record, unless the members take it. Once it is in the
+    /// journal, all later calls wait until it has run.
+    async fn check_long_call(&self, bytes: usize) -> Result<(), Refusal> {
+        check_command_length(bytes, COMMAND_BYTES_MAX)?;
+        if !self.takes_long_calls.load(Ordering::Relaxed) {
+            let bytes_max = self.nodes.fetch_call_bytes_max().await.map_err(no_answer_error)?;
+            check_command_length(bytes.max(CALL_BYTES_MAX + 1), bytes_max)?;
+            self.takes_long_calls.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     fn stop_error(&self) -> Error {
@@ -192,7 +205,8 @@ impl Backend for Gateway {
         Box::pin(async move {
             let ticket = self.submit(command, key).await?;
             let late = async {
-                smol::Timer::after(WRITE_TIMEOUT).await;
+                smol::Timer::after(write_timeout(command.encoded_len()) - WRITE_TIMEOUT_MARGIN)
+                    .await;
                 let why =
                     self.nodes.stall_reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 let why = why.unwrap_or_else(|| "it is not sealed yet".to_owned());
@@ -224,12 +238,23 @@ impl Backend for Gateway {
 
     fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, MemoryPermit)> {
         Box::pin(async move {
-            let share = match query.txn.as_ref().is_some_and(hypernode_kv::may_return_many_keys) {
-                true => MemoryPermit::new(self.large_read_permits.acquire_arc().await),
-                false => MemoryPermit::default(),
-            };
-            Ok((self.query(query).await?, share))
+            if !query.txn.as_ref().is_some_and(hypernode_kv::may_return_many_keys) {
+                let found = self.query(query.clone()).await?;
+                if found.encoded_len() <= SMALL_ANSWER_BYTES {
+                    return Ok((found, MemoryPermit::default()));
+                }
+                // Without a permit the answer is dropped, and fetched again when there is one.
+                if let Some(permit) = self.large_read_permits.try_acquire_arc() {
+                    return Ok((found, MemoryPermit::new(permit)));
+                }
+            }
+            let permit = MemoryPermit::new(self.large_read_permits.acquire_arc().await);
+            Ok((self.query(query).await?, permit))
         })
+    }
+
+    fn call_bytes_max(&self) -> BoxFuture<'_, usize> {
+        Box::pin(async { self.nodes.fetch_call_bytes_max().await.map_err(no_answer_error) })
     }
 
     fn epoch(&self) -> BoxFuture<'_, Epoch> {
@@ -238,6 +263,15 @@ impl Backend for Gateway {
 
     fn run(&self) -> Pin<Box<dyn Future<Output = Error> + '_>> {
         Box::pin(self.stopped())
+    }
+}
+
+fn no_answer_error(error: Error) -> Refusal {
+    match error {
+        Error::Stopped(why) | Error::Unavailable(why) => {
+            Refusal::new(Code::Unavailable, format!("no member answers: {why}"))
+        }
+        error => error.into(),
     }
 }
 

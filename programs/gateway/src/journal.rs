@@ -9,7 +9,7 @@ use heed::types::{Bytes, U64};
 use heed::{Database, Env, EnvOpenOptions, RwTxn, WithoutTls};
 use hypernode_kv::{Code, Refusal};
 use hypernode_runner::ranges::{
-    CallGroup, GROUP_MAX, GatewaySigningKey, Outcome, decode, digest, encode,
+    CallGroup, GROUP_MAX, GatewaySigningKey, Outcome, Signature, decode, digest, encode,
 };
 use hypernode_runner::{CALL_BYTES_MAX, Error, Fault};
 use serde::{Deserialize, Serialize};
@@ -141,15 +141,16 @@ impl Journal {
         Ok(Ok((head.next - 1, None)))
     }
 
-    /// The oldest unconfirmed calls, as many as fit into a record.
+    /// The oldest unconfirmed calls, as many as fit into a record beside their signature. A longer
+    /// call makes a group of its own.
     pub(crate) fn next_unconfirmed_group(&self, range: u64) -> Result<CallGroup, Fault> {
         let mut group =
             CallGroup { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
-        let (txn, mut bytes) = (self.env.read_txn()?, group.bytes());
+        let (txn, mut bytes) = (self.env.read_txn()?, group.bytes() + size_of::<Signature>());
         for row in self.calls.range(&txn, &(self.head.done..))?.take(GROUP_MAX) {
             let call = decode::<Entry>(row?.1)?.state.err().unwrap_or_default();
             bytes += CallGroup::bytes_of(&call);
-            if bytes > CALL_BYTES_MAX {
+            if bytes > CALL_BYTES_MAX && !group.calls.is_empty() {
                 break;
             }
             group.calls.push(call);

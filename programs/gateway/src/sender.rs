@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use hypernode_kv::Store;
+use hypernode_kv::{Store, write_timeout};
 use hypernode_runner::ranges::{self, CallGroup, Epoch, GroupResult, Outcome};
-use hypernode_runner::{Error, Fault, Program};
+use hypernode_runner::{CALL_BYTES_MAX, Error, Fault, Program};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
@@ -42,6 +44,17 @@ impl MemberClient {
     }
 
     pub(crate) async fn fetch_epoch(&self) -> Result<Epoch, Error> {
+        self.fetch_epoch_document().await
+    }
+
+    /// The longest call that the members take. One of release 0.2.0 does not say.
+    pub(crate) async fn fetch_call_bytes_max(&self) -> Result<usize, Error> {
+        let document: Value = self.fetch_epoch_document().await?;
+        let bytes = document["call_bytes_max"].as_u64().and_then(|it| usize::try_from(it).ok());
+        Ok(bytes.unwrap_or(CALL_BYTES_MAX))
+    }
+
+    async fn fetch_epoch_document<T: DeserializeOwned>(&self) -> Result<T, Error> {
         let (_, answer) = self.servers.ask(&self.url_path("epoch"), None, READ_TIMEOUT).await?;
         serde_json::from_slice(&answer).map_err(|error| Error::Unavailable(error.to_string()))
     }
@@ -168,8 +181,10 @@ impl<'a> Worker<'a> {
         let (path, body) = (self.nodes.url_path("calls"), hyper::body::Bytes::from(body));
         let (servers, mut time, mut refusers) =
             (&self.nodes.servers, ANSWER_TIMEOUT, BTreeSet::new());
+        // A long call may wait for the member's quota. Asking the next would only use up that one's.
+        let least = (group.bytes() > CALL_BYTES_MAX).then(|| write_timeout(group.bytes()));
         let attempt = async || {
-            let answer = servers.ask(&path, Some(body.clone()), time).await;
+            let answer = servers.ask(&path, Some(body.clone()), least.unwrap_or(time)).await;
             let (at, answer) = answer.inspect_err(|_| time = ANSWER_TIMEOUT_MAX.min(2 * time))?;
             match ranges::decode(&answer) {
                 Ok(GroupResult::All(outcomes)) if outcomes.len() == group.calls.len() => {

@@ -280,3 +280,27 @@ fn copied_directory_stops_at_its_first_write_and_the_original_goes_on() {
     revision(append(&original, "a", 2, None));
     assert_eq!(network.appended("a"), texts(0..3));
 }
+
+#[test]
+fn large_value_runs_once_between_short_ones_although_answers_are_lost() {
+    let network = Network::start(Loss::Nothing);
+    let (gateway, value) = (network.open("gateway"), vec![b'v'; 1_500_000]);
+    finish(finish(gateway.put(b"first", &value, None)).unwrap().result()).unwrap();
+    network.lose(Loss::EverySecondAnswer);
+    let put = |value: &[u8]| finish(gateway.put(b"k", value, None)).unwrap();
+    let revisions = [put(b"short"), put(&value), put(b"short"), put(&value)].map(|ticket| {
+        PutResponse::decode(&finish(ticket.result()).unwrap()[..]).unwrap().header.unwrap().revision
+    });
+    assert!(revisions.windows(2).all(|it| it[1] == it[0] + 1), "{revisions:?}");
+    network.lose(Loss::Nothing);
+    assert!(network.lost_answers() > 0 && finish(gateway.get(b"k")).unwrap() == Some(value));
+}
+
+#[test]
+fn large_value_before_the_switch_is_refused_and_holds_up_nothing() {
+    let ([member], dir) = (network::start(network::Rules::BeforeSwitch), TempDir::new().unwrap());
+    let gateway = open(dir.path(), &[member.address]);
+    let refusal = finish(gateway.put(b"k", &vec![0; 50_000], None)).err().unwrap();
+    assert!(refusal.message.contains("rules of version 0.3"), "{refusal:?}");
+    finish(finish(gateway.put(b"k", b"short", None)).unwrap().result()).unwrap();
+}

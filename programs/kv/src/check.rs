@@ -3,17 +3,26 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_runner::Fault;
+use hypernode_runner::{Fault, State};
 
 use crate::messages::{PutRequest, RequestOp, TxnRequest};
 use crate::refusal::{self, require};
-use crate::rows::KeyRange;
+use crate::rows::{KEY_BYTES_MAX, KeyRange};
 
-/// The longest key. Together with a row prefix and a lease id, it must fit into an LMDB key.
-const KEY_BYTES_MAX: usize = 500;
-const _: () = assert!(1 + size_of::<i64>() + KEY_BYTES_MAX <= hypernode_runner::KEY_BYTES_MAX);
+/// The longest key before the switch.
+const OLD_KEY_BYTES_MAX: usize = 500;
+const _: () = assert!(1 + size_of::<i64>() + OLD_KEY_BYTES_MAX <= hypernode_runner::KEY_BYTES_MAX);
 /// The most comparisons or steps in a list, less those of the transactions around it.
 const TXN_STEPS_MAX: usize = 128;
+
+/// Which keys a request may name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyRule {
+    /// No request may name a key of more than `OLD_KEY_BYTES_MAX`.
+    BeforeSwitch,
+    /// Only the keys of puts are limited, to `KEY_BYTES_MAX`.
+    AfterSwitch,
+}
 
 /// What a list of steps may write.
 struct WriteSet<'a> {
@@ -23,7 +32,11 @@ struct WriteSet<'a> {
 
 /// Refuses a transaction that is invalid regardless of the state.
 pub fn check(txn: &TxnRequest) -> Result<(), Fault> {
-    check_steps(txn, TXN_STEPS_MAX)?;
+    check_by_rule(txn, KeyRule::AfterSwitch)
+}
+
+pub(crate) fn check_by_rule(txn: &TxnRequest, rule: KeyRule) -> Result<(), Fault> {
+    check_steps(txn, TXN_STEPS_MAX, rule)?;
     collect_writes(&txn.success).and(collect_writes(&txn.failure)).map(drop)
 }
 
@@ -43,8 +56,13 @@ pub(crate) fn validation_fuel(txn: &TxnRequest) -> u64 {
 
 /// Refuses a put that is invalid regardless of the state.
 pub fn check_put(put: &PutRequest) -> Result<(), Fault> {
+    check_put_by_rule(put, KeyRule::AfterSwitch)
+}
+
+pub(crate) fn check_put_by_rule(put: &PutRequest, rule: KeyRule) -> Result<(), Fault> {
+    rule.check_old_length(&put.key, OLD_KEY_BYTES_MAX)?;
     require(put.key.len() <= KEY_BYTES_MAX, refusal::KEY_TOO_LONG)?;
-    check_key(&put.key)?;
+    check_key(&put.key, rule)?;
     require(!put.ignore_value || put.value.is_empty(), refusal::VALUE_PROVIDED)?;
     require(!put.ignore_lease || put.lease == 0, refusal::LEASE_PROVIDED)
 }
@@ -57,26 +75,26 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
     })
 }
 
-fn check_steps(txn: &TxnRequest, steps_max: usize) -> Result<(), Fault> {
+fn check_steps(txn: &TxnRequest, steps_max: usize, rule: KeyRule) -> Result<(), Fault> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     require(count <= steps_max, refusal::TOO_MANY_STEPS)?;
-    txn.compare.iter().try_for_each(|it| check_key(&it.key))?;
+    txn.compare.iter().try_for_each(|it| check_key(&it.key, rule))?;
     txn.success.iter().chain(&txn.failure).try_for_each(|step| {
         let RequestOp { request_range, request_put, request_delete_range, request_txn } = step;
         match (request_range, request_put, request_delete_range, request_txn) {
-            (Some(range), None, None, None) => check_key(&range.key),
-            (None, Some(put), None, None) => check_put(put),
-            (None, None, Some(delete), None) => check_key(&delete.key),
-            (None, None, None, Some(inner)) => check_steps(inner, steps_max - count),
+            (Some(range), None, None, None) => check_key(&range.key, rule),
+            (None, Some(put), None, None) => check_put_by_rule(put, rule),
+            (None, None, Some(delete), None) => check_key(&delete.key, rule),
+            (None, None, None, Some(inner)) => check_steps(inner, steps_max - count, rule),
             _ => Err(refusal::fault(refusal::KEY_NOT_FOUND)),
         }
     })
 }
 
-fn check_key(key: &[u8]) -> Result<(), Fault> {
+fn check_key(key: &[u8], rule: KeyRule) -> Result<(), Fault> {
     require(!key.is_empty(), refusal::EMPTY_KEY)?;
     // A range may begin just after the longest key.
-    require(key.len() <= KEY_BYTES_MAX + 1, refusal::KEY_TOO_LONG)
+    rule.check_old_length(key, OLD_KEY_BYTES_MAX + 1)
 }
 
 /// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion
@@ -95,6 +113,18 @@ fn collect_writes(steps: &[RequestOp]) -> Result<WriteSet<'_>, Fault> {
     let mut puts = steps.iter().filter_map(|step| step.request_put.as_ref());
     puts.try_for_each(|put| all.put(&put.key))?;
     Ok(all)
+}
+
+impl KeyRule {
+    /// The rule for the call or read that is running on a state.
+    pub(crate) fn of(state: &State<'_>) -> KeyRule {
+        if state.is_before_rules_switch() { KeyRule::BeforeSwitch } else { KeyRule::AfterSwitch }
+    }
+
+    fn check_old_length(self, key: &[u8], bytes_max: usize) -> Result<(), Fault> {
+        let fits = self == KeyRule::AfterSwitch || key.len() <= bytes_max;
+        require(fits, refusal::KEY_TOO_LONG_BEFORE_SWITCH)
+    }
 }
 
 impl<'a> WriteSet<'a> {

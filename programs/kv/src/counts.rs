@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use hypernode_runner::{Fault, State};
 
-use crate::rows::KeyRange;
+use crate::rows::{KEY_BYTES_MAX, KeyRange};
 use crate::versions;
 
 /// For how many paged lists the count is cached.
@@ -45,7 +45,10 @@ impl KeyCountCache {
             .filter(is_earlier)
             .max_by(|one, other| one.range_start.cmp(&other.range_start));
         // A start key beyond the range's end would subtract keys that the list does not have.
-        let Some(page) = nearest.filter(|_| span.contains(span.key)) else { return Ok(None) };
+        let Some(page) = nearest.filter(|_| span.contains(span.key) && has_short_bounds(span))
+        else {
+            return Ok(None);
+        };
         if page.range_start != span.key {
             page.key_count -= versions::count(
                 state,
@@ -59,7 +62,7 @@ impl KeyCountCache {
 
     /// Caches the number of keys that was counted for the first page of a list.
     pub(crate) fn remember(&mut self, span: KeyRange<'_>, revision: i64, key_count: i64) {
-        if key_count >= KEY_COUNT_TO_CACHE_MIN {
+        if key_count >= KEY_COUNT_TO_CACHE_MIN && has_short_bounds(span) {
             let (range_start, range_end) = (span.key.to_vec(), span.end.to_vec());
             self.0.push_back(CachedCount { range_start, range_end, revision, key_count });
         }
@@ -67,4 +70,9 @@ impl KeyCountCache {
             self.0.pop_front();
         }
     }
+}
+
+/// Whether the bounds of a range are worth their memory. A request may make them far longer.
+fn has_short_bounds(span: KeyRange<'_>) -> bool {
+    span.key.len().max(span.end.len()) <= KEY_BYTES_MAX + 1
 }

@@ -15,19 +15,25 @@ pub mod messages;
 mod query;
 mod range;
 mod refusal;
+mod retention;
 mod rows;
+mod size;
 mod store;
 mod timers;
 mod txn;
 mod versions;
 mod watch;
 
-pub use answer::{ANSWER_BYTES_MAX, may_return_many_keys};
+pub use answer::{ANSWER_BYTES_MAX, AnswerLimit, may_return_many_keys};
 pub use check::{check, check_put, is_read_only};
 pub use json::Json;
 pub use lease::next_expiries;
 pub use query::{Reader, query};
 pub use refusal::{Code, Refusal};
+pub use retention::{CompactionSchedule, Retention};
 pub use rows::STORE_QUOTA_BYTES;
+pub use size::{
+    COMMAND_BYTES_MAX, MessageKind, check_command_length, check_step_count, write_timeout,
+};
 pub use store::{Store, appended_key};
 pub use timers::{LeaseAction, LeaseTimers};

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use hypernode_runner::{Fault, State};
 
-use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget};
+use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget, AnswerLimit};
 use crate::check::is_read_only;
 use crate::counts::KeyCountCache;
 use crate::lease::Lease;
@@ -28,7 +28,9 @@ pub struct Reader {
 ///
 /// The time left of a lease is estimated from the wall clock, `now_ms`. A [`Reader`] uses timers.
 pub fn query(state: &mut State<'_>, query: &Query, now_ms: u64) -> Result<Option<Found>, Fault> {
-    answer(state, query, ANSWER_BYTES_MAX, None, |_, lease| lease.expires_ms.saturating_sub(now_ms))
+    answer(state, query, AnswerLimit::new(ANSWER_BYTES_MAX), None, |_, lease| {
+        lease.expires_ms.saturating_sub(now_ms)
+    })
 }
 
 impl Reader {
@@ -45,9 +47,20 @@ impl Reader {
         now: u64,
         bytes_max: usize,
     ) -> Result<Option<Found>, Fault> {
+        self.query_within(state, query, now, AnswerLimit::new(bytes_max))
+    }
+
+    /// Like [`Reader::query`], with any limit.
+    pub fn query_within(
+        &self,
+        state: &mut State<'_>,
+        query: &Query,
+        now: u64,
+        limit: AnswerLimit,
+    ) -> Result<Option<Found>, Fault> {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         let left_ms = |id, lease| self.with_timers(|timers| timers.left_ms(id, lease, now));
-        answer(state, query, bytes_max, Some(&mut counts), left_ms)
+        answer(state, query, limit, Some(&mut counts), left_ms)
     }
 
     /// Runs `work` while holding the lock on the lease timers.
@@ -59,29 +72,31 @@ impl Reader {
 fn answer(
     state: &mut State<'_>,
     query: &Query,
-    bytes_max: usize,
+    limit: AnswerLimit,
     counts: Option<&mut KeyCountCache>,
     left_ms: impl Fn(i64, Lease) -> u64,
 ) -> Result<Option<Found>, Fault> {
     let mut found =
         Found { revision: rows::revision(state)?, bytes: state.bytes(), ..Found::default() };
-    let mut budget = AnswerBudget::new(bytes_max);
+    let mut budget = AnswerBudget::new(limit);
     if let Some(request) = &query.txn {
         require(is_read_only(request), refusal::UNKNOWN_COMMAND)?;
+        let is_one_step = request.compare.is_empty() && request.success.len() == 1;
+        budget.may_shorten_page = limit.is_last_try && is_one_step;
         found.txn = Some(txn::run(state, request, &mut budget, counts)?);
     }
     if let Some(request) = &query.time_to_live {
         found.time_to_live = Some(lease::time_to_live(state, request, &mut budget, left_ms)?);
     }
     found.leases = query.leases.then(|| lease::list_leases(state, &mut budget)).transpose()?;
-    poll_watches(state, &query.watches, bytes_max.min(ANSWER_BYTES_MAX), &mut found)?;
+    poll_watches(state, &query.watches, limit, &mut found)?;
     Ok((query.watches.is_empty() || !found.news.is_empty()).then_some(found))
 }
 
 fn poll_watches(
     state: &State<'_>,
     watches: &[WatchCreateRequest],
-    bytes_max: usize,
+    mut limit: AnswerLimit,
     found: &mut Found,
 ) -> Result<(), Fault> {
     // The watches that are farthest behind come first, since one answer is limited in size.
@@ -95,12 +110,17 @@ fn poll_watches(
         let mut next = 0;
         if watch.start_revision < compacted {
             (news.canceled, news.compact_revision) = (true, compacted);
-        } else if bytes < bytes_max.min(EVENT_BYTES_PER_QUERY_MAX)
+        } else if bytes < limit.memory_bytes.min(EVENT_BYTES_PER_QUERY_MAX)
             && read_bytes < HISTORY_BYTES_PER_QUERY_MAX
         {
-            let changes = watch::read_changes(state, watch, bytes_max)?;
+            let changes = watch::read_changes(state, watch, limit)?;
+            if changes.is_too_large && bytes > 0 {
+                // It may fit the next answer, in which it comes first.
+                break;
+            }
+            limit.encoded_bytes = limit.encoded_bytes.saturating_sub(changes.encoded_bytes);
             if changes.is_too_large {
-                require(bytes_max == ANSWER_BYTES_MAX, refusal::ANSWER_TOO_LARGE)?;
+                require(limit.is_last_try, refusal::ANSWER_TOO_LARGE)?;
                 // A revision is sent whole or not at all. We report a compaction, because clients
                 // react to that by reading the keys again.
                 (news.canceled, news.compact_revision) = (true, changes.next + 1);

@@ -20,6 +20,8 @@ struct KeyCollector<'a> {
     request: &'a RangeRequest,
     keys_max: usize,
     keys: CollectedKeys<'a>,
+    /// Whether the answer has no room for the next key, and ends before it.
+    is_cut_short: bool,
 }
 
 enum CollectedKeys<'a> {
@@ -61,8 +63,9 @@ pub(crate) fn range(
         }
         Ok(ControlFlow::Continue(()))
     })?;
+    let is_cut_short = selection.is_cut_short;
     let (count, mut kvs) = (known.unwrap_or(count), selection.into_sorted());
-    let more = kvs.len() > limit;
+    let more = is_cut_short || kvs.len() > limit;
     if let Some(counts) = counts.filter(|_| more && known.is_none()) {
         counts.remember(span, read_at, count);
     }
@@ -81,27 +84,22 @@ impl<'a> KeyCollector<'a> {
         ];
         // As in etcd, a sort target without an order sorts only the first keys.
         let sorts_all = request.sort_order != SortOrder::None as i32 || bounds != [0; 4];
-        let is_by_key = request.sort_order != SortOrder::Descend as i32
-            && sort_target(request) == SortTarget::Key;
         let (max, first) = (limit.saturating_add(1), CollectedKeys::First(Vec::new()));
-        match sorts_all {
+        let (keys_max, keys) = match sorts_all {
             // Before the switch, the call must be refused unless all its keys fit into an answer.
-            true if state.is_before_rules_switch() => {
-                KeyCollector { request, keys_max: usize::MAX, keys: first }
+            true if state.is_before_rules_switch() => (usize::MAX, first),
+            true if !is_in_key_order(request) && limit < usize::MAX => {
+                (max, CollectedKeys::Sorted(BinaryHeap::new()))
             }
-            true if !is_by_key && limit < usize::MAX => KeyCollector {
-                request,
-                keys_max: max,
-                keys: CollectedKeys::Sorted(BinaryHeap::new()),
-            },
-            true | false => KeyCollector { request, keys_max: max, keys: first },
-        }
+            true | false => (max, first),
+        };
+        KeyCollector { request, keys_max, keys, is_cut_short: false }
     }
 
     fn wants_more(&self) -> bool {
         let is_full =
             matches!(&self.keys, CollectedKeys::First(keys) if keys.len() >= self.keys_max);
-        !self.request.count_only && !is_full
+        !self.request.count_only && !is_full && !self.is_cut_short
     }
 
     fn offer(&mut self, mut kv: KeyValue, budget: &mut AnswerBudget) -> Result<(), Fault> {
@@ -110,6 +108,14 @@ impl<'a> KeyCollector<'a> {
         }
         if self.request.keys_only && sort_target(self.request) != SortTarget::Value {
             kv.value = Vec::new();
+        }
+        // A client that pages goes on after the last key that it got, as long as `more` is set.
+        let is_page = self.request.limit > 0 && is_in_key_order(self.request);
+        let has_keys = matches!(&self.keys, CollectedKeys::First(keys) if !keys.is_empty());
+        if budget.may_shorten_page && is_page && has_keys && !budget.has_room_for(kv.encoded_len())
+        {
+            self.is_cut_short = true;
+            return Ok(());
         }
         budget.spend(kv.encoded_len())?;
         match &mut self.keys {
@@ -175,6 +181,10 @@ fn compare_keys(request: &RangeRequest, one: &KeyValue, other: &KeyValue) -> Ord
         ascending
     };
     order.then_with(|| one.key.cmp(&other.key))
+}
+
+fn is_in_key_order(request: &RangeRequest) -> bool {
+    request.sort_order != SortOrder::Descend as i32 && sort_target(request) == SortTarget::Key
 }
 
 fn sort_target(request: &RangeRequest) -> SortTarget {

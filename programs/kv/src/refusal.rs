@@ -34,7 +34,9 @@ pub enum Code {
 pub(crate) type EtcdError = (Code, &'static str);
 
 pub(crate) const EMPTY_KEY: EtcdError = (Code::InvalidArgument, "key is not provided");
-pub(crate) const KEY_TOO_LONG: EtcdError = (Code::InvalidArgument, "key is longer than 500 bytes");
+pub(crate) const KEY_TOO_LONG: EtcdError = (Code::InvalidArgument, "key is longer than 1900 bytes");
+pub(crate) const KEY_TOO_LONG_BEFORE_SWITCH: EtcdError =
+    (Code::InvalidArgument, "key is longer than 500 bytes");
 pub(crate) const KEY_NOT_FOUND: EtcdError = (Code::InvalidArgument, "key not found");
 pub(crate) const VALUE_PROVIDED: EtcdError = (Code::InvalidArgument, "value is provided");
 pub(crate) const LEASE_PROVIDED: EtcdError = (Code::InvalidArgument, "lease is provided");
@@ -43,6 +45,10 @@ pub(crate) const TOO_MANY_STEPS: EtcdError =
 pub(crate) const DUPLICATE_KEY: EtcdError =
     (Code::InvalidArgument, "duplicate key given in txn request");
 pub(crate) const TOO_LARGE: EtcdError = (Code::InvalidArgument, "request is too large");
+pub(crate) const TOO_LARGE_BEFORE_SWITCH: EtcdError = (
+    Code::InvalidArgument,
+    "request is too large: a write has at most 46,000 bytes until the network has the rules of version 0.3; see `hypernode status`",
+);
 pub(crate) const UNKNOWN_COMMAND: EtcdError = (Code::InvalidArgument, "request is not understood");
 pub(crate) const LEASE_NOT_FOUND: EtcdError = (Code::NotFound, "requested lease not found");
 pub(crate) const NO_SPACE: EtcdError = (Code::ResourceExhausted, "mvcc: database space exceeded");
@@ -77,7 +83,13 @@ impl Refusal {
 
     /// Whether the read was refused because its answer exceeded the memory budget.
     pub fn is_answer_too_large(&self) -> bool {
-        *self == Refusal::from(ANSWER_TOO_LARGE)
+        self.status() == ANSWER_TOO_LARGE.0
+            && self.message.starts_with("etcdserver: the answer is larger than")
+    }
+
+    /// Whether a write was refused for its length.
+    pub fn is_request_too_large(&self) -> bool {
+        [TOO_LARGE, TOO_LARGE_BEFORE_SWITCH].map(Refusal::from).contains(self)
     }
 
     /// Encodes the refusal as the reason of a refused call: the code, then the message.

@@ -7,7 +7,7 @@
 use hypernode_runner::{Fault, Row, State};
 use prost::Message;
 
-use crate::messages::{Event, EventType, KeyValue};
+use crate::messages::{Empty, Event, EventType, KeyValue};
 use crate::refusal::{self, require};
 
 /// The prefix of the empty rows `lease id ‖ key`, which list the keys attached to each lease.
@@ -22,8 +22,14 @@ pub(crate) const HISTORY_PREFIX: u8 = b'h';
 pub(crate) const KEY_VALUE_PREFIX: u8 = b'k';
 /// The prefix of the rows that map a lease id to its time to live and its expiry time.
 pub(crate) const LEASE_PREFIX: u8 = b'l';
+/// The key of an empty row, which a store has if its first key was written after the switch.
+pub(crate) const BEGUN_AFTER_SWITCH_KEY: u8 = b'n';
 /// The key of the row that holds the current revision.
 pub(crate) const REVISION_KEY: u8 = b'r';
+
+/// The longest key. Together with a row prefix and a lease id, it must fit into an LMDB key.
+pub(crate) const KEY_BYTES_MAX: usize = 1_900;
+const _: () = assert!(1 + size_of::<i64>() + KEY_BYTES_MAX <= hypernode_runner::LONG_KEY_BYTES_MAX);
 
 /// The size of the store, history included, at which puts are refused. Deletes still work.
 pub const STORE_QUOTA_BYTES: u64 = 256 * 1024 * 1024;
@@ -66,13 +72,16 @@ impl KeyRange<'_> {
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
-        let below = match self.end {
-            [] => row_key(KEY_VALUE_PREFIX, &[self.key, &[0]]),
+        // A bound may have a megabyte, and a delete comes here for each key. Bytes beyond the
+        // longest key and one more cannot change which keys lie within it.
+        let [key, end] = [self.key, self.end].map(|it| &it[..it.len().min(KEY_BYTES_MAX + 1)]);
+        let below = match end {
+            [] => row_key(KEY_VALUE_PREFIX, &[key, &[0]]),
             [0] => vec![KEY_VALUE_PREFIX + 1],
             end => row_key(KEY_VALUE_PREFIX, &[end]),
         };
         Ok(state
-            .range(&row_key(KEY_VALUE_PREFIX, &[self.key]), &below)?
+            .range(&row_key(KEY_VALUE_PREFIX, &[key]), &below)?
             .map(|it| it.map(|(key, kv)| (&key[1..], kv))))
     }
 }
@@ -117,6 +126,25 @@ pub(crate) fn history<'s>(
     let rows = state
         .range(&row_key(HISTORY_PREFIX, &[&from.max(0).to_be_bytes()]), &[HISTORY_PREFIX + 1])?;
     Ok(rows.map(|it| it.and_then(|(key, value)| Ok((decode_i64(&key[1..])?, value)))))
+}
+
+/// The key of an encoded change, and whether the key had a version before it. Unlike decoding the
+/// whole change, this copies no values.
+pub(crate) fn changed_key(row: &[u8]) -> Result<(Vec<u8>, bool), Fault> {
+    #[derive(Message)]
+    struct KeyOnly {
+        #[prost(bytes = "vec", tag = "1")]
+        key: Vec<u8>,
+    }
+    #[derive(Message)]
+    struct EventKeys {
+        #[prost(message, optional, tag = "2")]
+        kv: Option<KeyOnly>,
+        #[prost(message, optional, tag = "3")]
+        prev_kv: Option<Empty>,
+    }
+    let EventKeys { kv, prev_kv } = decode(row)?;
+    Ok((kv.unwrap_or_default().key, prev_kv.is_some()))
 }
 
 /// Makes the changes of one revision.
@@ -176,6 +204,9 @@ impl RevisionWriter {
         let key = row_key(HISTORY_PREFIX, &[&revision, &self.change_count.to_be_bytes()]);
         state.put(&key, &event.encode_to_vec())?;
         self.change_count += 1;
+        if (self.base_revision, self.change_count) == (1, 1) && !state.is_before_rules_switch() {
+            state.put(&[BEGUN_AFTER_SWITCH_KEY], &[])?;
+        }
         if self.change_count == 1 { state.put(&[REVISION_KEY], &revision) } else { Ok(()) }
     }
 }

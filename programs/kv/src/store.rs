@@ -3,10 +3,11 @@
 use hypernode_runner::{Call, Fault, Program, State};
 use prost::Message;
 
-use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget};
-use crate::messages::{Command, HeaderResponse, PutRequest, ResponseHeader};
+use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget, AnswerLimit};
+use crate::messages::{Command, Event, HeaderResponse, PutRequest, ResponseHeader};
 use crate::refusal::{self, require};
 use crate::rows::{self, COMPACTED_REVISION_KEY, HISTORY_PREFIX, STORE_QUOTA_BYTES, row_key};
+use crate::size::{COMMAND_BYTES_MAX, MessageKind, check_step_count};
 use crate::{lease, txn};
 
 /// The key-value store.
@@ -18,11 +19,13 @@ impl Program for Store {
     // A full store must have room to delete all its keys, which adds to the history.
     const BYTES_MAX: u64 = 2 * STORE_QUOTA_BYTES;
     const HAS_PRICES: bool = true;
+    const CALL_BYTES_MAX: usize = COMMAND_BYTES_MAX;
     // The first byte is `Code::ResourceExhausted`.
     const TOO_COSTLY: &'static [u8] =
         b"\x08etcdserver: the request touches too many keys: split it, or narrow its ranges";
 
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
+        check_step_count(call.bytes, MessageKind::Command)?;
         let command =
             Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::UNKNOWN_COMMAND))?;
         // The sender can choose `time_ms`, so after the switch only the block's time is used.
@@ -35,8 +38,8 @@ impl Program for Store {
 fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {
     match command {
         Command { txn: Some(request), .. } => {
-            return Ok(txn::run(state, request, &mut AnswerBudget::new(ANSWER_BYTES_MAX), None)?
-                .encode_to_vec());
+            let mut budget = AnswerBudget::new(AnswerLimit::new(ANSWER_BYTES_MAX));
+            return Ok(txn::run(state, request, &mut budget, None)?.encode_to_vec());
         }
         Command { put: Some(put), .. } => {
             return Ok(txn::run_single_put(state, put)?.encode_to_vec());
@@ -81,5 +84,21 @@ fn compact(state: &mut State<'_>, revision: i64) -> Result<(), Fault> {
         };
         state.delete(&key)?;
     }
+    if !state.is_before_rules_switch() {
+        drop_replaced_versions(state, &end)?;
+    }
     state.put(&[COMPACTED_REVISION_KEY], &revision.to_be_bytes())
+}
+
+/// Takes the replaced versions out of the changes whose rows begin with `prefix`. Nobody can read
+/// them after a compaction, and after a large delete they are most of the store.
+fn drop_replaced_versions(state: &mut State<'_>, prefix: &[u8]) -> Result<(), Fault> {
+    for index in 0..=u32::MAX {
+        let key = [prefix, &index.to_be_bytes()].concat();
+        let Some(event) = state.get(&key)?.map(rows::decode::<Event>).transpose()? else { break };
+        if event.prev_kv.is_some() {
+            state.put(&key, &Event { prev_kv: None, ..event }.encode_to_vec())?;
+        }
+    }
+    Ok(())
 }

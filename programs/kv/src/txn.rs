@@ -7,7 +7,7 @@ use hypernode_runner::{Fault, State};
 use prost::Message;
 
 use crate::answer::AnswerBudget;
-use crate::check::{self, check};
+use crate::check::{self, KeyRule};
 use crate::counts::KeyCountCache;
 use crate::lease;
 use crate::messages::{
@@ -32,7 +32,7 @@ pub(crate) fn run(
     mut counts: Option<&mut KeyCountCache>,
 ) -> Result<TxnResponse, Fault> {
     state.spend_fuel(check::validation_fuel(txn))?;
-    check(txn)?;
+    check::check_by_rule(txn, KeyRule::of(state))?;
     let (path, mut writer) = (ChosenBranch::choose(state, txn)?, RevisionWriter::new(state)?);
     path.visit(&mut |step| step.request_put.iter().try_for_each(|put| check_put(state, put)))?;
     path.visit(&mut |step| {
@@ -52,7 +52,7 @@ pub(crate) fn run_single_put(
     state: &mut State<'_>,
     request: &PutRequest,
 ) -> Result<PutResponse, Fault> {
-    check::check_put(request)?;
+    check::check_put_by_rule(request, KeyRule::of(state))?;
     check_lease(state, request)?;
     check_put(state, request)?;
     let mut writer = RevisionWriter::new(state)?;

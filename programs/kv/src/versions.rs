@@ -105,13 +105,14 @@ impl<'s> ChangedKeysWindow<'s> {
         for row in rows::history(state, revision.saturating_add(1))? {
             let (_, row) = row?;
             state.spend_fuel(rows::CHANGE_FUEL)?;
-            let Event { kv, prev_kv, .. } = rows::decode(row)?;
-            let key = kv.unwrap_or_default().key;
+            let (key, existed) = rows::changed_key(row)?;
             let is_inside =
                 span.contains(&key) && window.next_window_start.as_ref().is_none_or(|it| key < *it);
             if is_inside && !window.versions_at_revision.contains_key(&key) {
                 bytes += key.len() + ENTRY_OVERHEAD_BYTES;
-                window.versions_at_revision.insert(key, prev_kv.map(|_| KeyVersion::Replaced(row)));
+                window
+                    .versions_at_revision
+                    .insert(key, existed.then_some(KeyVersion::Replaced(row)));
             }
             while bytes > CHANGED_KEYS_BYTES_MAX {
                 window.next_window_start =

@@ -3,12 +3,15 @@
 use hypernode_runner::{Fault, State};
 use prost::Message;
 
-use crate::answer::ITEM_OVERHEAD_BYTES;
+use crate::answer::{AnswerLimit, ITEM_FRAMING_BYTES, ITEM_OVERHEAD_BYTES};
 use crate::messages::{Event, EventType, FilterType, WatchCreateRequest};
 use crate::rows::{self, KeyRange};
 
 /// After this many bytes of history, a read stops at the end of the current revision.
 const HISTORY_BYTES_PER_READ_MAX: usize = 1024 * 1024;
+/// The change of a key that is not watched counts as this much history at most, since its values
+/// are not read.
+const SKIPPED_CHANGE_BYTES_MAX: usize = 4_096;
 
 /// The next changes for a watch, in whole revisions.
 #[derive(Default)]
@@ -22,26 +25,15 @@ pub(crate) struct WatchBatch {
     /// them.
     pub bytes: usize,
     pub history_bytes_read: usize,
+    /// The size of the events in protobuf.
+    pub encoded_bytes: usize,
 }
 
-/// The key of an [`Event`]. Every watch looks at every change, and so must not copy its values.
-#[derive(Message)]
-struct EventKey {
-    #[prost(message, optional, tag = 2)]
-    kv: Option<Key>,
-}
-
-#[derive(Message)]
-struct Key {
-    #[prost(bytes = "vec", tag = 1)]
-    key: Vec<u8>,
-}
-
-/// Reads whole revisions from the watch's start revision on, while their events fit `bytes_max`.
+/// Reads whole revisions from the watch's start revision on, while their events fit `limit`.
 pub(crate) fn read_changes(
     state: &State<'_>,
     watch: &WatchCreateRequest,
-    bytes_max: usize,
+    limit: AnswerLimit,
 ) -> Result<WatchBatch, Fault> {
     let span = KeyRange { key: &watch.key, end: &watch.range_end };
     let compacted = rows::compacted_revision(state)?;
@@ -56,10 +48,11 @@ pub(crate) fn read_changes(
                 return Ok(found);
             }
         }
-        found.history_bytes_read += row.len();
-        if !rows::decode::<EventKey>(row)?.kv.is_some_and(|kv| span.contains(&kv.key)) {
+        if !span.contains(&rows::changed_key(row)?.0) {
+            found.history_bytes_read += row.len().min(SKIPPED_CHANGE_BYTES_MAX);
             continue;
         }
+        found.history_bytes_read += row.len();
         let mut event: Event = rows::decode(row)?;
         event.prev_kv.take_if(|_| !watch.prev_kv || revision <= compacted);
         let filter = match event.kind.try_into().unwrap_or_default() {
@@ -68,9 +61,10 @@ pub(crate) fn read_changes(
         };
         if !watch.filters.contains(&filter.into()) {
             found.bytes += event.encoded_len() + ITEM_OVERHEAD_BYTES;
+            found.encoded_bytes += event.encoded_len() + ITEM_FRAMING_BYTES;
             found.events.push(event);
         }
-        if found.bytes > bytes_max {
+        if found.bytes > limit.memory_bytes || found.encoded_bytes > limit.encoded_bytes {
             found.events.truncate(whole);
             found.events.shrink_to_fit();
             return Ok(WatchBatch { is_too_large: whole == 0, ..found });

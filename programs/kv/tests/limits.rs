@@ -3,6 +3,11 @@
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
+#[path = "limits/compaction.rs"]
+mod compaction;
+#[path = "limits/large.rs"]
+mod large;
+
 use hypernode_kv::messages::{
     Command, DeleteRangeRequest, Found, LeaseGrantRequest, PutRequest, Query, RangeRequest,
     RangeResponse, RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse, WatchCreateRequest,

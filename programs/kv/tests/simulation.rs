@@ -57,6 +57,7 @@ struct Coverage {
     leases_ended: u64,
     waits_for_fuel: u64,
     signed_groups: u64,
+    long_calls: u64,
 }
 
 fn simulate(seed: u64, coverage: &mut Coverage) {
@@ -96,6 +97,6 @@ fn stores_stay_equal_and_leases_hold_whatever_the_seed() {
         assert!(std::panic::catch_unwind(run).is_ok(), "seed {seed} has failed");
     }
     let faults = [seen.crashes, seen.transactions_lost, seen.snapshots_loaded, seen.states_dropped];
-    let calls = [seen.leases_ended, seen.waits_for_fuel, seen.signed_groups];
+    let calls = [seen.leases_ended, seen.waits_for_fuel, seen.signed_groups, seen.long_calls];
     assert!(faults.iter().chain(&calls).all(|count| *count >= SEEDS / 4), "{seen:?}");
 }

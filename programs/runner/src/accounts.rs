@@ -1,11 +1,9 @@
-//! Each member's account in a key space: its fuel, the bytes that it has stored, and the parts of
-//! its unfinished entry. Accounts exist from the switch (§22) on, and are part of the state root.
+//! Each member's account in a key space: its fuel, and the bytes that it has stored. Accounts
+//! exist from the switch (§22) on, and are part of the state root.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::CALL_BYTES_MAX;
-use crate::batch::{PART_PAYLOAD_BYTES, Part};
 use crate::database::Table;
 use crate::encoding::{decode, encode};
 use crate::error::Fault;
@@ -18,11 +16,10 @@ const ACCOUNT_PREFIX: u8 = b'a';
 pub(crate) const RANGE_USAGE_PREFIX: u8 = b'b';
 /// The first byte of the rows that map a gateway's range to its payer and its public key.
 pub(crate) const RANGE_OWNERSHIP_PREFIX: u8 = b'c';
-/// The first byte of the rows that map a member to its [`PartialEntry`] entry.
-const PARTIAL_ENTRY_PREFIX: u8 = b'u';
-
-/// The longest entry that can be sent in parts: the longest call, plus a gateway's signature.
-const SPLIT_ENTRY_BYTES_MAX: usize = CALL_BYTES_MAX + 256;
+/// The first byte of the rows that hold the parts of unfinished entries, by member and number.
+pub(crate) const PART_PREFIX: u8 = b'p';
+/// The first byte of the rows that map a member to its unfinished entry (`parts.rs`).
+pub(crate) const UNFINISHED_ENTRY_PREFIX: u8 = b'u';
 
 /// The fuel that a member has left, and the storage that it uses.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -31,14 +28,6 @@ pub(crate) struct Account {
     /// The bytes of state that are charged to this member. Invariant: the sum over all members is
     /// at most the size of the state. The rest was stored before the switch.
     pub stored: u64,
-}
-
-/// The parts of a split entry that have arrived so far.
-#[derive(Default, Serialize, Deserialize)]
-struct PartialEntry {
-    id: u64,
-    next: u16,
-    bytes: Vec<u8>,
 }
 
 pub(crate) fn get<T: DeserializeOwned>(
@@ -94,38 +83,4 @@ impl Account {
         }
         Ok(())
     }
-}
-
-/// Adds a part to a member's unfinished entry, and returns the bytes of the entry if this is the
-/// last one.
-///
-/// A member has one such entry at most. A part that does not continue it drops it. So does a short
-/// one that is not the last, since each part rewrites the row.
-pub(crate) fn add_part(
-    state: &mut State<'_>,
-    member: &str,
-    part: &Part,
-) -> Result<Option<Vec<u8>>, Fault> {
-    let stored = get::<PartialEntry>(state, PARTIAL_ENTRY_PREFIX, member.as_bytes())?;
-    state.set_or_delete_in(
-        Table::Accounts,
-        &[&[PARTIAL_ENTRY_PREFIX], member.as_bytes()].concat(),
-        None,
-    )?;
-    let begun = match part.number {
-        0 => Some(PartialEntry { id: part.id, ..PartialEntry::default() }),
-        number => stored.filter(|it| (it.id, it.next) == (part.id, number)),
-    };
-    let begun = begun.filter(|_| part.is_last || part.bytes.len() == PART_PAYLOAD_BYTES);
-    let Some(mut entry) =
-        begun.filter(|it| it.bytes.len() + part.bytes.len() <= SPLIT_ENTRY_BYTES_MAX)
-    else {
-        return Ok(None);
-    };
-    entry.bytes.extend(&part.bytes);
-    entry.next = entry.next.saturating_add(1);
-    if part.is_last {
-        return Ok(Some(entry.bytes));
-    }
-    put(state, PARTIAL_ENTRY_PREFIX, member.as_bytes(), &entry).map(|()| None)
 }

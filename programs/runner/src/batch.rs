@@ -61,9 +61,26 @@ impl Entry {
         matches!(self, Entry::Signed(..) | Entry::Part(_))
     }
 
+    /// Whether the entry can be written without parts.
+    pub(crate) fn fits_record(&self) -> bool {
+        match self {
+            Entry::Call(call) => call.len() <= CALL_BYTES_MAX,
+            entry => entry.bytes() <= CALL_BYTES_MAX,
+        }
+    }
+
+    /// Decodes the joined parts of an entry. Returns `None` unless it is a call or a valid group.
+    pub(crate) fn from_parts(bytes: &[u8]) -> Option<Entry> {
+        let (kind, rest) = postcard::take_from_bytes::<u32>(bytes).ok()?;
+        let is_call = kind == 0;
+        let entry = (is_call || !CallGroup::has_too_many_calls(rest)).then_some(bytes)?;
+        let entry = postcard::from_bytes(entry).ok()?;
+        matches!(entry, Entry::Call(_) | Entry::Numbered(_) | Entry::Signed(..)).then_some(entry)
+    }
+
     /// The entry itself if it fits a record, and otherwise its parts.
     pub fn split(self, id: u64) -> Vec<Entry> {
-        if !self.needs_rules_switch() || self.bytes() <= CALL_BYTES_MAX {
+        if self.fits_record() {
             return vec![self];
         }
         let whole = encode(&self);

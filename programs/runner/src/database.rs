@@ -3,14 +3,14 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use heed::types::Bytes;
-use heed::{Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls};
+use heed::{CompactionOption, Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,10 @@ const DIVERGED_FILE: &str = "differs";
 const RECOVERED_FILE: &str = "recovered";
 /// A marker file which says that the state belongs to another chain and must be dropped.
 const OTHER_CHAIN_FILE: &str = "other-chain";
+
+const DATA_FILE: &str = "data.mdb";
+/// The copy without free pages, until it replaces `DATA_FILE`.
+const DEFRAGMENTED_FILE: &str = "defragmented.tmp";
 
 type RawTable = heed::Database<Bytes, Bytes>;
 
@@ -141,6 +145,8 @@ impl Database {
         tuning: SimulationSettings,
     ) -> Result<(Database, Head), Fault> {
         drop_state_if_marked(dir)?;
+        // Only a crash leaves this file behind.
+        let _ = fs::remove_file(dir.join(DEFRAGMENTED_FILE));
         let content_bytes = bytes_max.saturating_add(GATEWAY_RANGES_BYTES_MAX);
         let bytes = content_bytes.saturating_mul(MAP_SIZE_FACTOR).min(MAP_BYTES_MAX);
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
@@ -195,6 +201,22 @@ impl Database {
         Ok(head.filter(|it| it.cursor == cursor).or(Some(Head { cursor, ..Head::default() })))
     }
 
+    /// Replaces the file by a copy without free pages. After success this value still uses the old
+    /// file, so drop all its clones and open the database again. After a failure it stays valid.
+    pub(crate) fn replace_with_compact_copy(&self) -> Result<(), Fault> {
+        let path = self.dir.join(DEFRAGMENTED_FILE);
+        let replace = || {
+            let mut options = File::options();
+            let mut copy =
+                options.write(true).create(true).truncate(true).mode(0o600).open(&path)?;
+            self.env.copy_to_file(&mut copy, CompactionOption::Enabled)?;
+            copy.sync_all()?;
+            Ok(fs::rename(&path, self.dir.join(DATA_FILE))?)
+        };
+        // If the rename is lost in a power cut, the old file has an older state, which is valid too.
+        replace().inspect_err(|_| _ = fs::remove_file(&path))
+    }
+
     pub(crate) fn table(&self, table: Table) -> RawTable {
         self.tables[table as usize]
     }
@@ -237,11 +259,11 @@ fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {
             );
             return Err(Fault::Broken(why));
         }
-        fs::write(dir.join("data.mdb"), [])?;
+        fs::write(dir.join(DATA_FILE), [])?;
         fs::rename(dir.join(DIVERGED_FILE), dir.join(RECOVERED_FILE))?;
     }
     if dir.join(OTHER_CHAIN_FILE).exists() {
-        fs::write(dir.join("data.mdb"), [])?;
+        fs::write(dir.join(DATA_FILE), [])?;
         fs::remove_file(dir.join(OTHER_CHAIN_FILE))?;
     }
     Ok(())
@@ -251,6 +273,11 @@ fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {
 /// other members only from there.
 pub fn directory(data_dir: &Path, topic: &str) -> PathBuf {
     data_dir.join("programs").join(topic.replacen(':', "-", 1))
+}
+
+/// The size of the database's file in the directory of a key space.
+pub(crate) fn file_bytes(dir: &Path) -> io::Result<u64> {
+    Ok(fs::metadata(dir.join(DATA_FILE))?.len())
 }
 
 /// Creates a private directory, and locks it against other processes until the file is dropped.

@@ -9,7 +9,7 @@ use crate::CALL_BYTES_MAX;
 pub enum Error {
     /// The program has refused the call, with this reason.
     Refused(Vec<u8>),
-    /// The call does not fit into a record.
+    /// The call is longer than the key space takes.
     TooLong,
     /// The call would make the state larger than the program's `BYTES_MAX`.
     Full,
@@ -27,7 +27,9 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Error::Refused(_) => f.write_str("the program has refused the call"),
-            Error::TooLong => write!(f, "a call has at most {CALL_BYTES_MAX} bytes"),
+            Error::TooLong => {
+                write!(f, "the call is too long; a record holds {CALL_BYTES_MAX} bytes")
+            }
             Error::Full => f.write_str("the key space is full"),
             Error::Unavailable(why) => f.write_str(why),
             Error::Forgotten => {

@@ -5,6 +5,7 @@
 //! thread, because no other thread can see the open transaction.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::thread::{Builder, JoinHandle};
 
 use smol::Timer;
@@ -46,6 +47,8 @@ pub(crate) enum ExecutorInput {
     /// Replaces the state by the snapshot of this height, and answers with the id of its last
     /// record.
     LoadSnapshot(u64, Sender<Option<String>>),
+    /// Shrinks the database's file, and answers whether that has worked.
+    Defragment(Sender<Result<(), Fault>>),
     Stop(String),
 }
 
@@ -53,12 +56,13 @@ pub(crate) enum ExecutorInput {
 enum AfterCommit {
     HashState(StateRootRequest),
     LoadSnapshot(u64, Sender<Option<String>>),
+    Defragment(Sender<Result<(), Fault>>),
 }
 
 /// Runs a program on its database, one input at a time.
 pub(crate) struct Executor<P> {
     machine: StateMachine<P>,
-    database: Database,
+    dir: PathBuf,
     shared: SharedProgress,
     reply_senders: BTreeMap<Nonce, Vec<ReplySender>>,
     pending_reads: Vec<PendingRead>,
@@ -70,15 +74,10 @@ pub(crate) struct Executor<P> {
 }
 
 impl<P: Program> Executor<P> {
-    pub(crate) fn new(
-        program: P,
-        database: Database,
-        head: Head,
-        shared: SharedProgress,
-    ) -> Executor<P> {
+    pub(crate) fn new(program: P, dir: PathBuf, head: Head, shared: SharedProgress) -> Executor<P> {
         Executor {
             machine: StateMachine::new(program, head),
-            database,
+            dir,
             shared,
             reply_senders: BTreeMap::new(),
             pending_reads: Vec::new(),
@@ -89,8 +88,11 @@ impl<P: Program> Executor<P> {
     }
 
     /// Handles inputs until the channel closes, or a fault stops the key space.
-    pub(crate) fn run(&mut self, inputs: &Receiver<ExecutorInput>) -> Result<(), Fault> {
-        let database = self.database.clone();
+    pub(crate) fn run(
+        &mut self,
+        mut database: Database,
+        inputs: &Receiver<ExecutorInput>,
+    ) -> Result<(), Fault> {
         self.publish_progress();
         while let Ok(first) = inputs.recv_blocking() {
             let mut state = State::new(&database, self.machine.head.cursor.bytes)?;
@@ -109,7 +111,7 @@ impl<P: Program> Executor<P> {
             self.machine.commit(state)?;
             match after_commit {
                 Some(AfterCommit::HashState(StateRootRequest { makes_snapshot })) => {
-                    self.start_hashing(makes_snapshot)?
+                    self.start_hashing(&database, makes_snapshot)?
                 }
                 Some(AfterCommit::LoadSnapshot(height, loaded)) => {
                     self.machine.head = snapshot::load(&database, height)?;
@@ -117,10 +119,29 @@ impl<P: Program> Executor<P> {
                     // The follower is gone if the key space is shutting down.
                     let _ = loaded.try_send(self.machine.head.cursor.after.clone());
                 }
+                Some(AfterCommit::Defragment(done)) => {
+                    let result;
+                    (database, result) = self.defragment(database)?;
+                    // The caller may have gone.
+                    let _ = done.try_send(result);
+                }
                 None => {}
             }
         }
         Ok(())
+    }
+
+    /// Returns the database to go on with, and whether its file was replaced. A copy that fails, as
+    /// on a full disk, does not stop the key space.
+    fn defragment(&mut self, old: Database) -> Result<(Database, Result<(), Fault>), Fault> {
+        self.join_hash_thread();
+        if let Err(fault) = old.replace_with_compact_copy() {
+            return Ok((old, Err(fault)));
+        }
+        let tuning = old.tuning.clone();
+        drop(old);
+        let topic = &self.machine.head.cursor.topic;
+        Ok((Database::open(&self.dir, topic, P::BYTES_MAX, tuning)?.0, Ok(())))
     }
 
     fn handle_input(
@@ -135,6 +156,7 @@ impl<P: Program> Executor<P> {
                 self.completed_height = None;
                 return Ok(Some(AfterCommit::LoadSnapshot(height, loaded)));
             }
+            ExecutorInput::Defragment(done) => return Ok(Some(AfterCommit::Defragment(done))),
             ExecutorInput::ExpectBatch(nonce, answers) => {
                 self.reply_senders.retain(|_, answers| !answers.iter().all(Sender::is_closed));
                 self.reply_senders.insert(nonce, answers);
@@ -178,7 +200,7 @@ impl<P: Program> Executor<P> {
 
     fn set_switch_height(&mut self, height: u64) -> Result<(), Fault> {
         if !self.machine.set_switch_height(height) {
-            database::mark_other_chain(&self.database.dir)?;
+            database::mark_other_chain(&self.dir)?;
             let why = "it has run calls above the switch by the old rules, and is rebuilt at the next start";
             return Err(Fault::Broken(why.to_owned()));
         }
@@ -214,13 +236,13 @@ impl<P: Program> Executor<P> {
     }
 
     /// Starts to hash the committed state on another thread, while calls continue.
-    fn start_hashing(&mut self, makes_snapshot: bool) -> Result<(), Fault> {
+    fn start_hashing(&mut self, database: &Database, makes_snapshot: bool) -> Result<(), Fault> {
         if !makes_snapshot && self.hash_thread.as_ref().is_some_and(|it| !it.is_finished()) {
             return Ok(());
         }
         self.join_hash_thread();
         let (database, head, shared) =
-            (self.database.clone(), self.machine.head.clone(), self.shared.clone());
+            (database.clone(), self.machine.head.clone(), self.shared.clone());
         let Cursor { topic, height, .. } = head.cursor.clone();
         let txn = database.env.clone().static_read_txn()?;
         shared.with(|it| it.start_comparison(height));
@@ -309,9 +331,10 @@ mod tests {
         fn start(dir: &Path, tuning: SimulationSettings) -> Running {
             let (database, head) = open_database(dir, "keys1:a", Keys::BYTES_MAX, tuning).unwrap();
             let commits_at_start = database.env.info().last_txn_id;
-            let mut executor = Executor::new(Keys, database.clone(), head, Default::default());
+            let mut executor = Executor::new(Keys, dir.to_owned(), head, Default::default());
+            let own = database.clone();
             let (inputs, queue) = channel::unbounded();
-            let thread = spawn(move || executor.run(&queue).unwrap()).unwrap();
+            let thread = spawn(move || executor.run(own, &queue).unwrap()).unwrap();
             let running = Running { database, inputs, thread, commits_at_start };
             running.deliver(News::Through(0));
             running

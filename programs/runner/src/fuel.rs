@@ -165,6 +165,14 @@ impl FuelBudget {
         longest.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: false }))
     }
 
+    /// Fails unless two thirds of the large budget are there. That pays for a long call and for the
+    /// parts of the next, so a stream of long calls leaves fuel for the member's short ones.
+    pub(crate) fn check_may_begin_long_call(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
+        let refill = RefillPolicy::for_large_budget(fuel_per_ms);
+        let wait_ms = refill.wait_ms(self.all.saturating_sub(refill.capacity / 3 * 2));
+        wait_ms.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: true }))
+    }
+
     /// Fails if the small budget is empty, so that calls may use only their allowance.
     pub(crate) fn check_may_exceed_allowance(&self) -> Result<(), NoFuel> {
         let wait_ms = SMALL_BUDGET.wait_ms(self.extra);

@@ -9,6 +9,9 @@ use crate::error::Error;
 // The two types are declared under their released names, which serde and `Debug` show.
 pub use self::{Numbered as CallGroup, Ran as GroupResult};
 
+/// The most calls in a group.
+pub const GROUP_MAX: usize = 1_024;
+
 /// Consecutive calls of a gateway, numbered from `first` within the gateway's range.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Numbered {
@@ -56,9 +59,16 @@ pub struct Signature {
 }
 
 impl CallGroup {
-    /// An upper bound on the encoded size, which must not exceed [`crate::CALL_BYTES_MAX`].
+    /// An upper bound on the encoded size. Up to [`crate::CALL_BYTES_MAX`] it fits a record.
     pub fn bytes(&self) -> usize {
         36 + self.calls.iter().map(|call| CallGroup::bytes_of(call)).sum::<usize>()
+    }
+
+    /// Whether an encoded group says that it has more than [`GROUP_MAX`] calls. Ask before you
+    /// decode a long one, since an empty call takes one byte there and 24 in memory.
+    pub fn has_too_many_calls(encoded: &[u8]) -> bool {
+        let head = postcard::from_bytes::<(u64, u64, u64, u64)>(encoded);
+        head.is_ok_and(|(_range, _owner, _first, calls)| calls > GROUP_MAX as u64)
     }
 
     /// How much one more call adds to [`Self::bytes`].

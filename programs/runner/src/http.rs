@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http_body_util::Full;
-use hyper::body::{Bytes, Incoming};
+use hyper::body::{Body, Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::http::request::Builder;
 use hyper::{Response, StatusCode};
@@ -24,6 +24,8 @@ use crate::error::Error;
 
 /// The longest answer that is read whole.
 pub const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The size of each of the two buffers of [`Server::ask_streaming`].
+pub const STREAMING_BUFFER_BYTES: usize = 16 * 1024;
 /// The socket on which a program answers, in the directory of its space.
 const SOCKET_FILE: &str = "socket";
 
@@ -44,10 +46,32 @@ impl Server {
         (request, body): (Builder, Bytes),
         read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, Error>,
     ) -> Result<T, Error> {
+        self.exchange(&http1::Builder::new(), (request, Full::new(body)), read).await
+    }
+
+    /// Like [`Server::ask`], with a body that is passed on in small pieces as it arrives.
+    pub async fn ask_streaming<T>(
+        &self,
+        request: (Builder, Incoming),
+        read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.exchange(http1::Builder::new().max_buf_size(STREAMING_BUFFER_BYTES), request, read)
+            .await
+    }
+
+    async fn exchange<T>(
+        &self,
+        http: &http1::Builder,
+        (request, body): (
+            Builder,
+            impl Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static,
+        ),
+        read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let stream =
             self.connect().await.map_err(|error| unavailable(format_args!("{self}: {error}")))?;
         let (mut sender, connection) =
-            http1::handshake(FuturesIo::new(stream)).await.map_err(unavailable)?;
+            http.handshake(FuturesIo::new(stream)).await.map_err(unavailable)?;
         let request = match self {
             Server::Tcp(host, Some(token)) => {
                 request.header("host", host).header("authorization", format!("Bearer {token}"))
@@ -55,7 +79,7 @@ impl Server {
             Server::Tcp(host, None) => request.header("host", host),
             Server::Socket(_) | Server::Space(_) => request.header("host", "localhost"),
         };
-        let request = request.body(Full::new(body)).map_err(unavailable)?;
+        let request = request.body(body).map_err(unavailable)?;
         let exchange =
             async { read(sender.send_request(request).await.map_err(unavailable)?).await };
         let connection = async {

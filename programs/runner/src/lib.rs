@@ -78,6 +78,8 @@ pub mod http;
 mod log;
 mod machine;
 mod node;
+mod part_writer;
+mod parts;
 mod position;
 mod program;
 mod progress;
@@ -96,7 +98,7 @@ pub use database::{directory, lock};
 pub use error::{Error, Fault};
 pub use fuel::CALL_FUEL_MAX;
 pub use log::{
-    Agreement, ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Phase, Report, Sealed,
+    Agreement, ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Phase, Quota, Report, Sealed,
     Snapshot,
 };
 pub use node::Node;
@@ -105,9 +107,11 @@ pub use quorum::Quorum;
 pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
 pub use standalone::{find_call, with_state, write_call};
-pub use state::{KEY_BYTES_MAX, Row, State};
+pub use state::{KEY_BYTES_MAX, LONG_KEY_BYTES_MAX, Row, State};
 
-/// The maximum size of a call. A record holds 60 KiB of text, which is 45 KiB before base64.
+/// The longest call that fits one record. That holds 60 KiB of text, which is 45 KiB before base64.
 pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
+/// The most that [`Program::CALL_BYTES_MAX`] may be.
+pub const LONG_CALL_BYTES_MAX: usize = 1536 * 1024;
 /// The maximum length of a record's topic. A test in the node ties it to the core's limit.
 pub const TOPIC_BYTES_MAX: usize = 32;

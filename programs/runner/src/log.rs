@@ -52,6 +52,11 @@ pub trait Log: Send + 'static {
         Ok(())
     }
 
+    /// How much this member may write in the present round, or `None` if the log cannot tell.
+    async fn quota(&self) -> Result<Option<Quota>, Error> {
+        Ok(None)
+    }
+
     /// Reports the key space's status to the node, which answers with the voters and snapshots.
     async fn report(&self, report: &Report) -> Result<Outlook, Error>;
 
@@ -95,6 +100,21 @@ pub enum FinalBlockLookup {
     NodeIsLower(u64),
     /// The block is pruned, or the log cannot tell.
     Unknown,
+}
+
+/// A member's quota of records in the present round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Quota {
+    pub bytes: u64,
+    /// How much of it no block has used yet.
+    pub bytes_left: u64,
+}
+
+impl Quota {
+    pub fn new(bytes: u64, bytes_left: u64) -> Quota {
+        Quota { bytes, bytes_left }
+    }
 }
 
 /// A record that is final.

@@ -2,15 +2,16 @@
 //!
 //! Records up to the height of the switch run as in release 0.2.0. Those above it pay fuel
 //! (`fuel.rs`), are charged for their bytes (`accounts.rs`), and may have entries that are signed
-//! or in parts.
+//! or in parts (`parts.rs`).
 
-use crate::accounts::{self, Account};
-use crate::batch::{Batch, Entry, Nonce};
+use crate::accounts::Account;
+use crate::batch::{Batch, Entry, Nonce, Part};
 use crate::database::Head;
 use crate::encoding::StateRoot;
 use crate::error::{Error, Fault};
 use crate::fuel::{self, CALL_FUEL_MAX, FuelMeter, NoFuel, READ_FUEL_MAX};
 use crate::log::Sealed;
+use crate::parts::{self, Arrival};
 use crate::program::{Call, Program};
 use crate::ranges::{self, CallGroup, GroupResult, GroupSender, Outcome, Signature};
 use crate::state::{Caller, State};
@@ -166,6 +167,10 @@ impl<P: Program> StateMachine<P> {
         record: &Sealed,
         batch: Option<&Batch>,
     ) -> Result<RecordResult, Fault> {
+        if self.head.is_switched {
+            parts::discard_expired(state, record.time_ms)?;
+            state.set_savepoint();
+        }
         let account = self.head.is_switched.then(|| Account::load(state, &record.sender));
         let time_ms = record.time_ms.max(batch.map_or(0, |it| it.time_ms));
         let mut runner = BatchRunner {
@@ -208,7 +213,9 @@ impl<P: Program> BatchRunner<'_, P> {
     ) -> Result<Reply, Fault> {
         let is_call = !matches!(entry, Entry::Barrier | Entry::Mark | Entry::Root(..));
         head.cursor.has_changed |= is_call;
-        let budget = self.sender_account.as_ref().filter(|_| is_call).map(|it| &it.budget);
+        // A part is stored even without fuel, or its writer would have to repeat all later ones.
+        let needs_fuel = is_call && !matches!(entry, Entry::Part(_));
+        let budget = self.sender_account.as_ref().filter(|_| needs_fuel).map(|it| &it.budget);
         if let Some(Err(wait)) = budget.map(|it| it.check_may_begin_call(P::FUEL_PER_MS)) {
             return Ok(Err(wait));
         }
@@ -217,20 +224,43 @@ impl<P: Program> BatchRunner<'_, P> {
             Entry::Call(call) => Ok(self.run_call(state, call)?.map(Outcome::into_result)),
             Entry::Numbered(group) => self.run_group(state, head, group, None),
             Entry::Signed(group, signature) => self.run_group(state, head, group, Some(signature)),
-            Entry::Part(part) => {
-                let whole = accounts::add_part(state, &self.record.sender, part)?;
-                state.set_savepoint();
-                self.charge_sender(fuel::write_cost(2 * part.bytes.len()));
-                match whole.and_then(|bytes| postcard::from_bytes(&bytes).ok()) {
-                    Some(entry @ Entry::Signed(..)) => self.run_entry(state, head, &entry),
-                    // An earlier part was refused for lack of fuel, so the writer must begin again.
-                    _ if part.is_last => {
-                        Ok(Err(NoFuel { wait_ms: 0, only_expensive_calls_wait: false }))
-                    }
-                    _ => Ok(Ok(Ok(Vec::new()))),
-                }
-            }
+            Entry::Part(part) => self.run_part(state, head, part),
         }
+    }
+
+    /// Stores a part, or runs its entry if it is the last. [`Error::Gone`] tells the writer to
+    /// begin again.
+    fn run_part(
+        &mut self,
+        state: &mut State<'_>,
+        head: &mut Head,
+        part: &Part,
+    ) -> Result<Reply, Fault> {
+        const { assert!(P::CALL_BYTES_MAX <= crate::LONG_CALL_BYTES_MAX) };
+        let Sealed { sender, time_ms, .. } = self.record;
+        self.charge_sender(fuel::write_cost(2 * part.bytes.len()));
+        let budget = self.sender_account.as_ref().filter(|_| part.is_last).map(|it| &it.budget);
+        if let Some(Err(wait)) = budget.map(|it| it.check_may_begin_long_call(P::FUEL_PER_MS)) {
+            return Ok(Err(wait));
+        }
+        let whole = match parts::add(state, sender, part, *time_ms, P::CALL_BYTES_MAX)? {
+            Arrival::Stored => return Ok(Ok(Ok(Vec::new()))),
+            Arrival::Dropped => return Ok(Ok(Err(Error::Gone))),
+            Arrival::Complete(whole) => whole,
+        };
+        state.set_savepoint();
+        // A short last part can be repeated, and makes us read all others each time.
+        self.charge_sender(fuel::read_cost(whole.len()));
+        let entry = Entry::from_parts(&whole);
+        drop(whole);
+        let reply = match entry {
+            Some(entry) => self.run_entry(state, head, &entry)?,
+            None => Ok(Err(Error::TooLong)),
+        };
+        if reply.is_ok() {
+            parts::discard(state, sender.as_bytes())?;
+        }
+        Ok(reply)
     }
 
     fn run_group(
@@ -286,7 +316,8 @@ impl<P: Program> BatchRunner<'_, P> {
         let limit = if extra.is_ok() { CALL_FUEL_MAX } else { allowance };
         state.meter = FuelMeter::new(limit, P::TOO_COSTLY);
         state.meter.allows_prepaid = extra.is_ok();
-        state.caller = Caller::Member { stored: account.stored };
+        state.caller =
+            Caller::Member { stored: account.stored + parts::stored_bytes(state, sender)? };
         let before = state.bytes();
         let outcome = run_program(self.program, state, &call)?;
         let wasted =

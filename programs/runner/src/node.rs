@@ -16,7 +16,9 @@ use smol::future::poll_once;
 
 use crate::error::Error;
 use crate::http::{self, Server, unavailable};
-use crate::log::{ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Report, Sealed, Snapshot};
+use crate::log::{
+    ChainStreamItem, FinalBlockLookup, Log, News, Outlook, Quota, Report, Sealed, Snapshot,
+};
 
 /// How long a fresh read is retried while the node restarts or its voters are slow.
 const FRESH_READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,6 +39,7 @@ struct SpacesResponse {
     /// Missing from a node of release 0.2.0, which also lacks the options `chain` and `height`.
     final_height: Option<u64>,
     block: Option<String>,
+    quota: Option<Quota>,
 }
 
 #[derive(Deserialize)]
@@ -245,6 +248,10 @@ impl Log for Node {
 
     async fn check_quorum(&self) -> Result<(), Error> {
         self.ask_for_fresh_height().await.map(drop).map_err(|(error, _)| error)
+    }
+
+    async fn quota(&self) -> Result<Option<Quota>, Error> {
+        Ok(self.fetch_spaces().await?.quota)
     }
 
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {

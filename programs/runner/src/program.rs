@@ -18,6 +18,10 @@ pub trait Program: Send + 'static {
     const FUEL_PER_MS: u64 = 600;
     /// The fuel allowed for each byte of a call. Work beyond that is paid from a small budget.
     const FUEL_PER_BYTE: u64 = 2;
+    /// The longest call from the switch on, up to [`LONG_CALL_BYTES_MAX`](crate::LONG_CALL_BYTES_MAX).
+    /// A call that does not fit a record spans several, which needs `HAS_PRICES`. Like that, this
+    /// changes results.
+    const CALL_BYTES_MAX: usize = crate::CALL_BYTES_MAX;
     /// The reason that a caller gets when its call or read exceeds the fuel limit.
     const TOO_COSTLY: &'static [u8] = b"this is too much work for one call";
 

@@ -20,12 +20,10 @@ use crate::fuel::{self, NoFuel};
 use crate::state::State;
 
 pub use crate::encoding::{decode, digest, encode};
-pub use crate::group::{CallGroup, GatewaySigningKey, GroupResult, Outcome, Signature};
+pub use crate::group::{CallGroup, GROUP_MAX, GatewaySigningKey, GroupResult, Outcome, Signature};
 #[doc(hidden)]
 pub use crate::group::{Numbered, Ran};
 
-/// The most calls in a group.
-pub const GROUP_MAX: usize = 1_024;
 /// How many bytes of a group's results are stored, for a gateway that sends the group again.
 const STORED_RESULT_BYTES_MAX: usize = 64 * 1024;
 const RETURNED_RESULT_BYTES_MAX: usize = 3 * 1024 * 1024;

@@ -97,6 +97,7 @@ impl<P: Program> Replica<P> {
                     }
                     ExecutorInput::NodeIsBehind
                     | ExecutorInput::Stop(_)
+                    | ExecutorInput::Defragment(_)
                     | ExecutorInput::ExpectBatch(..)
                     | ExecutorInput::Read(_) => {}
                 }

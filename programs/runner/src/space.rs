@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
-use smol::lock::{Mutex, Semaphore};
+use smol::lock::Semaphore;
 
 use crate::batch::Entry;
 use crate::checker::StateChecker;
@@ -18,6 +18,7 @@ use crate::follower::LogFollower;
 use crate::http::{unavailable, within};
 use crate::log::{Log, Report};
 use crate::machine::Reply;
+use crate::part_writer::PartWriter;
 use crate::position::AppliedPosition;
 use crate::program::Program;
 use crate::progress::SharedProgress;
@@ -40,14 +41,17 @@ type ReadHeightSender = Sender<Result<Option<u64>, Error>>;
 
 /// A running key space. Dropping it stores its state, and ends its threads.
 pub struct Space {
+    dir: PathBuf,
     calls: Sender<QueuedEntry>,
+    /// Entries that need several records. It holds one, so the others go when their callers do.
+    long_calls: Sender<QueuedEntry>,
+    /// The program's [`Program::CALL_BYTES_MAX`].
+    long_call_bytes_max: usize,
     executor_inputs: Sender<ExecutorInput>,
     read_height_requests: Sender<ReadHeightSender>,
     shared: SharedProgress,
     quorum: Quorum,
     retry_permits: Semaphore,
-    /// Held while the parts of an entry are queued, since no others may come between them.
-    split_entry_lock: Mutex<()>,
     /// Carries no messages. It closes once the key space has stopped and reported that to the node.
     stopped_signal: Receiver<()>,
     threads: Vec<JoinHandle<()>>,
@@ -58,6 +62,7 @@ struct NodeThread<L> {
     log: L,
     dir: PathBuf,
     calls: (Sender<QueuedEntry>, Receiver<QueuedEntry>),
+    long_calls: Receiver<QueuedEntry>,
     read_height_requests: Receiver<ReadHeightSender>,
     quorum_checker: QuorumChecker,
     executor_inputs: Sender<ExecutorInput>,
@@ -92,6 +97,7 @@ impl Space {
             send_last_report(&log, &shared);
         })?;
         let calls = channel::bounded(QUEUED_CALLS_MAX);
+        let (long_calls, long_call_queue) = channel::bounded(1);
         let (reads, read_queue) = channel::bounded(PENDING_READS_MAX);
         let (inputs, input_queue) = channel::bounded(QUEUED_INPUTS_MAX);
         let (alive, stopped_signal) = channel::bounded::<()>(1);
@@ -99,20 +105,22 @@ impl Space {
         let position = AppliedPosition::new(&head);
         let (quorum, quorum_checker) = quorum::new(&shared);
         let mut space = Space {
+            dir: dir.to_owned(),
             calls: calls.0.clone(),
+            long_calls,
+            long_call_bytes_max: P::CALL_BYTES_MAX,
             executor_inputs: inputs.clone(),
             read_height_requests: reads,
             shared: shared.clone(),
             quorum,
             retry_permits: Semaphore::new(CONCURRENT_RETRIES_MAX),
-            split_entry_lock: Mutex::new(()),
             stopped_signal,
             threads: Vec::new(),
         };
-        let mut executor = Executor::new(program, database, head, shared.clone());
+        let mut executor = Executor::new(program, dir.to_owned(), head, shared.clone());
         let progress = shared.clone();
         space.threads.push(spawn(move || {
-            let ended = catch_unwind(AssertUnwindSafe(|| executor.run(&input_queue)));
+            let ended = catch_unwind(AssertUnwindSafe(|| executor.run(database, &input_queue)));
             let ended =
                 ended.unwrap_or_else(|_| Err(Fault::Broken("its program has panicked".to_owned())));
             let reason = ended.map_or_else(Fault::into_message, |()| "it was closed".to_owned());
@@ -127,6 +135,7 @@ impl Space {
             log,
             dir: dir.to_owned(),
             calls,
+            long_calls: long_call_queue,
             read_height_requests: read_queue,
             quorum_checker,
             executor_inputs: inputs,
@@ -141,20 +150,16 @@ impl Space {
 
     /// Writes a call, and returns its result once it is sealed and has run. This waits while the
     /// network cannot seal or this member has no fuel. If you drop the future, the call may still
-    /// run.
+    /// run. A call that spans records also waits for the member's quota, which can take minutes.
     pub async fn call(&self, bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
-        match bytes.len() <= CALL_BYTES_MAX {
-            true => self.write_with_fuel_retries(Entry::Call(bytes)).await,
-            false => Err(Error::TooLong),
-        }
+        self.check_length(bytes.len()).await?;
+        self.write_with_fuel_retries(Entry::Call(bytes)).await
     }
 
     /// Like [`Space::call`], for a gateway's group. Each call runs once, however often it is sent.
     pub async fn call_numbered(&self, group: CallGroup) -> Result<GroupResult, Error> {
-        match group.bytes() <= CALL_BYTES_MAX {
-            true => self.submit_group(group.calls.len(), Entry::Numbered(group)).await,
-            false => Err(Error::TooLong),
-        }
+        self.check_group_length(&group).await?;
+        self.submit_group(group.calls.len(), Entry::Numbered(group)).await
     }
 
     /// Like [`Space::call_numbered`], with the gateway's signature, which is dropped before the
@@ -164,10 +169,36 @@ impl Space {
         group: CallGroup,
         signature: Signature,
     ) -> Result<GroupResult, Error> {
-        match self.shared.with(|it| it.has_switched_rules) && group.bytes() <= CALL_BYTES_MAX {
+        self.check_group_length(&group).await?;
+        match self.shared.with(|it| it.has_switched_rules) {
             true => self.submit_group(group.calls.len(), Entry::Signed(group, signature)).await,
             false => self.call_numbered(group).await,
         }
+    }
+
+    /// The longest call that the key space takes now: [`Program::CALL_BYTES_MAX`] from the switch
+    /// on, and before it what fits a record.
+    pub async fn call_bytes_max(&self) -> Result<usize, Error> {
+        // Only a key space that has caught up knows about the switch.
+        self.read(|_| Ok(())).await?;
+        let has_switched = self.shared.with(|it| it.has_switched_rules);
+        Ok(if has_switched { self.long_call_bytes_max } else { CALL_BYTES_MAX })
+    }
+
+    /// The size of the database's file. The file reuses free pages, but only
+    /// [`Space::defragment`] shrinks it.
+    pub fn file_bytes(&self) -> Result<u64, Error> {
+        database::file_bytes(&self.dir).map_err(unavailable)
+    }
+
+    /// Gives the free pages of the database's file back to the file system. Calls and reads wait
+    /// meanwhile, and the disk needs room for a copy of the state.
+    pub async fn defragment(&self) -> Result<(), Error> {
+        let (done, result) = channel::bounded(1);
+        let input = ExecutorInput::Defragment(done);
+        self.executor_inputs.send(input).await.map_err(|_| self.stop_error())?;
+        let result = result.recv().await.map_err(|_| self.stop_error())?;
+        result.map_err(|fault| unavailable(fault.into_message()))
     }
 
     /// Writes an entry that does nothing, and waits until it has run. By then, the calls that other
@@ -237,6 +268,20 @@ impl Space {
         self.stop_error()
     }
 
+    async fn check_length(&self, bytes: usize) -> Result<(), Error> {
+        let fits = bytes <= CALL_BYTES_MAX || bytes <= self.call_bytes_max().await?;
+        fits.then_some(()).ok_or(Error::TooLong)
+    }
+
+    /// Fails unless the group fits a record, or has only one call and that may span records.
+    async fn check_group_length(&self, group: &CallGroup) -> Result<(), Error> {
+        match &group.calls[..] {
+            _ if group.bytes() <= CALL_BYTES_MAX => Ok(()),
+            [call] => self.check_length(call.len().max(CALL_BYTES_MAX + 1)).await,
+            _ => Err(Error::TooLong),
+        }
+    }
+
     async fn linearizable_read_height(&self) -> Result<Option<u64>, Error> {
         self.check_node_caught_up()?;
         let (answer, answered) = channel::bounded(1);
@@ -285,9 +330,14 @@ impl Space {
 
     /// Writes an entry, and writes it again whenever it had no effect for lack of fuel.
     async fn write_with_fuel_retries(&self, entry: Entry) -> Result<Vec<u8>, Error> {
+        if !entry.fits_record() {
+            // The writer of parts waits for fuel itself.
+            let reply = self.write(&self.long_calls, entry).await?;
+            return reply.map_err(|_| unavailable("this member has no fuel"))?;
+        }
         let mut permit = None;
         loop {
-            let wait = match self.write(entry.clone()).await? {
+            let wait = match self.write(&self.calls, entry.clone()).await? {
                 Ok(result) => return result,
                 Err(wait) => wait,
             };
@@ -299,21 +349,11 @@ impl Space {
         }
     }
 
-    async fn write(&self, entry: Entry) -> Result<Reply, Error> {
+    async fn write(&self, queue: &Sender<QueuedEntry>, entry: Entry) -> Result<Reply, Error> {
         self.check_node_caught_up()?;
-        let id =
-            if entry.needs_rules_switch() { getrandom::u64().map_err(unavailable)? } else { 0 };
-        let (entries, mut replies) = (entry.split(id), Vec::new());
-        let permit =
-            if entries.len() > 1 { Some(self.split_entry_lock.lock().await) } else { None };
-        for entry in entries {
-            let (answer, answered) = channel::bounded(1);
-            self.calls.send((entry, answer)).await.map_err(|_| self.stop_error())?;
-            replies.push(answered);
-        }
-        drop(permit);
-        let last = replies.last().expect("an entry has a part");
-        last.recv().await.map_err(|_| self.stop_error())
+        let (answer, answered) = channel::bounded(1);
+        queue.send((entry, answer)).await.map_err(|_| self.stop_error())?;
+        answered.recv().await.map_err(|_| self.stop_error())
     }
 
     /// Fails while the node is behind the state: a read could return values that the network has
@@ -345,8 +385,16 @@ impl Drop for Space {
 impl<L: Log> NodeThread<L> {
     /// Runs until the executor has ended.
     fn run(self, position: AppliedPosition, executor_ended: &Receiver<()>) {
-        let NodeThread { log, dir, calls, read_height_requests, executor_inputs, shared, .. } =
-            &self;
+        let NodeThread {
+            log,
+            dir,
+            calls,
+            long_calls,
+            read_height_requests,
+            executor_inputs,
+            shared,
+            ..
+        } = &self;
         let topic = shared.with(|it| it.report.topic.clone());
         let retry_pause = Duration::from_secs(2);
         let follower = LogFollower {
@@ -371,16 +419,20 @@ impl<L: Log> NodeThread<L> {
         let tasks = [
             executor.spawn(follower.run(&topic)),
             executor.spawn(writer::run(log, &topic, &calls.1, executor_inputs)),
+            executor.spawn(PartWriter { log, calls: &calls.0 }.run(long_calls)),
             executor.spawn(self.serve_read_heights()),
             executor.spawn(self.quorum_checker.run(log)),
             executor.spawn(checker.run()),
         ];
         smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
         drop((tasks, executor));
-        calls.1.close();
+        for queue in [&calls.1, long_calls] {
+            queue.close();
+            while queue.try_recv().is_ok() {}
+        }
         read_height_requests.close();
         self.quorum_checker.close();
-        while calls.1.try_recv().is_ok() || read_height_requests.try_recv().is_ok() {}
+        while read_height_requests.try_recv().is_ok() {}
         send_last_report(log, shared);
     }
 

@@ -16,8 +16,12 @@ use crate::encoding::{decode, encode};
 use crate::error::Fault;
 use crate::fuel::{self, FuelMeter};
 
-/// The longest key that LMDB allows. Writing a longer key, or an empty one, refuses the call.
+/// The longest key before the switch, and for programs without prices. Writing a longer key, or an
+/// empty one, refuses the call.
 pub const KEY_BYTES_MAX: usize = 511;
+/// The longest key from the switch on. LMDB takes 1,982 bytes with pages of 4 KiB, the smallest
+/// that Linux has.
+pub const LONG_KEY_BYTES_MAX: usize = 1_960;
 /// In the size of a transaction, this many changed bytes count as one more change.
 const BYTES_PER_CHANGE: usize = 512;
 
@@ -90,7 +94,7 @@ impl<'a> State<'a> {
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
-        let value = if is_valid_key(key) { self.value_in(Table::Rows, key)? } else { None };
+        let value = if self.is_valid_key(key) { self.value_in(Table::Rows, key)? } else { None };
         self.meter.spend(fuel::read_cost(value.map_or(0, <[u8]>::len)))?;
         Ok(value)
     }
@@ -227,9 +231,19 @@ impl<'a> State<'a> {
         self.spill_if_large()
     }
 
+    /// Whether LMDB accepts this key. A database error would stop the key space on every member.
+    fn is_valid_key(&self, key: &[u8]) -> bool {
+        (1..=self.key_bytes_max()).contains(&key.len())
+    }
+
+    fn key_bytes_max(&self) -> usize {
+        if self.is_before_rules_switch() { KEY_BYTES_MAX } else { LONG_KEY_BYTES_MAX }
+    }
+
     fn set_or_delete(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
-        if !is_valid_key(key) {
-            return Err(Fault::Refused(format!("a key has 1 to {KEY_BYTES_MAX} bytes").into()));
+        if !self.is_valid_key(key) {
+            let most = self.key_bytes_max();
+            return Err(Fault::Refused(format!("a key has 1 to {most} bytes").into()));
         }
         let before = self.total_row_bytes;
         self.set_or_delete_in(Table::Rows, key, value)?;
@@ -313,11 +327,6 @@ pub(crate) fn open_database(
 
 fn lost_transaction_error() -> Fault {
     Fault::Broken("the database could not be written".to_owned())
-}
-
-/// Whether LMDB accepts this key. A database error would stop the key space on every member.
-fn is_valid_key(key: &[u8]) -> bool {
-    (1..=KEY_BYTES_MAX).contains(&key.len())
 }
 
 #[cfg(test)]

@@ -51,6 +51,10 @@ pub(crate) async fn run(
             let batch = Batch::new(entries);
             key = batch.idempotency_key();
             texts.push(batch.to_text());
+            // The parts of an entry are queued one by one, and may not all have been there yet.
+            if matches!(batch.entries.last(), Some(Entry::Part(_))) {
+                left_over = left_over.or_else(|| next_awaited(calls));
+            }
             // Weak senders, so that the callers still wake when the executor drops its own.
             waiting.extend(answers.iter().map(Sender::downgrade));
             if inputs.send(ExecutorInput::ExpectBatch(batch.nonce, answers)).await.is_err() {
@@ -82,11 +86,15 @@ fn fill_batch(
         bytes += entry.bytes();
         entries.push(entry);
         answers.push(answer);
-        // A call whose client has given up should not happen much later.
-        *next =
-            std::iter::from_fn(|| calls.try_recv().ok()).find(|(_, answer)| !answer.is_closed());
+        *next = next_awaited(calls);
     }
     (entries, answers)
+}
+
+/// Takes the next entry whose caller still waits. A call whose client has given up should not
+/// happen much later.
+fn next_awaited(calls: &Receiver<(Entry, ReplySender)>) -> Option<(Entry, ReplySender)> {
+    std::iter::from_fn(|| calls.try_recv().ok()).find(|(_, answer)| !answer.is_closed())
 }
 
 pub(crate) async fn write_with_retries(

@@ -25,9 +25,9 @@ use crate::shell::telemetry::parts::LogLevels;
 use fault::Fault;
 use raw::{AnyKey, Key, Raw, Source};
 use value::{
-    AUTO, parse_block_retention, parse_bool, parse_default_log_level, parse_etcd_listen,
-    parse_host_names, parse_http_port, parse_is_metered, parse_listen, parse_map_size,
-    parse_memory_class, parse_optional_contact, parse_parent_pid, parse_peers,
+    AUTO, CompactAfter, parse_block_retention, parse_bool, parse_default_log_level,
+    parse_etcd_listen, parse_host_names, parse_http_port, parse_is_metered, parse_listen,
+    parse_map_size, parse_memory_class, parse_optional_contact, parse_parent_pid, parse_peers,
     parse_public_address,
 };
 
@@ -117,6 +117,7 @@ pub(crate) struct NodeSettings {
     pub http: Option<HttpPortConfig>,
     pub keep: Keep,
     pub etcd_listen: Option<Endpoint>,
+    pub compact_after: CompactAfter,
     /// Whether this board probes the targets of other members' monitors.
     pub probes_for_others: bool,
 }
@@ -129,6 +130,7 @@ impl NodeSettings {
             http: layers.http()?,
             keep: layers.block_retention()?,
             etcd_listen: layers.etcd_listen()?,
+            compact_after: layers.compact_after()?,
             probes_for_others: layers.probes_for_others()?,
         })
     }
@@ -139,6 +141,9 @@ impl NodeSettings {
         keys.extend((self.http != other.http).then(|| Key::Http.name()));
         keys.extend((self.keep != other.keep).then(|| Key::Keep.name()));
         keys.extend((self.etcd_listen != other.etcd_listen).then(|| Key::Etcd.name()));
+        keys.extend(
+            (self.compact_after != other.compact_after).then(|| AnyKey::CompactAfter.name()),
+        );
         if self.probes_for_others != other.probes_for_others {
             keys.push(AnyKey::ProbeForOthers.name());
         }
@@ -230,6 +235,7 @@ impl Layers {
         self.http()?;
         self.block_retention()?;
         self.etcd_listen()?;
+        self.compact_after()?;
         self.probes_for_others()?;
         let memory = self.parse_value(Key::Memory, parse_memory_class)?;
         let mut bounds = memory.bounds();
@@ -280,6 +286,11 @@ impl Layers {
         self.parse_value(Key::Etcd, parse_etcd_listen)
     }
 
+    /// At which age the key-value store compacts its history.
+    pub(crate) fn compact_after(&self) -> Result<CompactAfter, Failure> {
+        self.parse_value(AnyKey::CompactAfter, value::parse_compact_after)
+    }
+
     /// For how long blocks without records are kept.
     pub(crate) fn block_retention(&self) -> Result<Keep, Failure> {
         self.parse_value(Key::Keep, parse_block_retention)
@@ -296,6 +307,7 @@ impl Layers {
                 AnyKey::Released(key) => self.failure_of(key),
                 AnyKey::ProbeForOthers => self.probes_for_others().err(),
                 AnyKey::LocalPage => self.local_page().err(),
+                AnyKey::CompactAfter => self.compact_after().err(),
             }?;
             // Defaults are valid, so an invalid value always has a source.
             let source = self.raw.setting_of_any(key)?.source.clone();
@@ -393,6 +405,7 @@ impl Layers {
             AnyKey::Released(key) => default_value(key),
             AnyKey::ProbeForOthers => Some("on"),
             AnyKey::LocalPage => None,
+            AnyKey::CompactAfter => Some(AUTO),
         };
         self.raw.setting_of_any(key).map(|setting| setting.text.as_str()).or(default)
     }

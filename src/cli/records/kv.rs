@@ -7,7 +7,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use ct_codecs::{Base64, Encoder};
 use hypernode_core::types::text::plain;
-use hypernode_runner::CALL_BYTES_MAX;
+use hypernode_runner::LONG_CALL_BYTES_MAX;
 use serde_json::{Value, json};
 
 use crate::base::exit::Exit;
@@ -23,9 +23,8 @@ pub(super) mod serve;
 
 /// The time after which `kv watch` retries an unreachable node.
 const WATCH_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The longest value that fits a call with any key.
-const VALUE_BYTES_MAX: usize = 44_000;
-const _: () = assert!(VALUE_BYTES_MAX + 2_000 < CALL_BYTES_MAX);
+/// A longer value is not even sent. The store's limit is a little lower, since it counts the key.
+const VALUE_BYTES_MAX: usize = LONG_CALL_BYTES_MAX;
 
 /// Read and write the key-value store that all members share.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -165,11 +164,11 @@ pub(crate) struct Put {
     #[argh(switch)]
     pub json: bool,
 
-    /// the key, of at most 500 bytes
+    /// the key, of at most 1900 bytes
     #[argh(positional)]
     key: String,
 
-    /// the value, of at most 44000 bytes; without it standard input is taken byte for byte
+    /// the value, of at most 1.5 MiB with the key; without it standard input is taken byte for byte
     #[argh(positional)]
     value: Option<String>,
 }
@@ -366,7 +365,7 @@ impl Put {
             .ok()
             .filter(|_| value.len() <= VALUE_BYTES_MAX)
             .ok_or_else(too_long)?;
-        let done = client.post(
+        let done = client.for_write_of(value.len()).post(
             "/put",
             &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),
         )?;

@@ -54,7 +54,7 @@ impl Run {
         let layers = self.config_layers()?;
         parent::exit_with_parent(&layers)?;
         let settings = load_settings(&layers)?;
-        let NodeSettings { config, log_levels, http, keep, etcd_listen, probes_for_others } =
+        let NodeSettings { config, log_levels, http, keep, etcd_listen, probes_for_others, .. } =
             &settings;
         start_log(config.log)?;
         log_levels.apply();

@@ -12,11 +12,13 @@ use super::options::RequestOptions;
 use crate::service::{RequestContext, Service};
 use crate::wire::invalid_argument_error;
 
-/// The most keys in one answer. Even with the longest values, they fit the store's answer limit.
+/// The most keys in one answer.
 const KEYS_PER_PAGE_MAX: i64 = 300;
 const KEYS_PER_PAGE_DEFAULT: i64 = 100;
-/// A page gets no further key once its JSON has reached this size.
+/// A page gets no further key, or revision, that would bring its JSON beyond this size.
 const PAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// A text with more control characters is sent in base64, since JSON takes six bytes for each.
+const CONTROL_CHARACTERS_MAX: usize = 48 * 1024;
 
 /// Answers `GET /v1/kv` with one page of keys.
 pub(super) async fn list(
@@ -54,10 +56,13 @@ pub(super) async fn read_range(
     }
     options.reject_unknown()?;
     let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
-    let mut done =
-        service.txn(context, RequestOp { request_range, ..RequestOp::default() }.into()).await?;
+    let txn = RequestOp { request_range, ..RequestOp::default() }.into();
+    hypernode_kv::check(&txn)?;
+    let query = Query { fresh: !serializable, txn: Some(txn), ..Query::default() };
+    let mut done = super::run_query(service, context, query).await?.txn.unwrap_or_default();
     let found = done.responses.pop().and_then(|it| it.response_range).unwrap_or_default();
-    Ok(RangeResponse { more: found.count > limit, ..found })
+    // If large values have cut the answer short, it still has two keys.
+    Ok(RangeResponse { more: found.more || found.count > limit, ..found })
 }
 
 /// Renders the keys that fit into one page, and returns the key at which the next page starts.
@@ -67,10 +72,12 @@ pub(super) fn render_page(
 ) -> (Vec<Value>, Option<Vec<u8>>) {
     let (mut shown, mut bytes) = (Vec::new(), 0);
     for kv in found.kvs.iter().take(found.kvs.len().saturating_sub(usize::from(found.more))) {
-        if bytes < PAGE_BYTES_MAX {
-            shown.push(show(kv));
-            bytes += shown.last().map_or(0, |it| it.to_string().len());
+        let key = show(kv);
+        bytes += key.to_string().len();
+        if bytes > PAGE_BYTES_MAX && !shown.is_empty() {
+            break;
         }
+        shown.push(key);
     }
     let next = found.kvs.get(shown.len()).map(|it| it.key.clone());
     (shown, next)
@@ -172,14 +179,28 @@ pub(super) async fn poll_changes(
         };
         return Err(Refusal::new(Code::OutOfRange, message));
     }
-    let change = |event: &Event| {
+    let (changes, next) = render_changes(&news.events);
+    Ok(json!({ "changes": changes, "next": next.or(found.next.pop()).unwrap_or(start_revision) }))
+}
+
+/// Renders the whole revisions that fit into one page, and returns the first that does not.
+fn render_changes(events: &[Event]) -> (Vec<Value>, Option<i64>) {
+    let revision_of = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
+    let render = |event: &Event| {
         let mut change = event.kv.as_ref().map_or_else(|| json!({}), key_to_json);
         change["deleted"] = (event.kind == EventType::Delete as i32).into();
         change
     };
-    Ok(
-        json!({ "changes": news.events.iter().map(change).collect::<Value>(), "next": found.next.pop().unwrap_or(start_revision) }),
-    )
+    let (mut shown, mut bytes) = (Vec::new(), 0);
+    for revision in events.chunk_by(|one, next| revision_of(one) == revision_of(next)) {
+        let changes: Vec<_> = revision.iter().map(render).collect();
+        bytes += changes.iter().map(|it| it.to_string().len()).sum::<usize>();
+        if bytes > PAGE_BYTES_MAX && !shown.is_empty() {
+            return (shown, Some(revision_of(&revision[0])));
+        }
+        shown.extend(changes);
+    }
+    (shown, None)
 }
 
 /// A range as etcd names it: its first key, and its end unless it is one key.
@@ -205,10 +226,13 @@ fn key_to_json(kv: &KeyValue) -> Value {
     key
 }
 
-/// Adds bytes to an object: as text under `name` if they are UTF-8, else under `NAME_base64`.
+/// Adds bytes to an object: as text under `name` if they are UTF-8, else under `NAME_base64`. So
+/// are long texts that consist largely of control characters.
 pub(super) fn insert_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
+    let is_long_escape = |byte: &&u8| **byte < b' ' && !b"\n\r\t".contains(byte);
+    let is_compact = bytes.iter().filter(is_long_escape).count() <= CONTROL_CHARACTERS_MAX;
     match std::str::from_utf8(bytes) {
-        Ok(text) => object[name] = text.into(),
-        Err(_) => object[format!("{name}_base64")] = bytes.to_vec().to_json(),
+        Ok(text) if is_compact => object[name] = text.into(),
+        Ok(_) | Err(_) => object[format!("{name}_base64")] = bytes.to_vec().to_json(),
     }
 }

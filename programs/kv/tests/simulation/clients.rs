@@ -16,11 +16,15 @@ use crate::{Coverage, Rng};
 
 const HONEST: [&str; 3] = ["anna", "ben", "cleo"];
 const HOSTILE: &str = "mallory";
+const LONG_WRITER: &str = "dora";
 const TOPIC: &str = "kv1:default";
 
 pub struct Clients {
     leases: Vec<Holder>,
     gateway: Gateway,
+    /// The parts of a long put that are not written yet. They come seconds apart, so that crashes,
+    /// snapshots and pruning fall between them.
+    parts: Vec<Entry>,
 }
 
 /// A client with a lease.
@@ -60,6 +64,7 @@ impl Clients {
         Clients {
             leases: (1..=3).map(holder).collect(),
             gateway: Gateway { key, group, waits_for: None },
+            parts: Entry::Call(put(b"big".into(), 2 * CALL_BYTES_MAX, 0)).split(range),
         }
     }
 
@@ -73,6 +78,9 @@ impl Clients {
             return;
         }
         self.gateway.write(chain, rng);
+        if chain.height() >= chain.switch && !self.parts.is_empty() && rng.one_in(25) {
+            chain.write(LONG_WRITER, vec![self.parts.remove(0)], 0);
+        }
         if rng.one_in(2) {
             let entries = (0..=rng.below(3)).map(|_| any_entry(rng)).collect();
             chain.write(HONEST[rng.index(3)], entries, 0);
@@ -91,6 +99,11 @@ impl Clients {
         let waits = replies.iter().filter(|it| it.is_err()).count() as u64;
         assert!(waits == 0 || write.sender == HOSTILE, "{} has had to wait for fuel", write.sender);
         coverage.waits_for_fuel += waits;
+        if write.sender == LONG_WRITER {
+            // Only the last part has a result.
+            let result = replies[0].as_ref().unwrap().as_ref().unwrap();
+            coverage.long_calls += u64::from(!result.is_empty());
+        }
         for holder in self.leases.iter_mut().filter(|it| it.waits_for == Some(write.tag)) {
             (holder.waits_for, holder.confirmed_ms) = (None, Some(chain.now_ms));
         }

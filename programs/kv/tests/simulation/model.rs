@@ -18,7 +18,8 @@ pub struct TestStore;
 
 impl Program for TestStore {
     const NAME: &'static str = Store::NAME;
-    const BYTES_MAX: u64 = 1 << 20;
+    const BYTES_MAX: u64 = 2 << 20;
+    const CALL_BYTES_MAX: usize = Store::CALL_BYTES_MAX;
     const HAS_PRICES: bool = true;
 
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {

@@ -104,15 +104,17 @@ pub(crate) enum AnyKey {
     Released(Key),
     ProbeForOthers,
     LocalPage,
+    CompactAfter,
 }
 
 impl AnyKey {
     /// All keys, in the order of the documentation.
     pub(crate) fn all() -> impl Iterator<Item = AnyKey> {
-        Key::ALL
-            .into_iter()
-            .map(AnyKey::Released)
-            .chain([AnyKey::ProbeForOthers, AnyKey::LocalPage])
+        Key::ALL.into_iter().map(AnyKey::Released).chain([
+            AnyKey::ProbeForOthers,
+            AnyKey::LocalPage,
+            AnyKey::CompactAfter,
+        ])
     }
 
     /// The key's name in files.
@@ -121,6 +123,7 @@ impl AnyKey {
             AnyKey::Released(key) => key.name(),
             AnyKey::ProbeForOthers => "probe_for_others",
             AnyKey::LocalPage => "local_page",
+            AnyKey::CompactAfter => "compact_after",
         }
     }
 

@@ -79,6 +79,31 @@ pub(crate) fn parse_local_page(text: &str) -> Result<Option<HttpPortConfig>, Str
     }
 }
 
+/// At which age the key-value store compacts its history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CompactAfter {
+    /// Only on a card, and only in key spaces that release 0.2.0 cannot have made.
+    Auto,
+    Off,
+    Age(std::time::Duration),
+}
+
+pub(crate) fn parse_compact_after(text: &str) -> Result<CompactAfter, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        AUTO | "" => Ok(CompactAfter::Auto),
+        "off" | "never" | "0" => Ok(CompactAfter::Off),
+        // etcd reads a bare number as hours, and our other times as seconds.
+        number if parse_unsigned(number).is_ok() => {
+            Err(format!("{text:?} has no unit: write {number}h for hours"))
+        }
+        time => {
+            let age = duration::parse(time).ok().filter(|age| age.as_secs() >= 1);
+            let advice = || format!("{text:?}: write {AUTO}, off, or a time such as 12h or 30min");
+            age.map(CompactAfter::Age).ok_or_else(advice)
+        }
+    }
+}
+
 /// The port for etcd's clients. A port alone is for this machine only.
 pub(crate) fn parse_etcd_listen(text: &str) -> Result<Option<Endpoint>, String> {
     let lower = text.to_ascii_lowercase();

@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use ct_codecs::{Base64, Decoder};
+use hypernode_kv::write_timeout;
+use hypernode_runner::CALL_BYTES_MAX;
 use serde_json::Value;
 
 use crate::base::failure::Failure;
@@ -12,6 +14,8 @@ use crate::base::input::api::{self, ApiClient, TOKEN_ENV_VAR};
 /// The time limit of a request. It exceeds the store's own, since a write may have to wait out the
 /// slot of a dead member.
 const TIMEOUT: Duration = Duration::from_secs(45);
+/// How much longer than the store a large write waits, since it may first wait for its turn.
+const LARGE_WRITE_MARGIN: Duration = Duration::from_secs(75);
 
 /// A client for one key space of the store.
 pub(crate) struct Client {
@@ -27,6 +31,12 @@ impl Client {
         space: Option<String>,
     ) -> Result<Client, Failure> {
         Ok(Client { api: ApiClient::from_options(api, config)?.with_timeout(TIMEOUT), space })
+    }
+
+    /// Gives the client as much time as a write with a body of `bytes` may take.
+    pub(crate) fn for_write_of(self, bytes: usize) -> Client {
+        let time = (bytes > CALL_BYTES_MAX).then(|| write_timeout(bytes) + LARGE_WRITE_MARGIN);
+        Client { api: self.api.with_timeout(time.unwrap_or(TIMEOUT)), ..self }
     }
 
     /// Sends a GET with `options` as its query, leaving out those that are `None`.

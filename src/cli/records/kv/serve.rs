@@ -2,14 +2,16 @@
 //! default key space.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use async_signal::{Signal, Signals};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_etcd::{Access, ClientLimits, Listeners, LocalStore, Service, serve_with_limits};
-use hypernode_kv::Store;
+use hypernode_kv::{Retention, Store};
 use hypernode_runner::{Error, Node, Program, Space};
 use smol::future::FutureExt;
 use smol::stream::StreamExt;
@@ -17,6 +19,7 @@ use smol::stream::StreamExt;
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
 use crate::base::input::api::ApiClient;
+use crate::base::input::config::value::{CompactAfter, parse_compact_after};
 use crate::base::input::config::{Layers, value};
 use crate::base::input::parent;
 use crate::base::text::output::start_log;
@@ -28,6 +31,12 @@ use crate::shell::net::tcp;
 
 /// The descriptors for all but the clients on the port: the node's requests, refused clients, files.
 const RESERVED_FILES: usize = 768;
+/// For how long a new key space on a card keeps its history, unless the owner says otherwise.
+const CARD_RETENTION: Duration = Duration::from_secs(12 * 3_600);
+/// A file that only our card image has.
+const CARD_IMAGE_FILE: &str = "/etc/systemd/system/hypernode.service.d/card.conf";
+/// The major number that Linux gives the devices of SD cards and eMMC.
+const MMC_BLOCK_MAJOR: u32 = 179;
 
 /// Run another key space beside a running node, until SIGTERM or Ctrl-C. The node runs the default
 /// one itself.
@@ -45,6 +54,10 @@ pub(crate) struct Serve {
     /// name of the key space, which has keys and revisions of its own; default otherwise
     #[argh(option, default = "DEFAULT_KEY_SPACE.to_owned()", from_str_fn(parse_space_name))]
     space: String,
+
+    /// compact history older than this time, such as 12h; or off, or auto; as in the configuration otherwise
+    #[argh(option, from_str_fn(parse_compact_after))]
+    compact_after: Option<CompactAfter>,
 }
 
 impl Serve {
@@ -86,8 +99,10 @@ impl Serve {
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
         let tokens = TokenFile::in_dir(&config.data_dir);
+        let compact_after = self.compact_after.map_or_else(|| layers.compact_after(), Ok)?;
+        let store = LocalStore::new(space, config.memory.kv_response_bytes_max());
         let service = Service {
-            space: Box::new(LocalStore::new(space, config.memory.kv_response_bytes_max())),
+            space: Box::new(store.with_retention(retention(compact_after, is_on_card(&dir)))),
             guard: Box::new(move |client, token| access(&tokens, client, token)),
             cluster_id: etcd_id(&format!("{} {}", config.network.id(), self.space)),
             member_id: etcd_id(&status.address),
@@ -108,6 +123,20 @@ impl Serve {
         };
         smol::block_on(stopped.or(wait_for_stop_signal()))
     }
+}
+
+fn retention(setting: CompactAfter, is_on_card: bool) -> Retention {
+    match setting {
+        CompactAfter::Age(age) => Retention::For(age),
+        CompactAfter::Auto if is_on_card => Retention::ForNewSpaces(CARD_RETENTION),
+        CompactAfter::Auto | CompactAfter::Off => Retention::Forever,
+    }
+}
+
+/// Whether this machine runs our card image, or has `dir` on a card.
+fn is_on_card(dir: &Path) -> bool {
+    let device = dir.metadata().map(|it| rustix::fs::major(it.dev()));
+    Path::new(CARD_IMAGE_FILE).exists() || device.is_ok_and(|major| major == MMC_BLOCK_MAJOR)
 }
 
 /// Waits for SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was
@@ -157,4 +186,20 @@ pub(crate) fn etcd_id(text: &str) -> u64 {
     u64::from_be_bytes(
         *hash("etcd", &[text.as_bytes()]).0.first_chunk().expect("a hash has 32 bytes"),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_is_compacted_unasked_only_in_new_spaces_on_a_card() {
+        let on = |text, is_on_card| parse_compact_after(text).map(|it| retention(it, is_on_card));
+        assert_eq!(on("auto", true), Ok(Retention::ForNewSpaces(CARD_RETENTION)));
+        assert_eq!([on("auto", false), on("off", true)], [const { Ok(Retention::Forever) }; 2]);
+        assert_eq!(on("5m", false), Ok(Retention::For(Duration::from_secs(300))));
+        assert!(["1", "0s", "soon"].iter().all(|text| on(text, false).is_err()));
+        let image = Path::new(env!("CARGO_MANIFEST_DIR")).join("boards/image.d/all");
+        assert!(image.join(&CARD_IMAGE_FILE[1..]).exists());
+    }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_http::server::{self, Connection, FullResponse};
@@ -176,10 +177,7 @@ impl HttpExchange<'_> {
             }
             (Handler::Store, _) => {
                 service.mark_long_lived(connection)?;
-                let _permit = acquire_long_body_permit(&incoming, &service.kv_body_permits).await;
-                let body = read_body(incoming, store::BODY_BYTES_MAX).await?;
-                self.close_after(store::TIMEOUT_MS);
-                let (status, media_type, answer) = store::forward(service, &head, body).await?;
+                let (status, media_type, answer) = self.ask_store(&head, incoming).await?;
                 return Ok(Reply::Whole(status, media_type, answer));
             }
             (Handler::Ping, _) => {
@@ -205,6 +203,37 @@ impl HttpExchange<'_> {
         let result = self.service.throttle(read).await;
         self.connection.is_request_queued.set(false);
         result
+    }
+
+    /// Forwards a request to the store. The node has no memory for a large value, so such a body is
+    /// passed on as it arrives.
+    async fn ask_store(&self, head: &Parts, incoming: Incoming) -> Result<store::Answer, ApiError> {
+        let service = self.service;
+        let length = incoming.size_hint().upper().and_then(|it| usize::try_from(it).ok());
+        let is_streamed = length.is_none_or(|it| it > store::BODY_BYTES_MAX);
+        self.close_after(store::PERMIT_TIMEOUT_MS + CONNECTION_TIMEOUT_MS);
+        let permits =
+            if is_streamed { &service.kv_stream_permits } else { &service.kv_body_permits };
+        let wait = Duration::from_millis(store::PERMIT_TIMEOUT_MS);
+        let permit = hypernode_http::timeout(wait, acquire_long_body_permit(&incoming, permits));
+        let prepared = async {
+            let permit = permit.await.ok_or_else(store::busy_error)?;
+            self.close_after(CONNECTION_TIMEOUT_MS);
+            Ok((permit, store::Forward::prepare(service, head).await?))
+        };
+        let (_permit, forward) = match prepared.await {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                discard_body(incoming).await;
+                return Err(error);
+            }
+        };
+        let body = match is_streamed {
+            true => store::RequestBody::Streamed(incoming),
+            false => store::RequestBody::Whole(read_body(incoming, store::BODY_BYTES_MAX).await?),
+        };
+        self.close_after(store::timeout_ms(length.unwrap_or(usize::MAX)));
+        forward.send(body).await
     }
 
     /// Writes the records in a body, which is dropped before any wait for their seal.

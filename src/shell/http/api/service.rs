@@ -40,7 +40,9 @@ pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = 256;
 /// The most long bodies with records that are read at the same time. Further writers wait.
 pub(crate) const CONCURRENT_LONG_BODIES_MAX: usize = 4;
 /// The most long requests to the key-value store at the same time. Further ones wait.
-pub(crate) const CONCURRENT_KV_BODIES_MAX: usize = 16;
+pub(crate) const CONCURRENT_KV_BODIES_MAX: usize = 12;
+/// The most requests whose bodies are streamed to the store at the same time. Further ones wait.
+pub(crate) const CONCURRENT_KV_STREAMS_MAX: usize = 8;
 /// Once clients have caused this much work, their work pauses for as long as it took.
 const WORK_SLICE_MS: u64 = 4;
 
@@ -59,6 +61,7 @@ pub(crate) struct ApiState {
     /// Closed when the key-value store is first needed. Nothing is ever sent.
     pub kv_store_start_signal: (Sender<()>, Receiver<()>),
     pub kv_body_permits: Semaphore,
+    pub kv_stream_permits: Semaphore,
     /// Held while an answer of the store is read. They can be long, so we read one at a time.
     pub kv_response_lock: Mutex<()>,
     /// `None` until the monitors have been read from the chain.
@@ -99,6 +102,7 @@ impl ApiState {
             key_space_monitor: RefCell::default(),
             kv_store_start_signal: smol::channel::bounded(1),
             kv_body_permits: Semaphore::new(CONCURRENT_KV_BODIES_MAX),
+            kv_stream_permits: Semaphore::new(CONCURRENT_KV_STREAMS_MAX),
             kv_response_lock: Mutex::new(()),
             monitors: RefCell::default(),
             monitor_change_lock: Mutex::new(()),

@@ -16,7 +16,7 @@ use hypernode_core::types::hex;
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
-use hypernode_runner::{Outlook, Phase, Report};
+use hypernode_runner::{Outlook, Phase, Quota, Report};
 use serde_json::json;
 
 use super::access::Access;
@@ -145,6 +145,7 @@ pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
     let final_height = node.map(Node::sealed_height);
     let height = height.filter(|it| Some(*it) <= final_height);
     let block = engine.read(|db| tables::main_hash(db, height?));
+    let quota = node.map(|node| node.record_quota(request.now()));
     ok(
         "hypernode.spaces/1",
         json!({
@@ -153,6 +154,7 @@ pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
             "network_id": engine.network().id(),
             "switch_height": node.and_then(|node| node.sealed_state().rule_switch_height()),
             "final_height": final_height,
+            "quota": quota.map(|(bytes, bytes_left)| Quota::new(bytes, bytes_left)),
             "block": block.ok().flatten(),
         }),
     )

@@ -214,7 +214,9 @@ fn check_size(report: &Report) -> Option<Reason> {
     let (is_full, advice) = match report.topic.split_once(':')?.0 {
         "kv1" => (
             report.bytes >= KEY_SPACE_BYTES_MAX,
-            format!("it takes no puts from {most} MiB on; delete keys, and compact its history"),
+            format!(
+                "it takes no puts from {most} MiB on; delete keys, and compact its history, which `compact_after` in the configuration does by age"
+            ),
         ),
         "evm1" => (
             report.bytes >= KEY_SPACE_BYTES_MAX + EVM_HISTORY_BYTES,
