@@ -22,6 +22,9 @@ use crate::log::{
 
 /// How long a fresh read is retried while the node restarts or its voters are slow.
 const FRESH_READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The code with which a node refuses a fresh read. Without `retry_after` it means that the voters
+/// run, and that only a write can reach them.
+const NO_QUORUM_CODE: &str = "no_quorum";
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A client of this member's node, which serves as the [`Log`] of a program.
@@ -84,27 +87,11 @@ struct NewRecord<'a> {
 }
 
 impl Node {
-    /// Returns `None` if the voters run and cannot be asked. An error comes with the time after
-    /// which the node advises to ask again.
-    async fn ask_for_fresh_height(&self) -> Result<Option<u64>, (Error, Duration)> {
+    async fn ask_for_fresh_height(&self) -> Result<FreshHeightResponse, Error> {
         let read = async |response| {
             serde_json::from_slice(&http::whole(response).await?).map_err(unavailable)
         };
-        let response = self.server.ask(build_get_request("/v1/fresh"), read).await;
-        match response.map_err(|error| (error, Duration::ZERO))? {
-            FreshHeightResponse::Known(FreshHeight { height }) => Ok(Some(height)),
-            FreshHeightResponse::Refused { error: Refusal { code, retry_after: None, .. } }
-                if code == "no_quorum" =>
-            {
-                Ok(None)
-            }
-            FreshHeightResponse::Refused {
-                error: Refusal { message, action, retry_after, .. },
-            } => {
-                let retry_after = Duration::from_secs(retry_after.unwrap_or(0));
-                Err((unavailable(format_args!("{message}; {action}")), retry_after))
-            }
-        }
+        self.server.ask(build_get_request("/v1/fresh"), read).await
     }
 
     /// A client of the node with this socket. The node need not be running yet.
@@ -235,11 +222,23 @@ impl Log for Node {
     async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
         let mut deadline = Timer::after(FRESH_READ_TIMEOUT);
         loop {
-            let (error, retry_after) = match self.ask_for_fresh_height().await {
-                Ok(height) => return Ok(height),
-                Err(failure) => failure,
+            let error = match self.ask_for_fresh_height().await {
+                Ok(FreshHeightResponse::Known(FreshHeight { height })) => return Ok(Some(height)),
+                Ok(FreshHeightResponse::Refused {
+                    error: Refusal { code, message, action, retry_after },
+                }) => {
+                    let error = unavailable(format_args!("{message}; {action}"));
+                    match retry_after {
+                        None if code == NO_QUORUM_CODE => return Ok(None),
+                        Some(seconds) if seconds > FRESH_READ_TIMEOUT.as_secs() => {
+                            return Err(error);
+                        }
+                        None | Some(_) => error,
+                    }
+                }
+                Err(error) => error,
             };
-            if retry_after > FRESH_READ_TIMEOUT || poll_once(&mut deadline).await.is_some() {
+            if poll_once(&mut deadline).await.is_some() {
                 return Err(error);
             }
             Timer::after(RETRY_PAUSE).await;
@@ -247,11 +246,13 @@ impl Log for Node {
     }
 
     async fn check_quorum(&self) -> Result<(), Error> {
-        self.ask_for_fresh_height().await.map(drop).map_err(|(error, _)| error)
-    }
-
-    async fn quota(&self) -> Result<Option<Quota>, Error> {
-        Ok(self.fetch_spaces().await?.quota)
+        match self.ask_for_fresh_height().await? {
+            FreshHeightResponse::Refused {
+                error: Refusal { code, message, action, retry_after: Some(_) },
+            } if code == NO_QUORUM_CODE => Err(unavailable(format_args!("{message}; {action}"))),
+            // Any other refusal has another cause, which the client's own request will name.
+            FreshHeightResponse::Refused { .. } | FreshHeightResponse::Known(_) => Ok(()),
+        }
     }
 
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {
