@@ -16,6 +16,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from lib.boards import DEFAULT_ROUND_SECONDS
 from lib.cluster import Cluster
 from lib.commands import children, run
 from lib.etcd import ETCD, etcdctl, needs_etcd
@@ -27,15 +28,20 @@ from lib.waiting import wait
 VALUE_BYTES_MAX = 1_572_840
 
 
+def host_of(node):
+    """Only on loopback does the store need no token."""
+    return f"127.7.0.{node.number}"
+
+
 def start(network, count, **settings):
     net = Cluster(network, count)
     net.found("programs")
     for node in net:
-        net.settings = settings | {"etcd": f"{node.ip}:2379"}
+        net.settings = settings | {"etcd": f"{host_of(node)}:2379"}
         node.start()
     for node in net:
-        wait("the switch", 180, lambda it=node: it.status()["switch"]["height"] is not None)
-        wait("the store", 60, Gateway(node.ip).answers)
+        wait("the switch", 180, lambda it=node: (it.status()["switch"] or {}).get("height") is not None)
+        wait("the store", 60, Gateway(host_of(node)).answers)
     return net
 
 
@@ -55,7 +61,7 @@ def test_large_values_go_every_way_with_a_member_off(network):
     network.spawn_here("gateway", "env", f"HYPERNODE_TOKEN={token}", network.program, *words)
     wait("the gateway", 60, Gateway("127.0.0.1", 2479).answers)
 
-    for host in "127.0.0.1:2379", f"{net[1].ip}:2379", "127.0.0.1:2479":
+    for host in "127.0.0.1:2379", f"{host_of(net[1])}:2379", "127.0.0.1:2479":
         value, began = os.urandom(VALUE_BYTES_MAX // 2).hex(), time.monotonic()
         assert run(*etcdctl(host, "put", "k"), given=value) == "OK\n"
         network.log(f"a put of 1.5 MiB at {host} took {time.monotonic() - began:.1f} s")
@@ -73,12 +79,12 @@ def test_large_values_go_every_way_with_a_member_off(network):
     assert [len(watch.stdout.readline()) for _ in range(3 + 5 + 5)][-1] == len(zeros) + 1
 
     long_key = "k" * 1_900
-    assert run(*etcdctl(f"{net[1].ip}:2379", "put", long_key, "v")) == "OK\n"
+    assert run(*etcdctl(f"{host_of(net[1])}:2379", "put", long_key, "v")) == "OK\n"
     assert net[3].run("kv", "get", long_key) == "v"
 
 
 def test_short_writes_pass_a_long_one_among_friends(network):
-    network.has_defaults = True
+    network.has_defaults, network.round_seconds = True, DEFAULT_ROUND_SECONDS
     anna = network.add_home("anna")
     found_together(network, "friends", anna)
     file, waits = network.directory / "value", []
@@ -101,13 +107,13 @@ def test_many_large_writes_at_once_need_little_memory(network):
     resource.prlimit(store, resource.RLIMIT_DATA, (128 << 20, 128 << 20))
     value, waits = coded("v" * 1_000_000), []
     with ThreadPoolExecutor(200) as pool:
-        puts = [pool.submit(put, node.ip, "k", value) for _ in range(200)]
+        puts = [pool.submit(put, host_of(node), "k", value) for _ in range(200)]
         while not all(it.done() for it in puts):
             asked = time.monotonic()
-            status, answer = put(node.ip, "short", "")
+            status, answer = put(host_of(node), "short", "")
             waits.append(time.monotonic() - asked)
             assert status == 200, answer
-            Gateway(node.ip).ask("kv/compaction", {"revision": answer["header"]["revision"]})
+            Gateway(host_of(node)).ask("kv/compaction", {"revision": answer["header"]["revision"]})
     outcomes = collections.Counter(it.result()[1].get("message", "done") for it in puts)
     network.log(f"{outcomes}; the slowest short write took {max(waits):.1f} s")
     assert set(outcomes) == {"done", "etcdserver: too many requests"} and max(waits) < 10
@@ -117,15 +123,15 @@ def test_many_large_writes_at_once_need_little_memory(network):
 @needs_etcd
 def test_compact_after_keeps_history_and_file_small(network):
     [node] = start(network, 1, compact_after="2s")
-    host, value = f"{node.ip}:2379", coded("v" * 500_000)
+    host, value = f"{host_of(node)}:2379", coded("v" * 500_000)
     file = node.directory / "data/programs/kv1-default/data.mdb"
 
     def is_compacted(revision):
-        return Gateway(node.ip).ask("kv/range", {"key": coded("k"), "revision": revision})[1].get("code") == 11
+        return Gateway(host_of(node)).ask("kv/range", {"key": coded("k"), "revision": revision})[1].get("code") == 11
 
     sizes = []
     for _ in range(6):
-        revision = [int(put(node.ip, "k", value)[1]["header"]["revision"]) for _ in range(10)][-1]
+        revision = [int(put(host_of(node), "k", value)[1]["header"]["revision"]) for _ in range(10)][-1]
         assert not is_compacted(revision - 1)
         wait("the compaction", 30, lambda it=revision: is_compacted(it - 1))
         sizes.append(file.stat().st_size)
