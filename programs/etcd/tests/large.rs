@@ -7,10 +7,17 @@
 mod network;
 
 use ct_codecs::{Base64, Encoder};
+use http_body_util::{BodyExt, Full};
 use hyper::Request;
+use hyper::body::Bytes;
+use hyper::client::conn::http2;
+use hypernode_kv::messages::PutRequest;
 use hypernode_runner::http::Server;
 use network::{Member, Rules};
+use prost::Message;
 use serde_json::{Value, json};
+use smol::net::TcpStream;
+use smol_hyper::rt::FuturesIo;
 
 /// The longest value that etcd takes with a key of one byte.
 const VALUE_BYTES_MAX: usize = 1_572_840;
@@ -28,6 +35,65 @@ fn put(member: &Member, key: &str, bytes: usize) -> (u16, Value) {
     let value = "AAAA".repeat(bytes / 3) + ["", "AA==", "AAA="][bytes % 3];
     let body = json!({ "key": Base64::encode_to_string(key).unwrap(), "value": value });
     ask(member, "/v3/kv/put", Some(body.to_string()))
+}
+
+#[derive(Clone)]
+struct Spawner;
+
+impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Spawner {
+    fn execute(&self, task: F) {
+        smol::spawn(task).detach();
+    }
+}
+
+/// Sends gRPC messages to methods of `KV`, all at once and on one connection. Returns the status
+/// and the message of each.
+fn call_at_once(member: &Member, calls: Vec<(&str, Vec<u8>)>) -> Vec<String> {
+    let stream = FuturesIo::new(smol::block_on(TcpStream::connect(member.address)).unwrap());
+    let (mut sender, connection) = smol::block_on(http2::handshake(Spawner, stream)).unwrap();
+    let _connection = smol::spawn(connection);
+    let send = |(method, message): (&str, Vec<u8>)| {
+        let length = u32::try_from(message.len()).unwrap().to_be_bytes();
+        let body = Full::new(Bytes::from([&[0], &length[..], &message].concat()));
+        let request = Request::post(format!("http://localhost/etcdserverpb.KV/{method}"));
+        let request = request.header("content-type", "application/grpc").body(body).unwrap();
+        let response = sender.send_request(request);
+        smol::spawn(async {
+            let (head, body) = response.await.unwrap().into_parts();
+            let body = body.collect().await.unwrap();
+            // A refusal has no body, and its status is in the head.
+            let field = |name| body.trailers().unwrap_or(&head.headers)[name].to_str().unwrap();
+            format!("{} {}", field("grpc-status"), field("grpc-message"))
+        })
+    };
+    let tasks: Vec<_> = calls.into_iter().map(send).collect();
+    tasks.into_iter().map(smol::block_on).collect()
+}
+
+fn grpc_put(bytes: usize) -> (&'static str, Vec<u8>) {
+    let put = PutRequest { key: b"k".into(), value: vec![0; bytes], ..PutRequest::default() };
+    ("Put", put.encode_to_vec())
+}
+
+#[test]
+fn writes_that_wait_for_memory_do_not_block_their_connection() {
+    let [member] = network::start(Rules::AfterSwitch);
+    assert_eq!(call_at_once(&member, vec![grpc_put(500_000); 40]), ["0 "; 40]);
+}
+
+#[test]
+fn grpc_has_the_limits_and_the_errors_of_etcd() {
+    let [member] = network::start(Rules::AfterSwitch);
+    let mut calls = Vec::from([VALUE_BYTES_MAX, VALUE_BYTES_MAX + 1, 2_200_000].map(grpc_put));
+    // The decoder would fail at the last byte, and give another reason.
+    calls.push(("Txn", [[0x12, 0].repeat(900_000), vec![0xff]].concat()));
+    let expected = [
+        "0 ",
+        "3 etcdserver: request is too large",
+        "8 grpc: received message larger than max (2200008 vs. 2097152)",
+        "3 etcdserver: too many operations in txn request",
+    ];
+    assert_eq!(call_at_once(&member, calls), expected);
 }
 
 #[test]
