@@ -255,6 +255,10 @@ impl Log for Node {
         }
     }
 
+    async fn quota(&self) -> Result<Option<Quota>, Error> {
+        Ok(self.fetch_spaces().await?.quota)
+    }
+
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {
         self.fetch_json(build_post_request("/v1/spaces", report)).await
     }
