@@ -226,7 +226,8 @@ impl Node {
     /// brought.
     fn settle(&mut self, ctx: &mut EventContext) {
         self.settle_blocks(ctx);
-        self.signing.run_double_sign_protection(ctx, &self.replica);
+        let confirmed_index = self.records.reads().first_confirmed_index();
+        self.signing.run_double_sign_protection(ctx, &self.replica, confirmed_index);
         self.records.send_records(ctx, &mut self.replica, &self.storage, &self.signing);
         self.forge(ctx);
         self.settle_duties(ctx);

@@ -6,5 +6,6 @@
 pub(crate) mod double_sign;
 pub(crate) mod duty;
 pub(crate) mod evidence;
+pub(crate) mod newcomer;
 pub mod timekeeper;
 pub(crate) mod waking;

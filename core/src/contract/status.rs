@@ -412,7 +412,7 @@ pub struct SignStatus {
 pub enum SignProtection {
     /// The sign state is known to hold every signature of our key.
     Proven,
-    /// The key is new to this node, which first listens for two rounds, in case the key has signed
+    /// The key is new to this node, which first listens for a while, in case the key has signed
     /// something elsewhere.
     New,
     /// Something may be missing. The operator has told the node to listen for two rounds and then

@@ -8,6 +8,8 @@
 //!
 //! An answer with a higher index counts once we have that seal, so a false one is merely ignored.
 //! Nothing is signed: the connection proves who answers.
+//!
+//! Clients ask for such reads, and so does a newcomer's node, once (`validator/newcomer.rs`).
 
 use std::collections::BTreeMap;
 
@@ -28,6 +30,8 @@ const ANSWER_TIMEOUT_MS: u64 = 2_000;
 /// The least average time between polls, which keeps them within the rate limits of peers.
 const POLL_INTERVAL_MS: u64 = 2;
 const POLL_BURST_MS: u64 = 500;
+/// The time between polls that no client has asked for.
+const OWN_POLL_INTERVAL_MS: u64 = 1_000;
 
 /// The clients' reads that wait for a quorum to confirm that our newest seal is the newest.
 #[derive(Default)]
@@ -37,6 +41,13 @@ pub(crate) struct FreshReads {
     open_poll: Option<ReadIndexPoll>,
     last_request_number: u32,
     next_poll_at: Monotonic,
+    /// When the node polls next for its own sake. `None` unless it waits for a first confirmation.
+    next_own_poll_at: Option<Monotonic>,
+    /// The first seal that a quorum has confirmed as the newest since the start.
+    first_confirmed_index: Option<u64>,
+    /// Whether the last event has brought the confirmation that the node waited for. The node acts
+    /// on it in the next event, which is then due at once.
+    has_news_for_node: bool,
 }
 
 struct ReadIndexPoll {
@@ -72,10 +83,33 @@ impl FreshReads {
         }
     }
 
+    /// Makes the node poll without a client, until a quorum has confirmed a seal. Call it before
+    /// each `tick`.
+    pub(crate) fn set_node_wants_confirmation(&mut self, is_wanted: bool) {
+        let is_needed = is_wanted && self.first_confirmed_index.is_none();
+        self.next_own_poll_at = is_needed.then(|| self.next_own_poll_at.unwrap_or_default());
+        self.has_news_for_node = false;
+    }
+
+    /// A seal that was the newest at some moment since the start, once a quorum has confirmed one.
+    pub(crate) fn first_confirmed_index(&self) -> Option<u64> {
+        self.first_confirmed_index
+    }
+
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        let next_poll = (!self.waiting.is_empty()).then_some(self.next_poll_at);
-        self.open_poll.as_ref().map(|it| it.due).or(next_poll)
+        if self.has_news_for_node {
+            return Some(Monotonic(0));
+        }
+        self.open_poll.as_ref().map(|it| it.due).or(self.next_poll())
+    }
+
+    /// When the next poll may begin, if anybody waits for one.
+    fn next_poll(&self) -> Option<Monotonic> {
+        match self.waiting.is_empty() {
+            true => self.next_own_poll_at.map(|at| at.max(self.next_poll_at)),
+            false => Some(self.next_poll_at),
+        }
     }
 
     /// Answers confirmed reads and starts the next poll. `voters` vote on the seal after `newest`.
@@ -90,9 +124,10 @@ impl FreshReads {
     ) {
         let now = ctx.now.mono;
         self.try_reply(ctx, newest, voters);
-        if self.open_poll.is_some() || self.waiting.is_empty() || now < self.next_poll_at {
+        if self.open_poll.is_some() || self.next_poll().is_none_or(|at| now < at) {
             return;
         }
+        self.next_own_poll_at = self.next_own_poll_at.map(|_| now.plus(OWN_POLL_INTERVAL_MS));
         let members =
             peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
         let asked: BTreeMap<PublicKey, PeerId> = members.collect();
@@ -117,6 +152,10 @@ impl FreshReads {
         let behind = open.committed_indices.iter().filter(|(_, index)| **index <= newest.index);
         let height = is_quorum(voters, behind.map(|(key, _)| key)).then_some(newest.height);
         open.due = open.deadline;
+        if height.is_some() {
+            self.first_confirmed_index.get_or_insert(newest.index);
+            self.has_news_for_node |= self.next_own_poll_at.take().is_some();
+        }
         if height.is_some() || ctx.now.mono >= open.deadline {
             open.reads.iter().for_each(|id| ctx.out.reply(*id, Answer::Fresh(height)));
             self.open_poll = None;

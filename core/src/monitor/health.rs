@@ -285,7 +285,10 @@ fn check_sign_state(status: &Status) -> Option<Reason> {
     let until = match state.ready_in {
         Some(round) => {
             let rounds = round.0.saturating_sub(status.round.unwrap_or_default().0).max(1);
-            format!("until round {round}, within {}", words(rounds.saturating_mul(status.round_ms)))
+            format!(
+                "until round {round}, for about {}",
+                words(rounds.saturating_mul(status.round_ms))
+            )
         }
         None if status.beats.is_some_and(|beats| beats.beat_rounds > 1) => {
             "through the next beat, once it has peers and the newest seal".to_owned()

@@ -342,6 +342,7 @@ impl Records {
     ) {
         let certificates = replica.blocks.certificates();
         let (newest, voters) = (certificates.last(), certificates.electorate());
+        self.reads.set_node_wants_confirmation(signing.wants_seal_confirmed(replica, ctx.now));
         self.reads.tick(
             ctx,
             newest,

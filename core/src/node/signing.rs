@@ -27,6 +27,7 @@ use crate::types::tx::Body;
 use crate::types::version;
 use crate::validator::double_sign::{DoubleSignProtection, ListeningInputs, SignatureCheck};
 use crate::validator::duty::{self, DutyKeeper, ForgedBlock};
+use crate::validator::newcomer::NewcomerSeal;
 use crate::validator::timekeeper::Timekeeper;
 use crate::validator::waking::WakeHeartbeats;
 
@@ -444,15 +445,22 @@ impl Signing {
     }
 
     /// Lets double-sign protection decide whether we may sign. Call it after the event's input was
-    /// scanned, and before anything is signed.
-    pub(super) fn run_double_sign_protection(&mut self, ctx: &mut EventContext, replica: &Replica) {
+    /// scanned, and before anything is signed. `confirmed_index` is a seal that a quorum has called
+    /// the newest since our start.
+    pub(super) fn run_double_sign_protection(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        confirmed_index: Option<u64>,
+    ) {
         if self.double_sign.take_needs_vote_scan() {
             self.find_own_votes_in_database(ctx, replica);
         }
         let can_hear_peers = replica.peers.is_connected_to_members();
         let is_behind = replica.chain().is_behind();
         let (built, distrust) = (self.build_time, self.timekeeper.distrust());
-        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind };
+        let newcomer = self.newcomer_seal(replica, ctx.now, confirmed_index);
+        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind, newcomer };
         let beats = Beats::of(replica.sealed_state(), &replica.network);
         self.double_sign.set_rules(beats, replica.chain().uses_quick_seals());
         // A node that is behind cannot tell whether a later seal comes after the switch.
@@ -464,6 +472,26 @@ impl Signing {
             open_index
         });
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
+    }
+
+    /// Whether we could stop listening if a quorum confirmed our newest seal. Under rules 1 peers
+    /// may not know that question, and the next round brings a new seal anyway.
+    pub(super) fn wants_seal_confirmed(&self, replica: &Replica, now: Now) -> bool {
+        self.newcomer_seal(replica, now, None).is_some() && replica.sealed_state().has_rules_2()
+    }
+
+    fn newcomer_seal(
+        &self,
+        replica: &Replica,
+        now: Now,
+        confirmed_index: Option<u64>,
+    ) -> Option<NewcomerSeal> {
+        if !self.sign_state.is_new_and_empty() {
+            return None;
+        }
+        let (own, mempool) = (replica.key.public(), replica.blocks.mempool());
+        let present = replica.voting_round(now);
+        NewcomerSeal::find(&own, replica.chain(), mempool, present, confirmed_index)
     }
 
     /// Looks for signatures of our key in a message. Returns false when one of them is invalid:

@@ -101,9 +101,9 @@ pub enum ProtectionState {
     #[default]
     Proven,
     /// This sign state was made for a key that existed before. The key may have been used
-    /// elsewhere: the node listens for two rounds to find out.
+    /// elsewhere: the node listens to find out, unless a seal shows that the key is a newcomer's.
     New,
-    /// The operator has asked for two rounds of listening (`hypernode sign-state wait`).
+    /// The operator has asked the node to listen (`hypernode sign-state wait`).
     Waiting,
     /// The sign state may be incomplete, and the operator has to decide how to go on.
     Unproven(UnprovenReason),
@@ -190,6 +190,12 @@ impl SignState {
             }
             SignRecord::Correction(_) => Ok(*self),
         }
+    }
+
+    /// Whether this state was made for a key that existed before, and knows no signature of it. A
+    /// file that cannot be told from its copy counts as new, too, but is not empty.
+    pub(crate) fn is_new_and_empty(&self) -> bool {
+        *self == SignState { protection: ProtectionState::New, ..SignState::default() }
     }
 
     /// Whether the key has signed nothing for a slot, as far as the state knows.
@@ -361,7 +367,7 @@ impl fmt::Display for ProtectionState {
         match self {
             ProtectionState::Proven => f.write_str("the sign state is proven"),
             ProtectionState::New => {
-                f.write_str("the sign state is new: the node listens before it signs")
+                f.write_str("the node first finds out whether its key has signed before")
             }
             ProtectionState::Waiting => f.write_str("the node listens before it signs"),
             ProtectionState::Unproven(reason) => reason.fmt(f),

@@ -25,7 +25,8 @@
 //! Two kinds of sign state are not trusted from the start: one without a history, made for a key
 //! that existed before ([`ProtectionState::New`]), and one that may lack signatures, when the
 //! operator asks to go on with it ([`ProtectionState::Waiting`]). In both cases the node first
-//! listens for two full rounds, and signs after that.
+//! listens for two full rounds, and signs after that. A new one is trusted sooner if the newest
+//! seal shows that its key has not taken part yet (`newcomer.rs`).
 //!
 //! Not here: what a sign state allows ([`SignState::admit`]), its file
 //! (`shell/disk/sign_state_file.rs`), and which messages and records are searched, which the node
@@ -36,6 +37,7 @@ mod tests;
 
 use std::rc::Rc;
 
+use super::newcomer::NewcomerSeal;
 use crate::contract::event::StopReason;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::note::{ClockDistrust, ForeignSignature, Note};
@@ -124,6 +126,8 @@ pub(crate) struct ListeningInputs {
     /// Missing bodies of unsealed blocks do not count. A block's signature is in its header, which
     /// we have searched already, and a juror that keeps bodies back could make us wait for ever.
     pub is_behind: bool,
+    /// Set if the sign state is new and empty, and our chain shows no use of the key either.
+    pub newcomer: Option<NewcomerSeal>,
 }
 
 impl DoubleSignProtection {
@@ -352,6 +356,7 @@ impl DoubleSignProtection {
                 self.watching_since = Some((round, ctx.now.wall));
             }
             self.update_listening(round, inputs, signed);
+            self.trust_newcomer(ctx.now, inputs, signed);
         }
         if signed.protection == ProtectionState::New && self.is_before_first_round(ctx.now, inputs)
         {
@@ -516,6 +521,22 @@ impl DoubleSignProtection {
             *signed = signed.closed(since, Slot(clock.slots + clock.seal_slots.saturating_sub(1)));
             self.set_protection(ProtectionState::Proven, signed);
         }
+    }
+
+    /// Trusts a new sign state without the rest of the listening, if its key cannot have signed a
+    /// block or a vote that still matters.
+    fn trust_newcomer(&mut self, now: Now, inputs: &ListeningInputs, signed: &mut SignState) {
+        let Some((seal, since)) = inputs.newcomer.zip(self.listening_since) else { return };
+        if !signed.is_new_and_empty() || inputs.is_behind || !seal.was_newest_at_start(since) {
+            return;
+        }
+        // A key that has left and come back may have signed earlier slots, so they stay closed. The
+        // present one is safe, since no node forges in the slot of its start.
+        let clock = &self.network.clock;
+        if let Some((round, slot)) = clock.at(Timestamp(now.wall.0.saturating_sub(clock.slot_ms))) {
+            *signed = signed.closed(round, slot);
+        }
+        self.set_protection(ProtectionState::Proven, signed);
     }
 
     /// Whether the network's first round has not begun, by a clock that we may believe. Then nobody

@@ -95,8 +95,9 @@ pub struct Import {
     pub file: Option<PathBuf>,
 }
 
-/// Let a stopped node, when it runs again, listen for two full rounds before it signs. An idle
-/// network must come to its next beat first. You say with it that no other node has this key.
+/// Let a stopped node, when it runs again, listen for signatures of its key before it signs. That
+/// takes two full rounds, or up to half an hour on an idle network. You say with it that no other
+/// node has this key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "wait")]
 pub struct Wait {

@@ -26,7 +26,7 @@ use crate::types::sign::{
 };
 use crate::types::tx::{Body, Tx};
 
-use super::{DoubleSignProtection, ListeningInputs};
+use super::{DoubleSignProtection, ListeningInputs, NewcomerSeal};
 
 const OWN: u8 = 1;
 /// The round in which the node of these tests starts, in its slot 5.
@@ -68,7 +68,7 @@ impl Fixture {
             disk,
         );
         let (built, distrust, can_hear_peers, is_behind) = (Timestamp(0), None, true, false);
-        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind };
+        let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind, newcomer: None };
         Fixture { network, verifier, double_sign, signed, inputs }
     }
 
@@ -509,6 +509,26 @@ fn sign_state_is_proven_after_two_full_rounds_of_listening() {
     let mut test = Fixture::new(protection(ProtectionState::Unproven(UnprovenReason::Older)));
     test.look((START, 5));
     assert_eq!(test.look((START + 99, 0)), Outcome::default(), "time alone heals nothing");
+}
+
+#[test]
+fn newcomer_signs_at_once_only_by_a_seal_that_was_the_newest_at_its_start() {
+    let is_trusted = |signed: SignState, round: u64, change: fn(&mut ListeningInputs)| {
+        let mut test = Fixture::new(signed);
+        test.inputs.newcomer = Some(NewcomerSeal { round: Round(round), is_confirmed: false });
+        change(&mut test.inputs);
+        let guarded = test.look((START, 5)).guarded;
+        let trusted = protection(ProtectionState::Proven).closed(Round(START), Slot(4));
+        guarded.inspect(|state| assert_eq!(*state, trusted)).is_some()
+    };
+    let new = protection(ProtectionState::New);
+    assert!(is_trusted(new, START, |_| {}));
+    assert!(!is_trusted(new, START - 1, |_| {}));
+    assert!(is_trusted(new, START - 1, |it| it.newcomer.as_mut().unwrap().is_confirmed = true));
+    assert!(!is_trusted(new, START, |it| it.is_behind = true));
+    assert!(!is_trusted(new, START, |it| it.distrust = Some(ClockDistrust::Stepped)));
+    assert!(!is_trusted(SignState { heartbeat: Some(Round(1)), ..new }, START, |_| {}));
+    assert!(!is_trusted(protection(ProtectionState::Waiting), START, |_| {}));
 }
 
 #[test]

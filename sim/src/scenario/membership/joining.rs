@@ -1,6 +1,8 @@
 //! Newcomers ask to join a private network with the values of `network new --for friends`. The
 //! tests compare what each is told with what happens, and count the rounds until it votes.
 
+mod new_keys;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 
