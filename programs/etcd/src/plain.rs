@@ -218,6 +218,9 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
             "unavailable",
             "`hypernode status` says who is missing; the write may still happen",
         ),
+        Code::Unavailable if refusal.message.starts_with(Error::NOT_WRITTEN) => {
+            (503, "unavailable", "try again later")
+        }
         Code::Unavailable => {
             (503, "unavailable", "try again later; if this was a write, it may still happen")
         }

@@ -15,12 +15,19 @@ pub enum Error {
     Full,
     /// The call is done, but its result was too long to keep until its caller asked again.
     Forgotten,
-    /// The node is unavailable at present, for this reason. A call may still run later.
+    /// The node is unavailable at present, for this reason. A call may still run later, unless the
+    /// reason begins with [`Error::NOT_WRITTEN`].
     Unavailable(String),
     /// The node has pruned old calls that the key space has not run yet.
     Gone,
     /// The key space has stopped on this member, for this reason.
     Stopped(String),
+}
+
+impl Error {
+    /// How the reason of [`Error::Unavailable`] begins if the node has refused to write the call.
+    /// Such a call never runs.
+    pub const NOT_WRITTEN: &str = "nothing was written: ";
 }
 
 impl fmt::Display for Error {

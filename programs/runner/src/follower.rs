@@ -4,11 +4,12 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use smol::Timer;
 use smol::channel::{self, Sender};
 
+use crate::download_pace::DownloadPace;
 use crate::error::Error;
 use crate::executor::ExecutorInput;
 use crate::http::unavailable;
@@ -54,7 +55,7 @@ impl<L: Log> LogFollower<'_, L> {
         let needs_snapshot = last == Some(Error::Gone);
         let mut restored = Ok(());
         if needs_snapshot || self.position.after.is_none() && last.is_none() {
-            restored = self.restore_snapshot().await;
+            restored = self.restore_snapshot(needs_snapshot).await;
         }
         if let (true, Err(error)) = (needs_snapshot, restored) {
             let reason = format!("old calls have gone, and it has no snapshot yet: {error}");
@@ -151,13 +152,14 @@ impl<L: Log> LogFollower<'_, L> {
     }
 
     /// Replaces the state with the newest agreed snapshot that is on disk or can be downloaded.
-    async fn restore_snapshot(&mut self) -> Result<(), Error> {
+    /// Unless it `is_needed`, a slow download is given up, and the old calls are run instead.
+    async fn restore_snapshot(&mut self, is_needed: bool) -> Result<(), Error> {
         let report = self.shared.with(|it| it.report());
         let mut why = unavailable("too few members hold one");
         for snapshot in
             self.log.report(&report).await?.snapshots.iter().filter(|it| it.height > report.height)
         {
-            if let Err(error) = self.ensure_downloaded(snapshot).await {
+            if let Err(error) = self.ensure_downloaded(snapshot, is_needed).await {
                 why = error;
                 continue;
             }
@@ -175,21 +177,36 @@ impl<L: Log> LogFollower<'_, L> {
     }
 
     /// Downloads a snapshot, unless an intact copy is on disk.
-    async fn ensure_downloaded(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
+    async fn ensure_downloaded(
+        &mut self,
+        snapshot: &Snapshot,
+        is_needed: bool,
+    ) -> Result<(), Error> {
         let file = snapshot_file(self.dir, snapshot.height);
         let mut found = snapshot::is_intact(&file, snapshot).then_some(()).ok_or(Error::Gone);
-        for _ in 0..SNAPSHOT_SOURCES_MAX {
-            if found.is_err() {
-                let downloaded = self.download(snapshot, &file).await;
-                found = downloaded.inspect_err(|_| self.failed_downloads += 1);
+        let mut pace = DownloadPace::new();
+        loop {
+            for _ in 0..SNAPSHOT_SOURCES_MAX {
+                if found.is_err() {
+                    let downloaded = self.download(snapshot, &file, &mut pace).await;
+                    found = downloaded.inspect_err(|_| self.failed_downloads += 1);
+                }
+            }
+            if found.is_ok() || !is_needed || !pace.lower_after_pass() {
+                return found;
             }
         }
-        found
     }
 
     /// Downloads all parts from one member, so that a dishonest one spoils only this attempt.
-    async fn download(&self, snapshot: &Snapshot, file: &Path) -> Result<(), Error> {
-        let draft = self.dir.join(DOWNLOAD_FILE);
+    #[allow(clippy::disallowed_methods, reason = "the time decides only which member is asked")]
+    async fn download(
+        &self,
+        snapshot: &Snapshot,
+        file: &Path,
+        pace: &mut DownloadPace,
+    ) -> Result<(), Error> {
+        let (draft, begun) = (self.dir.join(DOWNLOAD_FILE), Instant::now());
         let (mut out, mut bytes) = (File::create(&draft).map_err(unavailable)?, 0);
         for number in 0.. {
             let part = self.log.part(snapshot, number, self.failed_downloads).await?;
@@ -199,6 +216,9 @@ impl<L: Log> LogFollower<'_, L> {
             self.shared.with(|it| it.report.reason = Some(progress));
             if part.len() < SNAPSHOT_PART_BYTES_MIN || bytes >= snapshot.bytes {
                 break;
+            }
+            if !pace.accepts(bytes, begun.elapsed()) {
+                return Err(unavailable("a member sends it too slowly"));
             }
         }
         if !snapshot::is_intact(&draft, snapshot) {

@@ -68,6 +68,7 @@ mod accounts;
 mod batch;
 mod checker;
 mod database;
+mod download_pace;
 mod encoding;
 mod error;
 mod executor;

@@ -171,7 +171,10 @@ impl Log for Node {
         let list: Vec<_> = texts.iter().map(|content| NewRecord { topic, content }).collect();
         // Calls that come during the wait share the next record.
         let (request, body) = build_post_request("/v1/records?wait=sealed", &list);
-        self.fetch_bytes((request.header("idempotency-key", key), body)).await.map(drop)
+        let read = async |response| {
+            http::whole(error_with_prefix(response, Error::NOT_WRITTEN).await?).await
+        };
+        self.server.ask((request.header("idempotency-key", key), body), read).await.map(drop)
     }
 
     async fn follow(
@@ -319,17 +322,25 @@ fn build_post_request(path: &str, body: &impl Serialize) -> (Builder, Bytes) {
 
 /// Returns a successful response unchanged, and turns any other into an error.
 async fn error_for_status(response: Response<Incoming>) -> Result<Response<Incoming>, Error> {
+    error_with_prefix(response, "").await
+}
+
+/// Like [`error_for_status`]. If the node may not write at present, the reason begins with `prefix`.
+async fn error_with_prefix(
+    response: Response<Incoming>,
+    prefix: &str,
+) -> Result<Response<Incoming>, Error> {
     if response.status().is_success() {
         return Ok(response);
     }
     let answer: Value =
         serde_json::from_slice(&http::whole(response).await?).map_err(unavailable)?;
+    let message = answer["error"]["message"].as_str().unwrap_or("it gives no reason");
     Err(match answer["error"]["code"].as_str() {
         Some("pruned") => Error::Gone,
         // The topics of programs are valid under rules 2, so the network must have rules 1.
         Some("bad_topic") => unavailable("the network has no rules 2 yet; see `hypernode status`"),
-        Some(_) | None => {
-            unavailable(answer["error"]["message"].as_str().unwrap_or("it gives no reason"))
-        }
+        Some("not_ready" | "not_a_member") => unavailable(format_args!("{prefix}{message}")),
+        Some(_) | None => unavailable(message),
     })
 }

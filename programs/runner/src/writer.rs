@@ -97,17 +97,27 @@ fn next_awaited(calls: &Receiver<(Entry, ReplySender)>) -> Option<(Entry, ReplyS
     std::iter::from_fn(|| calls.try_recv().ok()).find(|(_, answer)| !answer.is_closed())
 }
 
+/// Writes records, and tries again for a while if that fails. The error says that nothing was
+/// written only if the node has said so of every attempt.
 pub(crate) async fn write_with_retries(
     log: &impl Log,
     topic: &str,
     key: &str,
     texts: &[String],
 ) -> Result<(), Error> {
+    let mut may_be_written = false;
     for _ in 1..WRITE_ATTEMPTS_MAX {
-        if log.write(topic, key, texts).await.is_ok() {
-            return Ok(());
+        match log.write(topic, key, texts).await {
+            Ok(()) => return Ok(()),
+            Err(Error::Unavailable(why)) if why.starts_with(Error::NOT_WRITTEN) => {}
+            Err(_) => may_be_written = true,
         }
         Timer::after(RETRY_PAUSE).await;
     }
-    log.write(topic, key, texts).await
+    log.write(topic, key, texts).await.map_err(|error| match error {
+        Error::Unavailable(why) if may_be_written => {
+            Error::Unavailable(why.trim_start_matches(Error::NOT_WRITTEN).to_owned())
+        }
+        other => other,
+    })
 }

@@ -88,10 +88,12 @@ impl RpcServer {
             Ok(_) => Ok(hash),
             // Another member may have submitted the same transaction first.
             Err(Error::Refused(_)) if is_final().await? => Ok(hash),
-            Err(Error::Unavailable(why)) => Err(RpcError::new(
-                Code::Internal,
-                format_args!("{hash} is not final, and may still become so: {why}"),
-            )),
+            Err(Error::Unavailable(why)) if !why.starts_with(Error::NOT_WRITTEN) => {
+                Err(RpcError::new(
+                    Code::Internal,
+                    format_args!("{hash} is not final, and may still become so: {why}"),
+                ))
+            }
             Err(error) => Err(error.into()),
         }
     }

@@ -45,7 +45,13 @@ impl Client {
         route: &str,
         options: &[(&str, Option<String>)],
     ) -> Result<Value, Failure> {
-        self.api.fetch_json(&self.path(route, options)).map_err(add_token_advice)
+        self.api.fetch_json(&self.path(route, options)).map_err(|failure| {
+            // The store's own advice also speaks of writes.
+            match failure.has_code("unavailable") {
+                true => failure.action("see `hypernode status`, and try again later"),
+                false => add_token_advice(failure),
+            }
+        })
     }
 
     /// Sends a POST, and returns the answer without its key `schema`.
