@@ -39,7 +39,7 @@ class Operation:
         self.is_socket_only = "servers" in entry
         self.bodies = [None]
         for kind, content in entry.get("requestBody", {}).get("content", {}).items():
-            # A test cannot sign a message, so the one operation that takes plain text gets a malformed one.
+            # An operation that takes no JSON gets a malformed body.
             examples = [it["value"] for it in content["examples"].values()] if kind == "application/json" else []
             for example in examples:
                 check_value(example, content["schema"], f"an example of {self.name}")
@@ -77,6 +77,7 @@ class Operation:
 
     def expect_success(self, **options):
         answer = self.ask(**options)
+        # A test cannot sign a message.
         is_unsigned = self.name == "submitMessage" and error_of(answer).get("code") == "bad_tx"
         assert answer.status == 200 or is_unsigned, f"{self.name} with {options}: {answer}"
 

@@ -33,9 +33,14 @@ impl Invitation {
         if !words.is_empty() || io::stdin().is_terminal() {
             return Invitation::parse(&words.join(" "));
         }
-        Invitation::parse(&text_encoding::decode_leniently(&file::read_stdin_bytes(
-            SEARCHED_TEXT_BYTES_MAX,
-        )?))
+        Invitation::piped()?.map_or_else(|| Invitation::parse(""), Ok)
+    }
+
+    /// The invitation in standard input, or `None` if that is empty.
+    pub(crate) fn piped() -> Result<Option<Invitation>, Failure> {
+        let bytes = file::read_stdin_bytes(SEARCHED_TEXT_BYTES_MAX)?;
+        let parse = || Invitation::parse(&text_encoding::decode_leniently(&bytes));
+        (!bytes.is_empty()).then(parse).transpose()
     }
 
     /// The invitation in a text, such as the mail in which it came.

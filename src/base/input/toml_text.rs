@@ -71,6 +71,37 @@ pub(crate) fn repair_pasted_text(text: &str) -> String {
     lines.concat()
 }
 
+/// Puts right what a word processor or a mail has done to a file that this program has written:
+/// curly quotes, Unicode spaces, the `>` of a reply, and wrapped lines. In such a file each line is
+/// a comment, a section, `key = …` or the end of a long text. Any other line must therefore be the
+/// rest of the line before it.
+pub(crate) fn repair_own_file(text: &str) -> String {
+    let text: String = text.chars().filter(|it| !is_invisible(*it) || it.is_whitespace()).collect();
+    let text = text.replace(['‘', '’'], "'").replace(CURLY_QUOTES, "\"");
+    let mut lines: Vec<String> = Vec::new();
+    let mut last_whole = 0;
+    for line in text.lines() {
+        let line = line.replace(char::is_whitespace, " ");
+        let line = line.trim_start_matches(['>', ' ']).trim_end();
+        let is_key =
+            |key: &str| key.trim_end().chars().all(|it| it.is_ascii_lowercase() || it == '_');
+        let is_whole = line.starts_with(['#', '['])
+            || ["\"\"\"", "'''"].contains(&line)
+            || line.split_once('=').is_some_and(|(key, _)| is_key(key));
+        match lines.get_mut(last_whole) {
+            Some(before) if !is_whole || before.ends_with('=') => {
+                before.push_str(line);
+                lines.push(String::new());
+            }
+            _ => {
+                last_whole = lines.len();
+                lines.push(line.to_owned());
+            }
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
 /// The line number of a byte offset. An offset at the end of the text belongs to the last line.
 pub(crate) fn line_of(text: &str, at: usize) -> usize {
     let before = text.as_bytes().get(..at).unwrap_or_default();

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::monitor::health;
 use hypernode_core::types::clock::Timestamp;
 
 use crate::base::exit::Exit;
@@ -13,8 +14,10 @@ use crate::base::text::number::{format_count, parse_unsigned};
 use crate::base::text::output::Output;
 use crate::base::text::table::Table;
 use crate::shell::http::document::{
-    RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
+    ADVICE_TO_WRITE, RoundWithOutcomes, SlotDocument, SlotOutcome, SlotWithOutcome, StatusDocument,
 };
+
+const IDLE_RESULT: &str = "idle: nothing to forge or seal";
 
 /// Show a round, the present one by default: the juror of each slot, its block, and why ours were
 /// missed.
@@ -51,7 +54,15 @@ impl Round {
         let document: RoundWithOutcomes = api.fetch_json(&path)?;
         let status: StatusDocument = api.fetch_json("/v1/status")?;
         let now = status.status.map_or(document.ends_at, |status| status.time);
-        out.line(headline(&document, now))?;
+        let why_no_seal = match health::why_no_seal(&status.verdict) {
+            _ if now >= document.ends_at => None,
+            Some(why) => Some(why.to_owned()),
+            None => document.is_idle().then(|| why_no_quorum(&api)).flatten(),
+        };
+        out.line(match why_no_seal {
+            Some(why) => headline_without_quorum(&document, now, &why),
+            None => headline(&document, now),
+        })?;
         out.line("")?;
         let text = slots_table(&document, out);
         out.line(text)?;
@@ -62,6 +73,14 @@ impl Round {
         }
         Ok(Exit::Done)
     }
+}
+
+/// Has the node ask the voters, and says why too few answer. The health of an idle network shows
+/// that only after some minutes.
+fn why_no_quorum(api: &ApiClient) -> Option<String> {
+    let failure = api.fetch_text("/v1/fresh").err().filter(|it| it.has_code("no_quorum"))?;
+    let advice = failure.advice().filter(|it| *it != ADVICE_TO_WRITE)?;
+    Some(format!("no write could be sealed: {}; {advice}", failure.message()))
 }
 
 /// The first line about a round: its phase, the seal that its jurors were drawn from, and its
@@ -84,6 +103,12 @@ fn headline(document: &RoundWithOutcomes, now: Timestamp) -> String {
     format!("round {round} {phase}; {drawn}; {}", describe_result(document))
 }
 
+/// The headline of a round that cannot be sealed at present, followed by the reason. A network that
+/// could not seal a write is not called idle.
+fn headline_without_quorum(document: &RoundWithOutcomes, now: Timestamp, why: &str) -> String {
+    format!("{}\n{why}", headline(document, now).replace(IDLE_RESULT, "no blocks"))
+}
+
 /// Describes how many blocks a round has, and whether they are final.
 fn describe_result(document: &RoundWithOutcomes) -> String {
     let has = |outcome| document.all_slots().any(|slot| slot.outcome() == outcome);
@@ -92,7 +117,7 @@ fn describe_result(document: &RoundWithOutcomes) -> String {
             return "no blocks".to_owned();
         }
         if document.is_idle() || has(SlotOutcome::Idle) {
-            return "idle: nothing to forge or seal".to_owned();
+            return IDLE_RESULT.to_owned();
         }
     }
     let sealed = match (document.sealed, document.is_final) {

@@ -104,6 +104,10 @@ fn read_stdin_text() -> Result<String, Failure> {
     };
     let bytes = file::read_stdin_bytes(STDIN_BYTES_MAX)
         .map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
+    if text_encoding::is_compressed(&bytes) {
+        let failure = Failure::new(Exit::Usage, "input", "standard input is compressed");
+        return Err(failure.action("unpack it first, such as with `zcat`; write bytes in base64"));
+    }
     let text = text_encoding::decode(bytes).map_err(|_| {
         Failure::new(Exit::Usage, "input", "standard input is no text in UTF-8").action(
             "convert it, such as with `iconv -f windows-1252`; write bytes in hex or base64",

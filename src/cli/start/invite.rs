@@ -1,11 +1,13 @@
 //! `invite`: a line of text with which a friend joins the network.
 
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::base::exit::Exit;
 use crate::base::failure::{CommandResult, Failure};
@@ -38,10 +40,14 @@ pub(crate) struct Invite {
     #[argh(option, from_str_fn(HostPort::typed))]
     pub address: Option<HostPort>,
 
-    /// take back the invitation that follows, or else all that this node has made and that have led
-    /// to no member
+    /// take back the invitation that follows or is piped in, or else all that this node has made
+    /// and that have led to no member
     #[argh(switch)]
     pub revoke: bool,
+
+    /// with --revoke: take back all, and do not read standard input
+    #[argh(switch)]
+    pub all: bool,
 
     /// print one JSON object
     #[argh(switch)]
@@ -56,6 +62,9 @@ impl Invite {
     /// Prints an invitation, or revokes some.
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let api = ApiClient::from_options(self.api.as_deref(), self.config.as_deref())?;
+        if self.all && !(self.revoke && self.invitation.is_empty()) {
+            return Err(Failure::usage("--all goes with --revoke, and without an invitation"));
+        }
         match (self.revoke, self.invitation.is_empty()) {
             (true, _) => self.revoke(&api, out),
             (false, true) => self.create_invitation(&api, out),
@@ -67,8 +76,7 @@ impl Invite {
 
     fn revoke(&self, api: &ApiClient, out: &mut Output) -> CommandResult {
         let mut change = InvitationChange::RevokeAll;
-        if !self.invitation.is_empty() {
-            let invitation = Invitation::given(&self.invitation)?;
+        if let Some(invitation) = self.invitation_to_revoke()? {
             let (key, voucher) = (invitation.one_time_key().public(), invitation.voucher);
             if !voucher.is_signed(
                 &api.status()?.public_key,
@@ -94,6 +102,22 @@ impl Invite {
             .iter()
             .try_for_each(|name| out.line(format_args!("The request of {name} is over.")))?;
         Ok(Exit::Done)
+    }
+
+    /// The invitation in the arguments or in standard input. `None` stands for all.
+    fn invitation_to_revoke(&self) -> Result<Option<Invitation>, Failure> {
+        if !self.invitation.is_empty() {
+            return Invitation::given(&self.invitation).map(Some);
+        }
+        if self.all || io::stdin().is_terminal() {
+            return Ok(None);
+        }
+        // Under `ssh` standard input is a pipe that stays open, and the command would seem to hang.
+        let mut stdin = [PollFd::from_borrowed_fd(rustix::stdio::stdin(), PollFlags::IN)];
+        if poll(&mut stdin, Some(&Timespec { tv_sec: 1, tv_nsec: 0 })) == Ok(0) {
+            print_stderr("waiting for an invitation on standard input; to revoke all, add --all");
+        }
+        Invitation::piped()
     }
 
     fn create_invitation(&self, api: &ApiClient, out: &mut Output) -> CommandResult {

@@ -67,6 +67,11 @@ impl NodeProcesses {
         Ok(processes)
     }
 
+    /// The process id with which a node was started.
+    pub(crate) fn id(&self, number: usize) -> u32 {
+        self.nodes[number].child.id()
+    }
+
     /// Checks whether a node's process is running, suspended or has exited.
     pub(crate) fn state(&mut self, number: usize) -> ProcessState {
         let node = &mut self.nodes[number];

@@ -186,6 +186,8 @@ impl Runner {
         if let Some(node) = files.nodes.first().filter(|_| options.sample_monitor) {
             view.add_monitor_hint(node);
         }
+        let victim = files.nodes.len().min(2) - 1;
+        view.add_kill_hint(victim, processes.id(victim));
         Ok(Runner {
             observed: Observations::new(&files),
             view,
@@ -291,6 +293,9 @@ impl Runner {
             if state != self.process_states[node] {
                 self.view.print_state_change(&self.files.nodes[node], state);
                 self.process_states[node] = state;
+                if matches!(state, ProcessState::Ended(_)) {
+                    self.view.remove_kill_hint(node);
+                }
             }
         }
     }

@@ -41,6 +41,8 @@ pub(crate) struct DevnetView {
     terminal_size: (usize, usize),
     /// Commands to try, of which each round shows the next. The list is never empty.
     hints: Vec<Hint>,
+    /// The node that the last hint would end, while there is such a hint.
+    node_of_kill_hint: Option<usize>,
     title: String,
     /// The index and the missing voters of the late seal that was reported last.
     reported_missing_voters: Option<(u64, Vec<String>)>,
@@ -99,6 +101,7 @@ impl DevnetView {
             drawn_lines: 0,
             terminal_size: DEFAULT_TERMINAL_SIZE,
             hints: hints(files).into_iter().chain(etcd).collect(),
+            node_of_kill_hint: None,
             reported_missing_voters: None,
             monitor_line: None,
             is_closed: false,
@@ -120,6 +123,21 @@ impl DevnetView {
             short_command: "hypernode monitor list --api FOLDER/node-1/api.sock",
         };
         self.hints.insert(2, hint);
+    }
+
+    /// Adds the hint on how to end a node, by its process id. A pattern for `pkill` would also match
+    /// an editor, or the nodes of another devnet.
+    pub(crate) fn add_kill_hint(&mut self, node: usize, process_id: u32) {
+        let command = format!("kill -9 {process_id}  # node-{}", node + 1);
+        self.hints.push(Hint { description: "end a node", command, short_command: "kill -9 PID" });
+        self.node_of_kill_hint = Some(node);
+    }
+
+    /// Removes that hint if its node has ended, since another process may get the id.
+    pub(crate) fn remove_kill_hint(&mut self, ended_node: usize) {
+        if self.node_of_kill_hint.take_if(|node| *node == ended_node).is_some() {
+            self.hints.pop();
+        }
     }
 
     /// Shows the state of the sample monitor: in the frame, or as a line whenever it changes.
@@ -342,9 +360,8 @@ fn slot_activity(round: Round, slot: Slot, clock: Clock, observed: &Observations
     }
 }
 
-fn hints(files: &DevnetFiles) -> [Hint; 6] {
+fn hints(files: &DevnetFiles) -> [Hint; 5] {
     let socket = files.nodes.first().map(|node| node.socket()).unwrap_or_default();
-    let other = files.nodes.last().map(|node| node.config()).unwrap_or_default();
     let page =
         files.nodes.first().map(|node| format!("http://{}/", node.http())).unwrap_or_default();
     [
@@ -372,11 +389,6 @@ fn hints(files: &DevnetFiles) -> [Hint; 6] {
             description: "write something",
             command: format!("{} hello", pasteable_command("write --api", &socket)),
             short_command: "hypernode write --api FOLDER/node-1/api.sock hello",
-        },
-        Hint {
-            description: "end a node",
-            command: format!("pkill -f {}", relative_to_cwd(&other).display()),
-            short_command: "pkill -f node-2/hypernode.toml",
         },
     ]
 }

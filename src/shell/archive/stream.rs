@@ -124,16 +124,16 @@ pub(crate) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Reads the stream's header, which must name this kind and network.
     pub(crate) fn open(
-        mut source: impl Read + 'a,
+        source: impl Read + 'a,
         kind: StreamKind,
         network: Hash,
     ) -> Result<Reader<'a>, ArchiveError> {
-        let mut start = Vec::new();
-        source.by_ref().take(4).read_to_end(&mut start)?;
+        let (start, mut plain) = unpack_once(Box::new(source))?;
         let is_packed = compression::is_compressed(&start);
-        let source = io::Cursor::new(start.clone()).chain(source);
-        let plain: Box<dyn Read> =
-            if is_packed { Box::new(Decompressor::new(source)) } else { Box::new(source) };
+        if is_packed && matches!(kind, StreamKind::Export) {
+            // An export is compressed already, but people pipe it through `zstd` or `pzstd`.
+            plain = unpack_once(plain).map_err(read_error)?.1;
+        }
         let mut reader = Reader {
             plain,
             digest: Blake2b::new(),
@@ -224,19 +224,34 @@ impl<'a> Reader<'a> {
 
     fn read_bytes(&mut self, length: usize) -> Result<Vec<u8>, ArchiveError> {
         let mut bytes = vec![0; length];
-        self.plain.read_exact(&mut bytes).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => ArchiveError::Damaged("it is cut off".to_owned()),
-            ErrorKind::InvalidData => ArchiveError::Damaged("it is changed or cut off".to_owned()),
-            ErrorKind::Unsupported => ArchiveError::WindowTooLarge,
-            _ => ArchiveError::Io(error),
-        })?;
+        self.plain.read_exact(&mut bytes).map_err(read_error)?;
         self.digest.update(&bytes);
         Ok(bytes)
     }
 }
 
+fn read_error(error: io::Error) -> ArchiveError {
+    match error.kind() {
+        ErrorKind::UnexpectedEof => ArchiveError::Damaged("it is cut off".to_owned()),
+        ErrorKind::InvalidData => ArchiveError::Damaged("it is changed or cut off".to_owned()),
+        ErrorKind::Unsupported => ArchiveError::WindowTooLarge,
+        _ => ArchiveError::Io(error),
+    }
+}
+
 fn corruption_error() -> ArchiveError {
     ArchiveError::Damaged("it is not what was written".to_owned())
+}
+
+/// Returns the first four bytes of `source`, and all its content, decompressed if it is zstd.
+fn unpack_once<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<(Vec<u8>, Box<dyn Read + 'a>)> {
+    let mut start = Vec::new();
+    source.by_ref().take(4).read_to_end(&mut start)?;
+    let whole = io::Cursor::new(start.clone()).chain(source);
+    Ok(match compression::is_compressed(&start) {
+        true => (start, Box::new(Decompressor::new(whole))),
+        false => (start, Box::new(whole)),
+    })
 }
 
 #[cfg(test)]
@@ -257,6 +272,10 @@ mod tests {
         values.iter().for_each(|value| writer.put(value).unwrap());
         let (packed, mut plain) = (writer.finish().unwrap().0, Vec::new());
         Decompressor::new(&packed[..]).read_to_end(&mut plain).unwrap();
+        // This is how `pzstd` packs an export once more.
+        let skippable = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4];
+        let twice = [&skippable[..], &compression::compress_frame(&packed)].concat();
+        assert_eq!(read(&twice).unwrap(), values);
         for bytes in [packed, plain] {
             assert_eq!(read(&bytes).unwrap(), values);
             for at in 0..bytes.len() {

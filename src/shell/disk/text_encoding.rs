@@ -5,6 +5,12 @@ use std::io::{self, ErrorKind};
 
 /// Decodes UTF-8 or UTF-16, and removes the byte-order mark.
 pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
+    if is_compressed(&bytes) {
+        return Err(io::Error::new(
+            ErrorKind::InvalidData,
+            "it is compressed, and must be plain text",
+        ));
+    }
     let is_zero = |at: usize| bytes.iter().skip(at).step_by(2).take(4).all(|byte| *byte == 0);
     let text = match bytes.as_slice() {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
@@ -17,6 +23,18 @@ pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
         _ => String::from_utf8(bytes).ok(),
     };
     text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it is no text in UTF-8"))
+}
+
+/// Whether these bytes begin like the output of gzip, zstd, pzstd, xz or zip.
+pub(crate) fn is_compressed(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [0x1f, 0x8b, ..]
+            | [0x28, 0xb5, 0x2f, 0xfd, ..]
+            | [0x50, 0x2a, 0x4d, 0x18, ..]
+            | [0xfd, b'7', b'z', b'X', b'Z', ..]
+            | [b'P', b'K', 3, 4, ..]
+    )
 }
 
 /// Decodes a text of which only the ASCII matters. Invalid bytes become U+FFFD, and all line
@@ -51,5 +69,6 @@ mod tests {
         for bad in [vec![0xe9], cut, vec![0xff, 0xfe, 0x00, 0xd8]] {
             assert!(decode(bad).is_err());
         }
+        assert!(decode(vec![0x1f, 0x8b, 8, 0]).unwrap_err().to_string().contains("compressed"));
     }
 }

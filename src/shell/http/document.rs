@@ -67,7 +67,7 @@ pub use round::{RoundDocument, SlotDocument, SlotState};
 pub(crate) use round::{RoundWithOutcomes, SlotOutcome, SlotWithOutcome};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
-pub(crate) use space::{RootDocument, SpaceDocument, SpacesDocument};
+pub(crate) use space::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 pub(crate) use stamp::Verified;
 pub(crate) use vote::find_member;
 pub use vote::{VoteError, VoteOrder, WantedDecision};

@@ -47,7 +47,7 @@ impl Client {
     ) -> Result<Value, Failure> {
         self.api.fetch_json(&self.path(route, options)).map_err(|failure| {
             // The store's own advice also speaks of writes.
-            match failure.has_code("unavailable") {
+            match failure.advice().is_some_and(|it| it.contains("if this was a write")) {
                 true => failure.action("see `hypernode status`, and try again later"),
                 false => add_token_advice(failure),
             }

@@ -40,6 +40,8 @@ const RECENT_BLOCKS_MAX: u64 = 256;
 /// Passes a signed message to the core; its answer comes when the message is on disk.
 pub(crate) async fn submit_message(request: &ApiRequest<'_>) -> ApiResult {
     let text = std::str::from_utf8(&request.body).unwrap_or("?").trim();
+    // Generated clients cannot send plain text, so they send a JSON string.
+    let text = text.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(text);
     let bytes =
         hex::decode(text).map_err(|error| ApiError::bad_request("bad_hex", error.to_string()))?;
     let tx = Tx::from_bytes(&bytes)

@@ -8,7 +8,9 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::header::{
+    ALLOW, CONTENT_ENCODING, HeaderMap, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
+};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
@@ -136,7 +138,10 @@ impl HttpExchange<'_> {
         let client = self.listener.authorize(service, &head, needed)?;
         let route = route?;
         let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
-        let request = |body| -> Result<ApiRequest<'_>, ApiError> {
+        let request = |body: Bytes| -> Result<ApiRequest<'_>, ApiError> {
+            if !body.is_empty() {
+                refuse_compressed(&head.headers)?;
+            }
             let query = Query::parse(
                 head.uri.query().unwrap_or(""),
                 &route.numeric_query_options,
@@ -217,6 +222,7 @@ impl HttpExchange<'_> {
         let wait = Duration::from_millis(store::PERMIT_TIMEOUT_MS);
         let permit = hypernode_http::timeout(wait, acquire_long_body_permit(&incoming, permits));
         let prepared = async {
+            refuse_compressed(&head.headers)?;
             let permit = permit.await.ok_or_else(store::busy_error)?;
             self.close_after(CONNECTION_TIMEOUT_MS);
             Ok((permit, store::Forward::prepare(service, head).await?))
@@ -300,6 +306,27 @@ async fn acquire_long_body_permit<'a>(
 ) -> Option<SemaphoreGuard<'a>> {
     let is_short = body.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
     if is_short { None } else { Some(permits.acquire().await) }
+}
+
+/// Refuses a compressed body. The node does not unpack any, and a parser would blame its content.
+fn refuse_compressed(headers: &HeaderMap) -> Result<(), ApiError> {
+    // Some clients name a character set in this header, and send a plain body.
+    let is_method = |name: &[u8]| {
+        ["gzip", "x-gzip", "deflate", "br", "zstd"]
+            .iter()
+            .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+    };
+    if headers.get(CONTENT_ENCODING).is_some_and(|it| is_method(it.as_bytes())) {
+        let message = "the body is compressed, and the node does not unpack gzip or the like";
+        let action = "send it uncompressed, without Content-Encoding";
+        return Err(ApiError::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "compressed",
+            message,
+            action,
+        ));
+    }
+    Ok(())
 }
 
 /// Reads a body to its end. Closing with unread bytes makes a reset, which would overtake the answer.

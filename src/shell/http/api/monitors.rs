@@ -90,6 +90,7 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         let is_it = |owner: &PublicKey, it: &Definition| MonitorId::new(owner, &it.name) == id;
         describe(request, HistoryDepth::Full, is_it)?.pop().ok_or_else(no_such_monitor)
     };
+    let earlier_secrets = service.monitor_host()?.saved_secrets();
     let (removed, record) = match order.action {
         MonitorAction::Remove => (Some(describe_it()?), MonitorRecord::Remove(definition.name)),
         _ => {
@@ -102,7 +103,12 @@ pub(crate) async fn change(request: &ApiRequest<'_>) -> ApiResult {
         }
     };
     let text = record.to_text();
-    let number = write_record(context, text.clone()).await?;
+    let written = write_record(context, text.clone()).await;
+    if written.is_err() {
+        // New headers for an unchanged check are in force as soon as they are saved.
+        service.monitor_host()?.restore_secrets(earlier_secrets);
+    }
+    let number = written?;
     service.monitor_host()?.on_own_record(request.now().wall, number, &text);
     service.wake_monitors();
     ok(MONITOR_SCHEMA, removed.map_or_else(describe_it, Ok)?)

@@ -26,7 +26,7 @@ use super::service::ApiState;
 use super::service::space_watch::REPORT_TIMEOUT_MS;
 use super::{ApiContext, ApiError, troubles, writing};
 use crate::shell::disk::snapshot_file;
-use crate::shell::http::document::{RootDocument, SpaceDocument, SpacesDocument};
+use crate::shell::http::document::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, SpacesDocument};
 
 /// The most key spaces whose reports are kept. Beyond that, the oldest report is evicted.
 const TRACKED_KEY_SPACES_MAX: usize = 64;
@@ -53,11 +53,9 @@ pub(crate) async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResu
 /// never have it.
 fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
     let (message, action, retry_after) = match failure {
-        FreshReadFailure::NotConnected => (
-            "this node is not connected with enough voters to ask them",
-            "write a record and wait for its seal",
-            None,
-        ),
+        FreshReadFailure::NotConnected => {
+            ("this node is not connected with enough voters to ask them", ADVICE_TO_WRITE, None)
+        }
         FreshReadFailure::VotersAway => (
             "too many voters are away to know the newest state",
             "`hypernode members` says who",

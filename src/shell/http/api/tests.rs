@@ -275,6 +275,8 @@ fn submitted_message_is_answered_by_the_core() {
     let accepted = Answer::Submitted(Ok(tx().id()));
     let (status, json) = post(vec![Some(accepted)], format!(" {text}\n"));
     assert_eq!((status, &json["id"]), (200, &Value::from(tx().id().to_string())));
+    let accepted = Answer::Submitted(Ok(tx().id()));
+    assert_eq!(post(vec![Some(accepted)], format!("\"{text}\"")).0, 200);
     let refused = Answer::Submitted(Err(Refusal::Unregistered));
     let (status, json) = post(vec![Some(refused)], text.clone());
     assert_eq!((status, code(&json)), (422, "unregistered"));

@@ -3,6 +3,9 @@
 use hypernode_runner::Phase;
 use serde::{Deserialize, Serialize};
 
+/// The action of the error `no_quorum` if the voters may be running, and only cannot be asked.
+pub(crate) const ADVICE_TO_WRITE: &str = "write a record and wait for its seal";
+
 /// The status of all key spaces (`hypernode.spaces/1`). The node's status includes this list.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SpacesDocument {

@@ -14,6 +14,8 @@ use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use smol::future::FutureExt;
 use smol::{Async, Timer};
 
+/// The lowest port on which Linux lets every user listen, by default.
+const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
 /// The timeout for opening a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a dial waits for an answer until it also goes out from the listening port.
@@ -33,9 +35,23 @@ pub fn bind(at: Endpoint) -> io::Result<TcpListener> {
         sockopt::set_ipv6_v6only(&socket, false)?;
     }
     sockopt::set_socket_reuseaddr(&socket, true)?;
-    net::bind(&socket, &SocketAddr::from(at))?;
+    net::bind(&socket, &SocketAddr::from(at))
+        .map_err(|errno| explain_bind_error(errno, at.port))?;
     net::listen(&socket, BACKLOG)?;
     Ok(socket.into())
+}
+
+/// Adds the cause and the remedy to the kernel's refusal of a low port.
+fn explain_bind_error(errno: Errno, port: u16) -> io::Error {
+    if errno != Errno::ACCESS || port >= FIRST_UNPRIVILEGED_PORT {
+        return errno.into();
+    }
+    let message = format!(
+        "permission denied, because only root may use ports below {FIRST_UNPRIVILEGED_PORT}: choose a \
+         higher one, as in http = \"home:8080\", or allow this one with `sudo sysctl \
+         net.ipv4.ip_unprivileged_port_start={port}`"
+    );
+    io::Error::new(io::ErrorKind::PermissionDenied, message)
 }
 
 /// Lets our own dials use the port of a listener. This is set only after the port is bound, so a

@@ -169,6 +169,22 @@ impl MonitorHost {
         Ok(())
     }
 
+    /// All secrets as they are saved now, for [`Self::restore_secrets`].
+    pub(crate) fn saved_secrets(&self) -> Vec<SavedSecrets> {
+        self.secrets.clone()
+    }
+
+    /// Goes back to the secrets from before a change that the node has refused.
+    pub(crate) fn restore_secrets(&mut self, earlier: Vec<SavedSecrets>) {
+        if earlier == self.secrets {
+            return;
+        }
+        self.secrets = earlier;
+        if let Err(error) = self.files.write_secrets(&self.secrets) {
+            log::warn!("the secrets of a refused change of a monitor stay on disk: {error}");
+        }
+    }
+
     /// Takes in a record that the node has accepted.
     pub(crate) fn on_own_record(&mut self, now: Timestamp, number: u64, text: &str) {
         self.machine.on_own_record(now, number, text);
