@@ -83,6 +83,8 @@ pub(crate) fn repair_own_file(text: &str) -> String {
     for line in text.lines() {
         let line = line.replace(char::is_whitespace, " ");
         let line = line.trim_start_matches(['>', ' ']).trim_end();
+        // Chats put such a fence around code.
+        let line = if line.starts_with("```") { "" } else { line };
         let is_key =
             |key: &str| key.trim_end().chars().all(|it| it.is_ascii_lowercase() || it == '_');
         let is_whole = line.starts_with(['#', '['])

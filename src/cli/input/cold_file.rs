@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn file_with_wrapped_lines_or_curly_quotes_is_read() {
         let wrapped = (60..=80).flat_map(|width| [true, false].map(|it| wrap(&text(), width, it)));
-        for plain in wrapped.chain([text()]) {
+        for plain in wrapped.chain([text(), format!("```toml\n{}```\n", text())]) {
             for pasted in [plain.replace(" \"", " “").replace('"', "”"), plain] {
                 let file = ColdKeyFile::parse_pasted(&pasted);
                 let file = file.unwrap_or_else(|why| panic!("{why}:\n{pasted}"));
