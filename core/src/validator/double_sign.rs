@@ -530,13 +530,15 @@ impl DoubleSignProtection {
         if !signed.is_new_and_empty() || inputs.is_behind || !seal.was_newest_at_start(since) {
             return;
         }
-        // A key that has left and come back may have signed earlier slots, so they stay closed. The
-        // present one is safe, since no node forges in the slot of its start.
+        // A key that has left and come back may have signed any slot up to that of our start. So we
+        // wait until that slot is over, and close it with all before it.
         let clock = &self.network.clock;
-        if let Some((round, slot)) = clock.at(Timestamp(now.wall.0.saturating_sub(clock.slot_ms))) {
+        let previous = clock.at(Timestamp(now.wall.0.saturating_sub(clock.slot_ms)));
+        let at_start = self.watching_since.and_then(|(_, at)| clock.at(at));
+        if let Some((round, slot)) = previous.filter(|_| previous >= at_start) {
             *signed = signed.closed(round, slot);
+            self.set_protection(ProtectionState::Proven, signed);
         }
-        self.set_protection(ProtectionState::Proven, signed);
     }
 
     /// Whether the network's first round has not begun, by a clock that we may believe. Then nobody

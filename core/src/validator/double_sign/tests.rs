@@ -517,6 +517,7 @@ fn newcomer_signs_at_once_only_by_a_seal_that_was_the_newest_at_its_start() {
         let mut test = Fixture::new(signed);
         test.inputs.newcomer = Some(NewcomerSeal { round: Round(round), is_confirmed: false });
         change(&mut test.inputs);
+        assert_eq!(test.look((START, 4)).guarded, None, "it may have signed the slot of its start");
         let guarded = test.look((START, 5)).guarded;
         let trusted = protection(ProtectionState::Proven).closed(Round(START), Slot(4));
         guarded.inspect(|state| assert_eq!(*state, trusted)).is_some()
