@@ -20,6 +20,14 @@ def post(node, path, data, *options):
     return json.loads(piped(data, *words).stdout)
 
 
+def make_listen(node):
+    """Restarts a node so that it refuses all writes until the next beat."""
+    node.stop()
+    node.run("sign-state", "wait")
+    node.start()
+    wait("the node to listen", 60, lambda: "first listens" in node.attempt("status").stdout)
+
+
 def check_revoking(node):
     def revoke(data, *options):
         return json.loads(piped(data, *node.command("invite", "--revoke", "--json", *options)).stdout)
@@ -62,17 +70,12 @@ def check_low_port(net, node):
     process.terminate()
 
 
-def check_refused_writes(node):
+def check_refused_change_of_headers(node):
     def saved_headers():
         return attempt("grep", "-rhoaE", "(old|new)-secret", node.directory / "data").stdout.split()
 
     node.run("monitor", "add", "shop", "http://127.0.0.1:9/", "--header", "X-Key: old-secret")
-    node.stop()
-    node.run("sign-state", "wait")
-    node.start()
-    wait("the node to listen", 60, lambda: "first listens" in node.attempt("status").stdout)
-    said = node.attempt("kv", "put", "door", "open").stderr
-    assert "nothing was written" in said and "may still" not in said, said
+    make_listen(node)
     change = {"action": "change", "name": "shop", "headers": ["X-Key: new-secret"]}
     assert node.request("/v1/monitors", change)["error"]["code"] == "not_ready"
     assert saved_headers() == ["old-secret"]
@@ -86,7 +89,7 @@ def test_one_member_with_untidy_input(network):
     check_compressed_input(node)
     check_import_of_pzstd(net, node)
     check_low_port(net, node)
-    check_refused_writes(node)
+    check_refused_change_of_headers(node)
 
 
 def test_devnet_names_the_process_to_kill(network):
@@ -95,9 +98,13 @@ def test_devnet_names_the_process_to_kill(network):
     assert int(hint[1]) == net[2].pid
 
 
-def test_network_without_a_quorum_is_not_called_idle(network):
+def test_refusals_are_true_while_a_node_listens_and_without_a_quorum(network):
     net = network.start_cluster(4, "programs")
     wait("an idle round", 60, lambda: "idle: nothing" in net[1].run("round"))
+    make_listen(net[4])
+    said = net[4].attempt("kv", "put", "door", "open").stderr
+    assert "nothing was written" in said and "may still" not in said, said
+
     for node in (net[2], net[3]):
         node.stop()
     said = wait("the loss of the quorum", 30, lambda: "no write could be sealed" in (it := net[1].run("round")) and it)
