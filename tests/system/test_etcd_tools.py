@@ -63,7 +63,8 @@ def test_etcdctl_finds_all_healthy_and_learns_when_the_quorum_is_lost(network):
 def test_coredns_answers_from_the_store(network):
     _, hosts = start_etcd_devnet(network)
     config = network.directory / "Corefile"
-    config.write_text(f"home.test:5353 {{\n  etcd {{\n    endpoint {' '.join(f'http://{it}' for it in hosts)}\n  }}\n}}\n")
+    endpoints = " ".join(f"http://{it}" for it in hosts)
+    config.write_text(f"home.test:5353 {{\n  etcd {{\n    endpoint {endpoints}\n  }}\n}}\n")
     network.spawn_here("coredns", PROGRAMS / "coredns", "-conf", config)
     names = {f"host{number}": f"192.0.2.{number}" for number in range(1, 4)}
     for name, address in names.items():

@@ -1,14 +1,15 @@
 //! etcd's API v3 for a key space of the store: gRPC and the JSON gateway on one port
 //! (`docs/internals/programs.md`).
 //!
-//! `server.rs` takes connections, `wire.rs` knows the two encodings, and `service.rs` what each
-//! method does. `plain.rs` has our own routes, and `backend.rs` the key space behind all of them.
+//! `server.rs` takes connections, `wire.rs` knows the two encodings, and `dispatch.rs` finds the
+//! code of each method. `plain.rs` has our own routes, and `backend.rs` the key space behind all of them.
 
 #![warn(unreachable_pub)]
 
 mod authority;
 mod backend;
 mod compaction;
+mod dispatch;
 mod expiry;
 mod keep_alive;
 mod local;

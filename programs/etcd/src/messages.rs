@@ -5,7 +5,7 @@ use hypernode_kv::messages::{
     Empty, Event, FilterType, KeyValue, ResponseHeader, WatchCancelRequest,
 };
 
-hypernode_kv::protobuf_enums! {
+hypernode_http::protobuf_enums! {
     pub(crate),
 
     AlarmAction { 0 Get "GET", 1 Activate "ACTIVATE", 2 Deactivate "DEACTIVATE" }
@@ -15,7 +15,7 @@ hypernode_kv::protobuf_enums! {
     ServingStatus { 0 Unknown "UNKNOWN", 1 Serving "SERVING" }
 }
 
-hypernode_kv::protobuf_messages! {
+hypernode_http::protobuf_messages! {
     pub(crate),
 
     /// A client's message on a watch stream. One field is set.

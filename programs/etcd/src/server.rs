@@ -57,7 +57,7 @@ impl ClientLimits {
         self.connections.saturating_mul(2)
     }
 
-    pub(crate) fn watches_per_stream(self) -> usize {
+    fn watches_per_stream(self) -> usize {
         self.requests()
     }
 }
@@ -235,7 +235,7 @@ async fn respond(
         .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
     let codec = if is_grpc { Codec::Grpc } else { Codec::Json };
     let ((responses, parts), service) = (ResponseWriter::new(codec), Rc::clone(&tasks.service));
-    let limits = tasks.limits;
+    let watches_max = tasks.limits.watches_per_stream();
     tasks.execute(async move {
         let work = async {
             let _permit = admitted?;
@@ -244,7 +244,7 @@ async fn respond(
                 return Err(Refusal::new(Code::Unimplemented, message));
             }
             let (client, requests) = (identify_client(&head, ends), RequestReader::new(codec, body));
-            service.answer(head.uri.path(), client, limits, requests, &responses).await
+            service.answer(head.uri.path(), client, watches_max, requests, &responses).await
         };
         let outcome = work.await;
         responses.end(outcome).await;

@@ -1,4 +1,4 @@
-//! What each method of etcd's API does with the store.
+//! The server's identity and access check, and what the methods for keys and leases do with the store.
 
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
@@ -12,15 +12,12 @@ use hypernode_kv::messages::{
 use hypernode_kv::{self as kv, Code, Refusal};
 use prost::Message;
 use smol::Timer;
-use smol::future::{FutureExt, pending};
+use smol::future::FutureExt;
 
 use crate::backend::{Backend, BoxFuture, MemoryPermit};
-use crate::messages::{AuthStatusResponse, HealthCheckResponse, ServingStatus};
-use crate::method::{KvMethod, LeaseMethod, Method, QueueMethod};
-use crate::queue::Queues;
-use crate::server::ClientLimits;
+use crate::method::{KvMethod, LeaseMethod};
 use crate::wire::{RequestReader, ResponseWriter, WireMessage};
-use crate::{keep_alive, quorum, watch};
+use crate::{keep_alive, quorum};
 
 /// The timeout of a request. It is long because a call may wait out the slots of a dead member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -69,93 +66,6 @@ pub(crate) struct RequestContext<'a> {
 }
 
 impl Service {
-    /// Answers a request of etcd's API, until it is done or its client has gone.
-    pub(crate) async fn answer(
-        &self,
-        path: &str,
-        client: Client<'_>,
-        limits: ClientLimits,
-        requests: RequestReader,
-        out: &ResponseWriter,
-    ) -> Result<(), Refusal> {
-        let method = Method::from_path(path)?;
-        // Boxed, since the futures of all methods together are too large to be moved about.
-        let work = Box::pin(self.run_method(method, client, limits, requests, out));
-        match method {
-            // A client that goes while it waits for a lock must still be taken out of the queue.
-            Method::Queue(QueueMethod::Lock | QueueMethod::Campaign) => work.await,
-            _ => work.or(async { Err(out.wait_for_disconnect().await) }).await,
-        }
-    }
-
-    async fn run_method(
-        &self,
-        method: Method,
-        client: Client<'_>,
-        limits: ClientLimits,
-        mut requests: RequestReader,
-        out: &ResponseWriter,
-    ) -> Result<(), Refusal> {
-        let context = self.request_context(client, &out.permit);
-        let serving = HealthCheckResponse { status: ServingStatus::Serving.into() };
-        if client.requires_leader {
-            quorum::require(&*self.space).await?;
-        }
-        match (method, context.access, client.token) {
-            (Method::Authenticate, ..) => {
-                out.send_unary(&self.authenticate(client, requests.read_unary().await?)?).await
-            }
-            (Method::AuthStatus, ..) => {
-                let enabled = self.access_level(Client { token: None, ..client }) == Access::None;
-                out.send_unary(&AuthStatusResponse { header: self.response_header(None), enabled })
-                    .await
-            }
-            (Method::HealthCheck, ..) => out.send_unary(&serving).await,
-            (Method::HealthWatch, ..) => {
-                out.send_streamed(&serving).await?;
-                pending().await
-            }
-            (_, Access::None, None) => {
-                Err(Refusal::with_etcd_prefix(Code::InvalidArgument, "user name is empty"))
-            }
-            (_, Access::None, Some(_)) => {
-                Err(Refusal::with_etcd_prefix(Code::Unauthenticated, "invalid auth token"))
-            }
-            (Method::Kv(method), ..) => self.handle_kv(method, context, requests, out).await,
-            (Method::Watch, ..) => {
-                self.stream(client, watch::run(self, limits.watches_per_stream(), requests, out))
-                    .await
-            }
-            (Method::Lease(method @ LeaseMethod::KeepAlive), ..) => {
-                self.stream(client, self.handle_lease(method, context, requests, out)).await
-            }
-            (Method::Lease(method), ..) => self.handle_lease(method, context, requests, out).await,
-            (Method::Maintenance(method), ..) => {
-                let own_address = client.remote_and_local_address.map(|it| it.1);
-                self.handle_maintenance(method, context, own_address, requests, out).await
-            }
-            (Method::Queue(method @ QueueMethod::Observe), ..) => {
-                self.stream(client, Queues { service: self, context, out }.answer(method, requests))
-                    .await
-            }
-            (Method::Queue(method), ..) => {
-                Queues { service: self, context, out }.answer(method, requests).await
-            }
-        }
-    }
-
-    /// Runs a stream. It ends with the quorum only if its client has asked for that.
-    async fn stream(
-        &self,
-        client: Client<'_>,
-        work: impl Future<Output = Result<(), Refusal>>,
-    ) -> Result<(), Refusal> {
-        match client.requires_leader {
-            true => quorum::guard(&*self.space, quorum::no_leader, work).await,
-            false => work.await,
-        }
-    }
-
     pub(crate) fn request_context<'a>(
         &self,
         client: Client<'a>,
@@ -168,13 +78,13 @@ impl Service {
         }
     }
 
-    fn access_level(&self, client: Client<'_>) -> Access {
+    pub(crate) fn access_level(&self, client: Client<'_>) -> Access {
         client
             .remote_and_local_address
             .map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
     }
 
-    async fn handle_kv(
+    pub(crate) async fn handle_kv(
         &self,
         method: KvMethod,
         context: RequestContext<'_>,
@@ -252,7 +162,7 @@ impl Service {
         Ok(TxnResponse { header: self.response_header(done.header), ..done })
     }
 
-    async fn handle_lease(
+    pub(crate) async fn handle_lease(
         &self,
         method: LeaseMethod,
         context: RequestContext<'_>,
@@ -304,7 +214,7 @@ impl Service {
     }
 
     /// Answers a login. The password must be an access token, and the user name is ignored.
-    fn authenticate(
+    pub(crate) fn authenticate(
         &self,
         client: Client<'_>,
         login: AuthenticateRequest,

@@ -2,11 +2,12 @@
 //!
 //! The node's API, the store, the gateway and the EVM all answer through [`server`], each with its
 //! own limits, and check with [`RequestSender`] where a request comes from. Commands and UPnP ask through
-//! [`client`].
+//! [`client`]. [`json`] is the JSON form of protobuf messages.
 
 #![warn(unreachable_pub)]
 
 pub mod client;
+pub mod json;
 pub mod server;
 mod source;
 

@@ -8,8 +8,6 @@
 mod answer;
 mod check;
 mod counts;
-#[doc(hidden)]
-pub mod json;
 mod lease;
 pub mod messages;
 mod query;
@@ -26,7 +24,7 @@ mod watch;
 
 pub use answer::{ANSWER_BYTES_MAX, AnswerLimit, may_return_many_keys};
 pub use check::{check, check_put, is_read_only};
-pub use json::Json;
+pub use hypernode_http::json::Json;
 pub use lease::next_expiries;
 pub use query::{Reader, query};
 pub use refusal::{Code, Refusal};

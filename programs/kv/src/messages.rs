@@ -2,7 +2,7 @@
 //! message with optional fields.
 
 // The fields of messages hold these enums as `i32`, since a client can send any number.
-crate::protobuf_enums! {
+hypernode_http::protobuf_enums! {
     pub,
 
     /// Whether an [`Event`] has written or deleted its key.
@@ -26,7 +26,7 @@ crate::protobuf_enums! {
     FilterType { 0 NoPut "NOPUT", 1 NoDelete "NODELETE" }
 }
 
-crate::protobuf_messages! {
+hypernode_http::protobuf_messages! {
     pub,
 
     /// The header of every response: who answered, and at which revision.

@@ -19,6 +19,8 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 const USUAL_SEAL_WAIT: Duration = Duration::from_secs(3);
 /// How long a write is retried when the node may have accepted it without answering.
 const RETRY_UNANSWERED_FOR_MS: u64 = 30_000;
+/// How long `write --wait` waits for a node that cannot write yet, as just after its start.
+const READY_WAIT_MS: u64 = 30_000;
 /// How long we wait for a node that has accepted the record and is gone. An update takes less.
 const NODE_RESTART_WAIT_MS: u64 = 5 * 60_000;
 
@@ -49,6 +51,24 @@ impl WriteRequest<'_> {
             ),
             false => failure,
         })
+    }
+
+    /// Like [`WriteRequest::submit`], but gives a node that is starting or catching up a moment.
+    pub(crate) fn submit_when_ready(&self) -> Result<RecordDocument, Failure> {
+        let (clock, mut said_why) = (SystemClock::start(), false);
+        loop {
+            match self.submit() {
+                Err(failure)
+                    if failure.has_code("not_ready") && clock.now().mono.0 < READY_WAIT_MS =>
+                {
+                    if !std::mem::replace(&mut said_why, true) {
+                        print_stderr(format_args!("{}; waiting for the node", failure.message()));
+                    }
+                    smol::block_on(Timer::after(POLL_INTERVAL_MAX));
+                }
+                answer => return answer,
+            }
+        }
     }
 
     /// Waits until a seal covers the record. If that takes long, prints the reason once.

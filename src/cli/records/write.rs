@@ -65,10 +65,10 @@ impl Write {
         let new = NewRecord { topic: self.topic, content, number: self.number };
         let order =
             WriteRequest { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
-        let mut record = order.submit()?;
-        if self.wait {
-            record = order.wait_for_seal(record)?;
-        }
+        let record = match self.wait {
+            true => order.wait_for_seal(order.submit_when_ready()?)?,
+            false => order.submit()?,
+        };
         let number = record.number;
         if is_program_topic(&new.topic) && !self.json {
             let topic = &new.topic;

@@ -1,7 +1,8 @@
 //! Messages in the JSON of etcd's gateway: bytes are base64, 64-bit numbers are strings, and what
 //! is zero or empty is left out.
 //!
-//! The module is public only so that the server can declare messages too. It promises nothing.
+//! The store and its server both declare their messages with the macros here. [`Json`] is released as
+//! `hypernode_kv::Json`, so unlike the rest of this package it must not change.
 
 use ct_codecs::{Base64, Base64NoPadding, Base64UrlSafeNoPadding, Decoder, Encoder};
 use serde_json::{Map, Value};
@@ -180,7 +181,6 @@ pub fn read_field<T: Json + Default>(
 
 /// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then
 /// its name in JSON if that differs, then in brackets the enum whose numbers it holds.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! protobuf_messages {
     ($visibility:vis, $($(#[$doc:meta])* $message:ident {
@@ -220,7 +220,6 @@ macro_rules! protobuf_messages {
 
 /// Declares protobuf enums. A variant is `number Name "NAME_IN_JSON"`, numbered from 0 without
 /// gaps. The first variant is the default.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! protobuf_enums {
     ($visibility:vis, $($(#[$doc:meta])* $enum:ident { $($number:tt $variant:ident $json:literal),* $(,)? })*) => {$(
@@ -232,7 +231,7 @@ macro_rules! protobuf_enums {
         }
 
         impl $enum {
-            #[doc(hidden)]
+            /// The names of the variants in JSON, by their numbers.
             pub const NAMES: &[&str] = &[$($json),*];
         }
     )*};
