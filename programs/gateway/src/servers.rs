@@ -9,6 +9,13 @@ use hyper::{Method, Request, StatusCode};
 use hypernode_runner::Error;
 use hypernode_runner::http::{Server, within};
 use serde_json::Value;
+use smol::Timer;
+use smol::future::FutureExt;
+
+/// While a request that may take longer than this waits, we check that its server still answers.
+const UNCHECKED_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The pause between two such checks, and the time that each may take.
+const CHECK_INTERVAL: Duration = Duration::from_secs(4);
 
 pub(crate) struct FailoverServers {
     list: Vec<Server>,
@@ -40,7 +47,8 @@ impl FailoverServers {
         for at in (0..self.len()).map(|it| (first + it) % self.len()) {
             let method = if body.is_some() { Method::POST } else { Method::GET };
             let (server, request) = (&self.list[at], Request::builder().method(method).uri(path));
-            match within(time, server.fetch((request, body.clone().unwrap_or_default()))).await {
+            let answer = within(time, server.fetch((request, body.clone().unwrap_or_default())));
+            match answer.or(fail_when_silent(server, time)).await {
                 Ok((StatusCode::OK, answer)) => {
                     self.preferred_index.store(at, Ordering::Relaxed);
                     return Ok((at, answer));
@@ -68,9 +76,35 @@ impl FailoverServers {
     }
 }
 
+/// Fails when a server no longer answers at all, if a request may wait there for a long `time`. A
+/// machine that loses its power does not close its connections.
+async fn fail_when_silent<T>(server: &Server, time: Duration) -> Result<T, Error> {
+    if time <= UNCHECKED_WAIT_MAX {
+        return smol::future::pending().await;
+    }
+    loop {
+        Timer::after(CHECK_INTERVAL).await;
+        within(CHECK_INTERVAL, server.fetch((Request::get("/health"), Bytes::new()))).await?;
+    }
+}
+
 /// Extracts the message from an error response of a node or of etcd.
 fn error_message(status: StatusCode, answer: &[u8]) -> String {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
     let message = answer["error"]["message"].as_str().or(answer["message"].as_str());
     message.map_or_else(|| status.to_string(), |it| it.chars().take(200).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_request_gives_up_early_on_a_silent_server() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = Server::Tcp(silent.local_addr().unwrap().to_string(), None);
+        let servers = FailoverServers::new(vec![server], 0);
+        let error = smol::block_on(servers.ask("/", None, 2 * UNCHECKED_WAIT_MAX)).unwrap_err();
+        assert!(error.to_string().ends_with("no answer within 4 s"), "{error}");
+    }
 }

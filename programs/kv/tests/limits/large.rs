@@ -39,15 +39,15 @@ fn long_call_runs_once_with_its_last_part_and_only_after_the_switch() {
     let (mut member, parts) = (Member::new(Store), put(b"k", COMMAND_BYTES_MAX - 11).split(7));
     assert!(parts.iter().all(|part| member.write("anna", vec![part.clone()]).is_empty()));
     member.switch();
-    let (last, others) = parts.split_last().unwrap();
+    let (others, last) = parts.split_at(parts.len() - 1);
     member.write_parts("anna", others).unwrap().unwrap();
     // Neither a short call nor another member's part comes in its way.
     member.txn("anna", vec![put_one()]).unwrap().unwrap();
-    assert_eq!(member.write_parts("ben", &[last.clone()]), Ok(Err(Error::Gone)));
+    assert_eq!(member.write_parts("ben", last), Ok(Err(Error::Gone)));
     assert!(member.value_lengths().is_empty());
-    member.write_parts("anna", &[last.clone()]).unwrap().unwrap();
+    member.write_parts("anna", last).unwrap().unwrap();
     assert_eq!(member.value_lengths(), [COMMAND_BYTES_MAX - 11]);
-    assert_eq!(member.write_parts("anna", &[last.clone()]), Ok(Err(Error::Gone)));
+    assert_eq!(member.write_parts("anna", last), Ok(Err(Error::Gone)));
     assert_eq!(member.put(b"k", COMMAND_BYTES_MAX + 300), Ok(Err(Error::Gone)));
 }
 
