@@ -107,7 +107,7 @@ pub use program::{Call, Program};
 pub use quorum::Quorum;
 pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
-pub use standalone::{find_call, with_state, write_call};
+pub use standalone::{find_call, with_state, write_call, write_calls};
 pub use state::{KEY_BYTES_MAX, LONG_KEY_BYTES_MAX, Row, State};
 
 /// The longest call that fits one record. That holds 60 KiB of text, which is 45 KiB before base64.

@@ -257,6 +257,11 @@ impl Space {
             .await
     }
 
+    /// Whether a call that is written now will run by the rules of the switch.
+    pub fn has_switched_rules(&self) -> bool {
+        self.shared.with(|it| it.has_switched_rules)
+    }
+
     /// The current status of the key space.
     pub fn report(&self) -> Report {
         self.shared.with(|it| it.report())

@@ -25,7 +25,23 @@ pub fn with_state<P: Program, T>(
 /// Writes a call and waits for its seal. Only a running key space learns the call's result.
 pub async fn write_call(log: &impl Log, topic: &str, call: Vec<u8>) -> Result<(), Error> {
     (call.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
-    let batch = Batch::new(vec![Entry::Call(call)]);
+    write_batch(log, topic, vec![Entry::Call(call)]).await
+}
+
+/// Like [`write_call`], for calls that must run one right after the other. They share one record.
+pub async fn write_calls(
+    log: &impl Log,
+    topic: &str,
+    calls: impl IntoIterator<Item = Vec<u8>>,
+) -> Result<(), Error> {
+    let entries: Vec<Entry> = calls.into_iter().map(Entry::Call).collect();
+    let bytes: usize = entries.iter().map(Entry::bytes).sum();
+    (bytes <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
+    write_batch(log, topic, entries).await
+}
+
+async fn write_batch(log: &impl Log, topic: &str, entries: Vec<Entry>) -> Result<(), Error> {
+    let batch = Batch::new(entries);
     writer::write_with_retries(log, topic, &batch.idempotency_key(), &[batch.to_text()]).await
 }
 
