@@ -34,9 +34,14 @@ pub(crate) struct Arguments {
     )]
     pub listen: SocketAddr,
 
-    /// a web site that may ask from a browser, such as https://app.example.org; can be repeated
+    /// a web site or a wallet's extension that may ask from a browser, such as
+    /// https://app.example.org or chrome-extension://ID; can be repeated
     #[argh(option, from_str_fn(parse_origin))]
     pub allow_origin: Vec<String>,
+
+    /// write no empty blocks for clients that wait for confirmations or for the time
+    #[argh(switch)]
+    pub no_empty_blocks: bool,
 
     /// print the version
     #[argh(switch)]

@@ -1,4 +1,4 @@
-//! Stores the blocks of a chain, and prunes the oldest. Each but the genesis has one transaction.
+//! Stores the blocks of a chain, and prunes the oldest. Each has one transaction at most.
 
 use alloy_consensus::proofs::{calculate_receipt_root, calculate_transaction_root};
 use alloy_consensus::{EMPTY_ROOT_HASH, Header, Receipt, ReceiptEnvelope, TxEnvelope};
@@ -26,7 +26,7 @@ pub(crate) struct ChainHead {
     pub history_bytes: u64,
 }
 
-/// A block with its one transaction, and the result of that transaction.
+/// A block with its one transaction, if it has any, and the result of that transaction.
 #[derive(Debug, Clone, Default, RlpEncodable, RlpDecodable)]
 pub(crate) struct Block {
     pub number: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Block {
     /// Unix seconds.
     pub time: u64,
     pub state_root: B256,
-    /// The transaction as it was signed.
+    /// The transaction as it was signed. It is empty in the genesis and in an empty block.
     pub bytes: Bytes,
     pub sender: Address,
     /// The reason for a failure is not stored, because it can differ on 32-bit machines.
@@ -45,7 +45,7 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// Decodes the block's transaction. The genesis block has none.
+    /// Decodes the block's transaction, if it has one.
     pub(crate) fn transaction(&self) -> Option<TxEnvelope> {
         TxEnvelope::decode_2718(&mut &self.bytes[..]).ok()
     }
@@ -153,11 +153,11 @@ pub(crate) fn find(state: &State<'_>, hash: &B256) -> Result<Option<Block>, Faul
 pub(crate) fn append(
     state: &mut State<'_>,
     mut head: ChainHead,
-    mut new: Block,
+    new: &mut Block,
 ) -> Result<(), Fault> {
     new.hash = new.header().hash_slow();
     let others = state.bytes() - head.history_bytes;
-    rows::put(state, &key(BLOCK_PREFIX, &new.number.to_be_bytes()), &new)?;
+    rows::put(state, &key(BLOCK_PREFIX, &new.number.to_be_bytes()), new)?;
     new.block_and_tx_hashes()
         .try_for_each(|hash| rows::put(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0), &new.number))?;
     while state.bytes() - others > HISTORY_BYTES_MAX {

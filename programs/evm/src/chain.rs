@@ -1,7 +1,8 @@
-//! The chain as a program. A call is its genesis, or a transaction.
+//! The chain as a program. A call is its genesis, a transaction, or from the switch on a request
+//! for an empty block.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alloy_consensus::{EMPTY_ROOT_HASH, Transaction};
 use alloy_primitives::{Address, B256, Bytes, U256};
@@ -10,6 +11,7 @@ use hypernode_runner::{Call, Fault, Program, State};
 use revm::context::TxEnv;
 
 use crate::blocks::{self, BLOCK_GAS_LIMIT, Block, ChainHead, HISTORY_BYTES_MAX};
+use crate::history::{History, OldValue};
 use crate::machine::{self, Environment};
 use crate::rows::{HEAD_KEY, refused};
 use crate::transaction;
@@ -29,6 +31,11 @@ const STORAGE_SLOT_FUEL: u64 = 50;
 const PRECOMPILE_GAS_PER_FUEL: u64 = 4;
 /// The first byte of a call that holds a genesis. No transaction begins with it.
 const GENESIS_TAG: u8 = 0x80;
+/// The first byte of a call that asks for an empty block. No transaction begins with it.
+const EMPTY_BLOCK_TAG: u8 = 0x81;
+/// An empty block costs as much as a transaction that is refused, so it is no cheaper way to keep
+/// members busy.
+const EMPTY_BLOCK_FUEL: u64 = SIGNATURE_FUEL;
 const CACHED_SENDERS_MAX: usize = 4_096;
 
 /// The id and the initial balances of a chain. Only the first genesis in a key space counts.
@@ -45,10 +52,12 @@ pub(crate) struct InitialBalance {
     pub amount: U256,
 }
 
-/// The EVM as a program. Clones share a cache of transactions' senders, which affects no result.
+/// The EVM as a program. Clones share a cache of transactions' senders and the history of recent
+/// states. Neither affects a result.
 #[derive(Clone, Default)]
 pub(crate) struct EvmProgram {
     sender_by_tx_hash: Arc<Mutex<BTreeMap<B256, Address>>>,
+    history: Arc<Mutex<History>>,
 }
 
 impl Genesis {
@@ -78,11 +87,26 @@ impl Genesis {
         }
         let state_root = world::apply(state, &changes)?.unwrap_or(EMPTY_ROOT_HASH);
         let head = ChainHead { chain_id: self.chain_id, ..ChainHead::default() };
-        blocks::append(state, head, Block { time, state_root, ..Block::default() })
+        blocks::append(state, head, &mut Block { time, state_root, ..Block::default() })
     }
 }
 
+/// The call that appends an empty block, unless block `parent` has a child by then. So several
+/// members that ask at once make only one block.
+pub(crate) fn empty_block_call(parent: u64) -> Vec<u8> {
+    [vec![EMPTY_BLOCK_TAG], alloy_rlp::encode(parent)].concat()
+}
+
+fn parse_empty_block_call(call: &[u8]) -> Option<u64> {
+    alloy_rlp::decode_exact(call.strip_prefix(&[EMPTY_BLOCK_TAG])?).ok()
+}
+
 impl EvmProgram {
+    /// Locks the history of recent states. Only the thread that runs calls and reads may do so.
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Caches the sender of a transaction that we submit, so that it is not recovered twice.
     pub(crate) fn cache_sender(&self, hash: B256, sender: Address) {
         let mut senders = self.sender_by_tx_hash.lock().unwrap_or_else(PoisonError::into_inner);
@@ -121,7 +145,8 @@ impl EvmProgram {
         state.spend_fuel(
             result.gas_used() / GAS_PER_FUEL + precompiles + STORAGE_SLOT_FUEL * slots as u64,
         )?;
-        state.run_prepaid(|state| world::save_old_values(state, &changes, block.number))?;
+        let old_values =
+            state.run_prepaid(|state| world::save_old_values(state, &changes, block.number))?;
         let before = state.bytes();
         let state_root =
             state.run_prepaid(|state| world::apply(state, &changes))?.unwrap_or(block.state_root);
@@ -137,7 +162,31 @@ impl EvmProgram {
             (result.is_success(), result.gas_used(), Bytes::copy_from_slice(bytes));
         let logs = result.into_logs();
         let block = Block { state_root, bytes, sender, has_succeeded, gas_used, logs, ..block };
-        state.run_prepaid(|state| blocks::append(state, head, block))
+        self.append_block(state, head, block, &old_values)
+    }
+
+    fn add_empty_block(&self, state: &mut State<'_>, parent: u64, time: u64) -> Result<(), Fault> {
+        let head = blocks::head(state)?;
+        if head.newest != parent {
+            return Err(refused("another block came first"));
+        }
+        state.spend_fuel(EMPTY_BLOCK_FUEL)?;
+        let block = blocks::newest(state)?.child(time);
+        // Nothing has changed, but this also prunes the old values of an earlier block.
+        state.run_prepaid(|it| world::save_old_values(it, &world::Changes::new(), block.number))?;
+        self.append_block(state, head, block, &[])
+    }
+
+    fn append_block(
+        &self,
+        state: &mut State<'_>,
+        head: ChainHead,
+        mut block: Block,
+        old_values: &[OldValue],
+    ) -> Result<(), Fault> {
+        state.run_prepaid(|state| blocks::append(state, head, &mut block))?;
+        self.history().record(&block, old_values);
+        Ok(())
     }
 }
 
@@ -153,9 +202,11 @@ impl Program for EvmProgram {
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
         // The chain's time never decreases, so a member must not be able to push it ahead.
         let time = call.block_time_ms / 1000;
-        match Genesis::from_call(call.bytes) {
-            Some(genesis) => state.run_prepaid(|state| genesis.create_chain(state, time))?,
-            None => self.run_transaction(state, call.bytes, time)?,
+        let parent = parse_empty_block_call(call.bytes).filter(|_| !state.is_before_rules_switch());
+        match (Genesis::from_call(call.bytes), parent) {
+            (Some(genesis), _) => state.run_prepaid(|state| genesis.create_chain(state, time))?,
+            (None, Some(parent)) => self.add_empty_block(state, parent, time)?,
+            (None, None) => self.run_transaction(state, call.bytes, time)?,
         }
         Ok(Vec::new())
     }

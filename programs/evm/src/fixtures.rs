@@ -143,6 +143,7 @@ fn run_state_case(
     let mut root = world::apply(state, &accounts)?.unwrap_or(EMPTY_ROOT_HASH);
     let env = Environment { chain_id: CHAIN_ID, block, is_dry_run: false };
     let mut logs = Vec::<Log>::new();
+    machine::take_has_called_blob_precompile();
     let ran = transaction::decode(&bytes, CHAIN_ID).and_then(|tx| {
         let tx = transaction::to_tx_env(&tx, transaction::recover_sender(&tx)?);
         machine::run(WorldState { state, block: None }, &env, tx)
@@ -160,6 +161,9 @@ fn run_state_case(
     };
     Ok(Some(match has_passed {
         false if bytes.first() == Some(&3) => CaseResult::Unsupported("a transaction with blobs"),
+        false if machine::take_has_called_blob_precompile() => {
+            CaseResult::Unsupported("the precompile 0x0a")
+        }
         false if accounts.values().flatten().any(is_impossible) => {
             CaseResult::Unsupported("an account with slots but no code or nonce")
         }

@@ -5,16 +5,22 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
+use alloy_primitives::Address;
 use hypernode_runner::Fault;
+use revm::bytecode::opcode::{BLOCKHASH, DIFFICULTY, NUMBER, TIMESTAMP};
 use revm::context::result::{EVMError, ExecutionResult, InvalidTransaction};
 use revm::context::{BlockEnv, TxEnv};
 use revm::handler::EthPrecompiles;
+use revm::interpreter::instructions::{block_info, host};
+use revm::interpreter::interpreter::EthInterpreter;
+use revm::interpreter::{Host, InstructionContext};
 use revm::precompile::{
     PrecompileError, PrecompileFn, PrecompileResult, PrecompileWithAddress, Precompiles,
     u64_to_address,
 };
 use revm::primitives::hardfork::SpecId;
-use revm::{Context, ExecuteEvm, MainBuilder, MainContext};
+use revm::state::EvmState;
+use revm::{Context, Database, ExecuteEvm, MainBuilder, MainContext};
 
 use crate::rows::refused;
 use crate::world::{self, Changes, StorageError, WorldState};
@@ -27,6 +33,7 @@ pub(crate) const FORK: SpecId = SpecId::CANCUN;
 static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
     let mut all = Precompiles::berlin().clone();
     all.extend([PrecompileWithAddress(u64_to_address(10), |_, _| {
+        HAS_CALLED_BLOB_PRECOMPILE.set(true);
         Err(PrecompileError::BlobVerifyKzgProofFailed)
     })]);
     // Contract 4 only copies its input, so its gas is not counted.
@@ -47,6 +54,39 @@ static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
 thread_local! {
     /// The gas used by precompiled contracts. It is thread-local since revm passes them no context.
     static PRECOMPILE_GAS: Cell<u64> = const { Cell::new(0) };
+    /// Whether the precompile `0x0a` was called.
+    static HAS_CALLED_BLOB_PRECOMPILE: Cell<bool> = const { Cell::new(false) };
+    /// Whether a dry run has read something that differs from block to block.
+    static HAS_READ_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a precompiled contract has this address.
+pub(crate) fn is_precompile(address: &Address) -> bool {
+    PRECOMPILES.contains(address)
+}
+
+/// Whether this thread has called the precompile `0x0a` since the last call of this function.
+pub(crate) fn take_has_called_blob_precompile() -> bool {
+    HAS_CALLED_BLOB_PRECOMPILE.take()
+}
+
+/// Whether a dry run on this thread has read a block's time, number, hash or random value since the
+/// last call of this function.
+pub(crate) fn take_has_read_block() -> bool {
+    HAS_READ_BLOCK.take()
+}
+
+/// Runs one of the four instructions that read such a value, and notes that.
+fn run_block_instruction<const OPCODE: u8, H: Host>(
+    context: InstructionContext<'_, H, EthInterpreter>,
+) {
+    HAS_READ_BLOCK.set(true);
+    match OPCODE {
+        TIMESTAMP => block_info::timestamp(context),
+        NUMBER => block_info::block_number(context),
+        DIFFICULTY => block_info::difficulty(context),
+        _ => host::blockhash(context),
+    }
 }
 
 /// The gas that precompiled contracts have used on this thread since the last call of this
@@ -75,10 +115,21 @@ pub(crate) struct Environment {
 
 /// Executes a transaction, and returns its result and its changes without storing them.
 pub(crate) fn run(
-    world: WorldState<'_, '_>,
+    mut world: WorldState<'_, '_>,
     env: &Environment,
     tx: TxEnv,
 ) -> Result<(ExecutionResult, Changes), Fault> {
+    let (result, loaded) = execute(&mut world, env, tx)?;
+    Ok((result, world::collect_changes(loaded)))
+}
+
+/// Executes a transaction, and returns its result and every account and slot that it has loaded.
+/// The database is a trait object, so that revm is compiled only once.
+pub(crate) fn execute(
+    world: &mut dyn Database<Error = StorageError>,
+    env: &Environment,
+    tx: TxEnv,
+) -> Result<(ExecutionResult, EvmState), Fault> {
     let context =
         Context::mainnet().with_db(world).with_block(env.block.clone()).modify_cfg_chained(|cfg| {
             (cfg.spec, cfg.chain_id) = (FORK, env.chain_id);
@@ -87,9 +138,15 @@ pub(crate) fn run(
     let mut evm = context
         .build_mainnet()
         .with_precompiles(EthPrecompiles { precompiles: &PRECOMPILES, spec: FORK });
+    if env.is_dry_run {
+        evm.instruction.insert_instruction(TIMESTAMP, run_block_instruction::<TIMESTAMP, _>);
+        evm.instruction.insert_instruction(NUMBER, run_block_instruction::<NUMBER, _>);
+        evm.instruction.insert_instruction(DIFFICULTY, run_block_instruction::<DIFFICULTY, _>);
+        evm.instruction.insert_instruction(BLOCKHASH, run_block_instruction::<BLOCKHASH, _>);
+    }
     // A bug of revm must not let one transaction stop the chain at every member.
     match catch_unwind(AssertUnwindSafe(|| evm.transact(tx))) {
-        Ok(Ok(done)) => Ok((done.result, world::collect_changes(done.state))),
+        Ok(Ok(done)) => Ok((done.result, done.state)),
         Ok(Err(EVMError::Database(StorageError(fault)))) => Err(fault),
         Ok(Err(EVMError::Transaction(why))) => Err(refused(geth_message(&why))),
         Ok(Err(error)) => Err(refused(error)),

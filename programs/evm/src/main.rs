@@ -10,7 +10,9 @@ mod arguments;
 mod blocks;
 mod chain;
 mod fixtures;
+mod history;
 mod machine;
+mod predeploys;
 mod rows;
 mod rpc;
 mod server;
@@ -28,13 +30,14 @@ use alloy_primitives::U256;
 use alloy_primitives::utils::format_ether;
 use async_signal::{Signal, Signals};
 use hypernode_runner::http::within;
-use hypernode_runner::{Error, Node, Program, Space, find_call, topic, write_call};
+use hypernode_runner::{Error, Node, Program, Space, find_call, topic, write_calls};
 use smol::block_on;
 use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
 use arguments::{Arguments, Command, NewChainArguments};
 use chain::{EvmProgram, Genesis};
+use predeploys::{PREDEPLOYS, Predeploy};
 
 /// How long we wait for the node to answer, or to seal a genesis.
 const NODE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -92,7 +95,8 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         error => format!("{error}; if data.mdb in {} is damaged, delete that", dir.display()),
     })?;
     log::info!("the chain {name} answers JSON-RPC at http://{listen}");
-    let rpc = rpc::RpcServer::new(space, chain);
+    let mut rpc = rpc::RpcServer::new(space, chain);
+    rpc.makes_empty_blocks = !arguments.no_empty_blocks;
     let warn_of_typo = async {
         if let Ok(false) = rpc.space.read(|state| Ok(blocks::head(state).is_ok())).await {
             log::warn!(
@@ -108,11 +112,12 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         signals.next().await;
         Ok(())
     };
-    let serving = server::serve(&listener, &rpc, allow_origin).or(warn_of_typo);
+    let serving = server::serve(&listener, &rpc, name, allow_origin).or(warn_of_typo);
     block_on(async { Err(serving.await.to_string()) }.or(asked_to_stop))
 }
 
-/// Writes a genesis, unless the chain has one. Repeating the same genesis is not an error.
+/// Writes a genesis and deploys the well-known contracts, unless the chain has begun. Repeating the
+/// same genesis is not an error.
 fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
     let (node, topic, name) = (Node::at(api), topic(EvmProgram::NAME, &new.name)?, &new.name);
     let ours = Genesis { chain_id: new.chain_id, funds: new.fund.clone() };
@@ -124,7 +129,9 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
     block_on(within(NODE_TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
     let first = async {
         if find_call(&node, &topic, Genesis::from_call).await?.is_none() {
-            write_call(&node, &topic, ours.to_call()).await?;
+            // They share one record, so that no other transaction can come between them.
+            let deployments = PREDEPLOYS.iter().map(Predeploy::transaction);
+            write_calls(&node, &topic, [ours.to_call()].into_iter().chain(deployments)).await?;
         }
         find_call(&node, &topic, Genesis::from_call).await
     };

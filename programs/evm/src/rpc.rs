@@ -1,52 +1,83 @@
-//! Ethereum's JSON-RPC: requests, batches, and which part answers each method (`docs/use/evm.md`).
+//! Ethereum's JSON-RPC: requests, batches, and which part answers each method
+//! (`docs/use/evm-rpc.md`). `reader.rs` explains which requests need a quorum.
 
+mod accounts;
+mod answers;
 mod dry_run;
+mod empty_blocks;
+mod feed;
 mod filters;
+mod logs;
 mod params;
+mod reader;
 mod reads;
 mod render;
 mod sending;
+mod subscriptions;
+mod unsigned;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use alloy_primitives::{Bytes, keccak256};
+use alloy_primitives::{Bytes, U256, keccak256};
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Fault, Space, State};
 use serde_json::{Value, json};
-use smol::LocalExecutor;
-use smol::lock::{OnceCell, Semaphore};
+use smol::future::FutureExt;
+use smol::lock::{Mutex, OnceCell, Semaphore};
+use smol::{LocalExecutor, Timer};
 
+use crate::blocks;
 use crate::chain::EvmProgram;
+use answers::{PendingAnswer, SHORT_ANSWER_BYTES};
+use empty_blocks::{Demand, NewestBlock};
 use filters::Filters;
-use params::Params;
+use params::{BlockName, Param, Params};
+use reader::{Freshness, Reader};
 use render::hex;
 use sending::PendingNonces;
+use subscriptions::Subscribers;
+pub(crate) use subscriptions::Subscriptions;
 
-/// The most requests in one JSON-RPC batch.
+/// The most requests of one JSON-RPC batch that are carried out. Each further one gets an error.
 const REQUESTS_PER_BATCH_MAX: usize = 1_000;
-const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// The limit for answers that clients have not read yet. Above it, only short answers are given.
-const UNSENT_BYTES_MAX: usize = 64 * 1024 * 1024;
-const SHORT_ANSWER_BYTES: usize = 1024;
-/// How many reads of one batch may be queued at once. Other members' transactions wait behind them.
-const QUEUED_READS_PER_BATCH_MAX: usize = 2;
+/// How many reads of one client may be queued at once. Other members' transactions wait behind
+/// them.
+const QUEUED_READS_PER_CLIENT_MAX: usize = 2;
 /// The timeout of a request. It is long because a call may wait out the slot of a dead member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause before we look for the newest block again, if the node is behind the state.
+const FOLLOW_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The JSON-RPC server of one chain, with its clients' pending transactions and filters.
+/// The JSON-RPC server of one chain, with its clients' transactions, filters and subscriptions.
 pub(crate) struct RpcServer {
     pub space: Space,
+    /// Whether this member writes empty blocks for clients that wait.
+    pub makes_empty_blocks: bool,
     chain: EvmProgram,
     nonces: RefCell<PendingNonces>,
     filters: RefCell<Filters>,
+    subscribers: Subscribers,
     unsent_bytes: Arc<AtomicUsize>,
+    /// Kept up to date by [`RpcServer::run`].
+    newest: Cell<NewestBlock>,
+    demand: RefCell<Demand>,
+    /// When we last tried to replace an old newest block, in Unix seconds.
+    refreshed_at: Mutex<u64>,
+    issued_ids: Cell<u64>,
+}
+
+/// One HTTP request, or one WebSocket connection.
+pub(crate) struct Client {
+    /// `None` over HTTP.
+    pub subscriptions: Option<Subscriptions>,
+    read_permits: Semaphore,
 }
 
 /// The error codes of JSON-RPC, and those that Ethereum's servers add.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Code {
     ParseError = -32700,
     InvalidRequest = -32600,
@@ -54,6 +85,8 @@ enum Code {
     InvalidParams = -32602,
     Internal = -32603,
     Rejected = -32000,
+    /// The request must be tried again after we have asked the voters (`reader.rs`).
+    NotCaughtUp = -32002,
     LimitExceeded = -32005,
     PrunedHistory = 4444,
     Reverted = 3,
@@ -64,96 +97,74 @@ enum Code {
 pub(crate) struct RpcError {
     code: Code,
     message: String,
-    /// What a contract has reverted with.
-    data: Option<Bytes>,
+    /// What a contract has reverted with, or a range of blocks that works.
+    data: Option<Value>,
 }
 
 /// What the requests of one batch share: one catch-up with the network, and their limits.
-struct BatchContext {
+struct BatchContext<'a> {
+    client: &'a Client,
     catch_up_result: OnceCell<Result<(), Error>>,
-    read_permits: Semaphore,
     unsent: RefCell<PendingAnswer>,
-}
-
-/// The text of an answer. It counts against `UNSENT_BYTES_MAX` until it is dropped.
-pub(crate) struct PendingAnswer {
-    text: String,
-    reserved_bytes: usize,
-    total_unsent_bytes: Arc<AtomicUsize>,
-}
-
-impl PendingAnswer {
-    /// Reserves memory for one long result, or says which limit is exceeded.
-    fn reserve_bytes(&mut self, bytes: usize) -> Result<(), &'static str> {
-        if self.reserved_bytes > ANSWER_BYTES_MAX {
-            return Err("the answers are too long: send a shorter batch");
-        }
-        if self.total_unsent_bytes.load(Ordering::Relaxed) > UNSENT_BYTES_MAX {
-            return Err("too many long answers are under way: try again");
-        }
-        self.reserved_bytes += bytes;
-        self.total_unsent_bytes.fetch_add(bytes, Ordering::Relaxed);
-        Ok(())
-    }
-}
-
-impl AsRef<[u8]> for PendingAnswer {
-    fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
-    }
-}
-
-impl Drop for PendingAnswer {
-    fn drop(&mut self) {
-        self.total_unsent_bytes.fetch_sub(self.reserved_bytes, Ordering::Relaxed);
-    }
 }
 
 type RpcResult = Result<Value, RpcError>;
 
+impl Client {
+    pub(crate) fn new(subscriptions: Option<Subscriptions>) -> Client {
+        Client { subscriptions, read_permits: Semaphore::new(QUEUED_READS_PER_CLIENT_MAX) }
+    }
+}
+
 impl RpcServer {
-    /// `chain` must be a clone of the program that `space` runs, to share its cache of senders.
+    /// `chain` must be a clone of the program that `space` runs, to share its senders and history.
     pub(crate) fn new(space: Space, chain: EvmProgram) -> RpcServer {
         RpcServer {
             space,
+            makes_empty_blocks: true,
             chain,
             nonces: RefCell::default(),
             filters: RefCell::default(),
+            subscribers: Subscribers::default(),
             unsent_bytes: Arc::default(),
+            newest: Cell::default(),
+            demand: RefCell::default(),
+            refreshed_at: Mutex::new(0),
+            issued_ids: Cell::new(0),
         }
     }
 
+    /// Follows the chain for subscriptions, and makes empty blocks. It never returns.
+    pub(crate) async fn run(&self) {
+        self.follow_newest_block().or(self.confirm_transactions()).await
+    }
+
     /// Answers a request or a batch. The answer is empty if there were only notifications.
-    pub(crate) async fn answer(&self, body: &[u8]) -> PendingAnswer {
-        let unsent = PendingAnswer {
-            text: String::new(),
-            reserved_bytes: 0,
-            total_unsent_bytes: Arc::clone(&self.unsent_bytes),
-        };
-        let batch = BatchContext {
-            catch_up_result: OnceCell::new(),
-            read_permits: Semaphore::new(QUEUED_READS_PER_BATCH_MAX),
-            unsent: RefCell::new(unsent),
-        };
+    pub(crate) async fn answer(&self, body: &[u8], client: &Client) -> PendingAnswer {
+        let unsent = RefCell::new(PendingAnswer::new(&self.unsent_bytes));
+        let batch = BatchContext { client, catch_up_result: OnceCell::new(), unsent };
         let text = self.answer_text(body, &batch).await;
         let mut unsent = batch.unsent.into_inner();
         unsent.text = text;
         unsent
     }
 
-    async fn answer_text(&self, body: &[u8], batch: &BatchContext) -> String {
+    async fn answer_text(&self, body: &[u8], batch: &BatchContext<'_>) -> String {
         let executor = LocalExecutor::new();
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-        let fail =
-            |code, message: String| response(&Value::Null, Err(RpcError::new(code, message)));
-        let requests = match serde_json::from_slice(body) {
-            Err(error) => return fail(Code::ParseError, format!("parse error: {error}")),
-            Ok(Value::Array(list)) if (1..=REQUESTS_PER_BATCH_MAX).contains(&list.len()) => list,
-            Ok(Value::Array(_)) => {
-                let message = format!("a batch has 1 to {REQUESTS_PER_BATCH_MAX} requests");
-                return fail(Code::InvalidRequest, message);
+        let fail = |code, message: &str| response(&Value::Null, Err(RpcError::new(code, message)));
+        let mut requests = match serde_json::from_slice(body) {
+            Err(error) => return fail(Code::ParseError, &format!("parse error: {error}")),
+            Ok(Value::Array(list)) if list.is_empty() => {
+                return fail(Code::InvalidRequest, "invalid request: the batch is empty");
             }
+            Ok(Value::Array(list)) => list,
             Ok(request) => return self.answer_request(request, batch).await.unwrap_or_default(),
+        };
+        let excess = requests.split_off(requests.len().min(REQUESTS_PER_BATCH_MAX));
+        let refusals = match refuse_excess(excess, batch) {
+            Ok(refusals) => refusals,
+            Err(error) => return response(&Value::Null, Err(error)),
         };
         // The requests run concurrently, so that their transactions share a seal.
         let spawn = |request| executor.spawn(self.answer_request(request, batch));
@@ -162,86 +173,197 @@ impl RpcServer {
         for task in tasks {
             answers.extend(executor.run(task).await);
         }
+        answers.extend(refusals);
         if answers.is_empty() { String::new() } else { format!("[{}]", answers.join(",")) }
     }
 
-    async fn answer_request(&self, mut request: Value, batch: &BatchContext) -> Option<String> {
+    async fn answer_request(&self, mut request: Value, batch: &BatchContext<'_>) -> Option<String> {
         let Some(method) = request["method"].as_str().map(str::to_owned) else {
             let error = RpcError::new(Code::InvalidRequest, "invalid request: it names no method");
             return Some(response(&request["id"], Err(error)));
         };
-        let _turn = match method.as_str() {
-            "eth_sendRawTransaction" => None,
-            _ => Some(batch.read_permits.acquire().await),
-        };
         let answer = match request["params"].take() {
-            Value::Null => self.dispatch(method, Params(Vec::new()), batch).await,
-            Value::Array(list) => self.dispatch(method, Params(list), batch).await,
+            Value::Null => self.dispatch(&method, Params(Vec::new()), batch).await,
+            Value::Array(list) => self.dispatch(&method, Params(list), batch).await,
             _ => Err(params::invalid_params_error("expected a list")),
         };
         let text = response(request.get("id")?, answer);
-        match (text.len() > SHORT_ANSWER_BYTES)
-            .then(|| batch.unsent.borrow_mut().reserve_bytes(text.len()))
-        {
-            Some(Err(why)) => {
-                Some(response(&request["id"], Err(RpcError::new(Code::LimitExceeded, why))))
+        if text.len() > SHORT_ANSWER_BYTES {
+            let mut unsent = batch.unsent.borrow_mut();
+            // A filter's changes cannot be fetched twice, so their room is checked beforehand.
+            match unsent.require_room() {
+                Err(error) if method != "eth_getFilterChanges" => {
+                    return Some(response(&request["id"], Err(error)));
+                }
+                Ok(()) | Err(_) => unsent.reserve(text.len()),
             }
-            Some(Ok(())) | None => Some(text),
+        }
+        Some(text)
+    }
+
+    async fn dispatch(&self, method: &str, params: Params, batch: &BatchContext<'_>) -> RpcResult {
+        if let Some(answer) = constant_answer(method) {
+            return params.require_at_most(0).and(Ok(answer));
+        }
+        let at_most = |count| params.require_at_most(count).map(|()| &params);
+        match method {
+            "web3_sha3" => Ok(hex(keccak256(at_most(1)?.required::<Bytes>(0)?))),
+            "eth_sendRawTransaction" => {
+                let hash = self.send_raw_transaction(at_most(1)?.required(0)?, batch).await?;
+                self.demand.borrow_mut().note_sent_transaction();
+                Ok(hex(hash))
+            }
+            "eth_sendTransaction" | "eth_sign" | "eth_signTransaction" => Err(RpcError::new(
+                Code::MethodNotFound,
+                "this server has no keys: sign in a wallet",
+            )),
+            "eth_newBlockFilter" => self.new_filter(method, at_most(0)?, batch).await,
+            "eth_newFilter" | "eth_newPendingTransactionFilter" => {
+                self.new_filter(method, at_most(1)?, batch).await
+            }
+            "eth_getFilterChanges" => self.filter_changes(at_most(1)?.required(0)?, batch).await,
+            "eth_getFilterLogs" => self.filter_logs(at_most(1)?.required(0)?, batch).await,
+            "eth_uninstallFilter" => {
+                Ok(self.filters.borrow_mut().remove(at_most(1)?.required(0)?).into())
+            }
+            "eth_subscribe" => self.subscribe(at_most(2)?, batch).await,
+            "eth_unsubscribe" => subscriptions::unsubscribe(at_most(1)?, batch),
+            _ => self.answer_read(method, params, batch).await,
         }
     }
 
-    async fn dispatch(&self, method: String, params: Params, batch: &BatchContext) -> RpcResult {
-        Ok(match method.as_str() {
-            "web3_clientVersion" => concat!("hypernode-evm/", env!("CARGO_PKG_VERSION")).into(),
-            "web3_sha3" => hex(keccak256(params.parse_required::<Bytes>(0)?)),
-            "net_listening" => true.into(),
-            "eth_syncing" | "eth_mining" => false.into(),
-            "eth_accounts" => json!([]),
-            "eth_gasPrice" | "eth_maxPriorityFeePerGas" => "0x0".into(),
-            "eth_sendRawTransaction" => {
-                hex(self.send_raw_transaction(params.parse_required(0)?).await?)
+    /// Answers a method of `reads.rs`, and notes what it says about a client that waits for blocks.
+    async fn answer_read(
+        &self,
+        method: &str,
+        params: Params,
+        batch: &BatchContext<'_>,
+    ) -> RpcResult {
+        let (params_max, read) = reads::find_method(method).ok_or_else(|| {
+            let message = format!("the method {method:.60} does not exist");
+            RpcError::new(Code::MethodNotFound, message)
+        })?;
+        params.require_at_most(params_max)?;
+        let is_for_block = method == "eth_getBlockByNumber";
+        let is_for_newest_block = is_for_block
+            && matches!(
+                BlockName::from_json(params.at(0)),
+                Some(BlockName::Latest | BlockName::Finalized)
+            );
+        if is_for_newest_block {
+            self.refresh_time(batch).await;
+        }
+        let answer = self.read_with_quorum_if_needed(batch, move |it| read(it, &params)).await?;
+        let mut demand = self.demand.borrow_mut();
+        if method == "eth_blockNumber" || is_for_newest_block || is_for_block && answer.is_null() {
+            demand.note_poll();
+        }
+        if let ("eth_getTransactionReceipt" | "eth_getTransactionByHash", Some(number)) =
+            (method, u64::from_json(&answer["blockNumber"]))
+        {
+            demand.note_lookup(number, self.newest.get().number);
+        }
+        Ok(answer)
+    }
+
+    /// Reads this member's state, and asks the voters first only if the answer depends on them.
+    async fn read_with_quorum_if_needed<T: Send + 'static>(
+        &self,
+        batch: &BatchContext<'_>,
+        read: impl Fn(&Reader<'_, '_>) -> Result<T, RpcError> + Send + Sync + 'static,
+    ) -> Result<T, RpcError> {
+        let read = Arc::new(read);
+        let attempt = async |freshness| {
+            let (_turn, read) = (batch.client.read_permits.acquire().await, Arc::clone(&read));
+            batch.unsent.borrow().require_room_in_batch()?;
+            self.read(freshness, move |reader| read(reader)).await
+        };
+        let needs_quorum = |result: &Result<T, RpcError>| matches!(result, Err(it) if it.code == Code::NotCaughtUp);
+        if !batch.catch_up_result.is_initialized() {
+            let result = attempt(Freshness::Unchecked).await;
+            if !needs_quorum(&result) {
+                return result;
             }
-            "eth_sendTransaction" | "eth_sign" => {
-                let message = "this server has no keys: sign in a wallet";
-                return Err(RpcError::new(Code::MethodNotFound, message));
-            }
-            "eth_uninstallFilter" => self.filters.borrow_mut().remove(&params)?.into(),
-            "eth_newFilter" | "eth_newBlockFilter" | "eth_newPendingTransactionFilter" => {
-                self.catch_up(batch).await?;
-                self.new_filter(&method, &params).await?
-            }
-            "eth_getFilterChanges" | "eth_getFilterLogs" => {
-                self.catch_up(batch).await?;
-                self.poll_filter(&params, method == "eth_getFilterChanges").await?
-            }
-            name => {
-                let read = reads::find_method(name).ok_or_else(|| {
-                    RpcError::new(
-                        Code::MethodNotFound,
-                        format_args!("the method {name:.60} does not exist"),
-                    )
-                })?;
-                self.catch_up(batch).await?;
-                self.read(move |state| read(state, &params)).await?
-            }
-        })
+        }
+        let Err(cause) = self.catch_up(batch).await else {
+            return attempt(Freshness::CaughtUp).await;
+        };
+        let result = attempt(Freshness::Unknowable).await;
+        if needs_quorum(&result) { Err(cause) } else { result }
     }
 
     /// Waits until reads see every transaction that has a receipt on any member.
-    async fn catch_up(&self, batch: &BatchContext) -> Result<(), RpcError> {
-        Ok(batch
-            .catch_up_result
-            .get_or_init(|| within(REQUEST_TIMEOUT, self.space.catch_up()))
-            .await
-            .clone()?)
+    async fn catch_up(&self, batch: &BatchContext<'_>) -> Result<(), RpcError> {
+        let catch_up = || within(REQUEST_TIMEOUT, self.space.quorum().guard(self.space.catch_up()));
+        Ok(batch.catch_up_result.get_or_init(catch_up).await.clone()?)
     }
 
     async fn read<T: Send + 'static>(
         &self,
-        read: impl Fn(&State<'_>) -> Result<T, RpcError> + Send + 'static,
+        freshness: Freshness,
+        read: impl Fn(&Reader<'_, '_>) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        within(REQUEST_TIMEOUT, self.space.read(move |state| Ok(read(state)))).await?
+        let chain = self.chain.clone();
+        let read = move |state: &mut State<'_>| {
+            Ok(read(&Reader { state, history: &chain.history(), freshness }))
+        };
+        within(REQUEST_TIMEOUT, self.space.read(read)).await?
     }
+
+    /// Keeps `newest` up to date, and wakes the subscriptions when it changes.
+    async fn follow_newest_block(&self) {
+        let mut known = None;
+        loop {
+            let changed = self.space.wait_for(move |state| match blocks::head(state) {
+                Ok(head) if Some(head.newest) != known => blocks::newest(state).map(Some),
+                Ok(_) | Err(Fault::Refused(_)) => Ok(None),
+                Err(broken) => Err(broken),
+            });
+            let Ok(block) = changed.await else {
+                Timer::after(FOLLOW_RETRY_PAUSE).await;
+                continue;
+            };
+            known = Some(block.number);
+            let is_empty = block.bytes.is_empty();
+            self.newest.set(NewestBlock { number: block.number, time: block.time, is_empty });
+            self.subscribers.wake_all();
+        }
+    }
+
+    /// An id for a filter or a subscription. It holds the time, so a restart does not reuse it.
+    fn new_id(&self) -> U256 {
+        let count = self.issued_ids.replace(self.issued_ids.get() + 1);
+        U256::from(hypernode_runner::now_ms()) << 64 | U256::from(count)
+    }
+}
+
+/// The answer of a method that takes no parameters and needs no chain.
+fn constant_answer(method: &str) -> Option<Value> {
+    Some(match method {
+        "web3_clientVersion" => concat!("hypernode-evm/", env!("CARGO_PKG_VERSION")).into(),
+        "net_listening" => true.into(),
+        // Each transaction gets its block at once. Hardhat Ignition then waits for no
+        // confirmations.
+        "hardhat_getAutomine" => true.into(),
+        "eth_syncing" | "eth_mining" => false.into(),
+        "eth_accounts" => json!([]),
+        "eth_gasPrice" | "eth_maxPriorityFeePerGas" => "0x0".into(),
+        "eth_blobBaseFee" => "0x1".into(),
+        _ => return None,
+    })
+}
+
+/// Makes an error for each request beyond the limit of a batch, so that its client can resend it.
+fn refuse_excess(excess: Vec<Value>, batch: &BatchContext<'_>) -> Result<Vec<String>, RpcError> {
+    let message = format!("batch too large: send requests beyond {REQUESTS_PER_BATCH_MAX} again");
+    let refuse = |id| response(id, Err(RpcError::new(Code::LimitExceeded, &message)));
+    let refusals: Vec<String> = excess.iter().filter_map(|it| it.get("id")).map(refuse).collect();
+    if !refusals.is_empty() {
+        let mut unsent = batch.unsent.borrow_mut();
+        unsent.require_room()?;
+        unsent.reserve(refusals.iter().map(String::len).sum());
+    }
+    Ok(refusals)
 }
 
 fn response(id: &Value, answer: RpcResult) -> String {
@@ -251,7 +373,7 @@ fn response(id: &Value, answer: RpcResult) -> String {
             ("error", json!({ "code": code as i32, "message": message }))
         }
         Err(RpcError { code, message, data: Some(data) }) => {
-            ("error", json!({ "code": code as i32, "message": message, "data": hex(data) }))
+            ("error", json!({ "code": code as i32, "message": message, "data": data }))
         }
     };
     format!(r#"{{"jsonrpc":"2.0","id":{id},"{name}":{value}}}"#)
@@ -280,3 +402,6 @@ impl From<Fault> for RpcError {
         Error::from(fault).into()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -7,6 +7,7 @@ use alloy_primitives::{Address, U256};
 use hypernode_runner::Fault;
 use revm::context::TxEnv;
 use revm::interpreter::gas::calculate_initial_tx_gas_for_tx;
+use revm::primitives::eip3860::MAX_INITCODE_SIZE;
 
 use crate::machine::FORK;
 use crate::rows::refused;
@@ -31,6 +32,10 @@ pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
         () if tx.nonce() == u64::MAX => "nonce has max value".to_owned(),
         () if tx.max_priority_fee_per_gas() > Some(tx.max_fee_per_gas()) => {
             "max priority fee per gas higher than max fee per gas".to_owned()
+        }
+        // No call is that long, so only Ethereum's tests come here.
+        () if tx.is_create() && tx.input().len() > MAX_INITCODE_SIZE => {
+            "max initcode size exceeded".to_owned()
         }
         () if tx.gas_limit() < needed => format!("intrinsic gas too low: it needs {needed}"),
         () => return Ok(tx),

@@ -12,13 +12,14 @@ use revm::database_interface::DBErrorMarker;
 use revm::state::{AccountInfo, Bytecode, EvmState};
 
 use crate::blocks;
+use crate::history::{Field, OldValue};
 use crate::rows::{
     self, ACCOUNT_BRANCH_PREFIX, ACCOUNT_PREFIX, CHANGED_KEYS_PREFIX, CODE_PREFIX,
     OLD_VALUE_PREFIX, SLOT_BRANCH_PREFIX, SLOT_PREFIX, key,
 };
 use crate::trie::Trie;
 
-/// For how many past blocks the state can be read. Wallets ask for the last one that they saw.
+/// For how many past blocks the rows hold the state. `history.rs` keeps more, until a restart.
 pub(crate) const STATE_HISTORY_BLOCKS: u64 = 64;
 
 /// A view of all accounts, code and storage as of one block.
@@ -155,30 +156,54 @@ fn apply_to_account(
 }
 
 /// Saves the values that block `number` will overwrite, and prunes those older than
-/// `STATE_HISTORY_BLOCKS`.
+/// `STATE_HISTORY_BLOCKS`. Returns them for the longer history, too.
 pub(crate) fn save_old_values(
     state: &mut State<'_>,
     changes: &Changes,
     number: u64,
-) -> Result<(), Fault> {
-    let mut keys: Vec<Bytes> = Vec::new();
-    for (address, change) in changes {
+) -> Result<Vec<OldValue>, Fault> {
+    let (mut keys, mut old_values) = (Vec::<Bytes>::new(), Vec::new());
+    let mut save = |row: Vec<u8>| {
+        let old = state.get(&row)?.unwrap_or_default().to_vec();
+        state.put(&old_value_key(&row, number), &old)?;
+        keys.push(row.into());
+        Ok::<_, Fault>(old)
+    };
+    for (&address, change) in changes {
         let hash = keccak256(address);
-        keys.push(account_trie().leaf_key(&hash).into());
-        for slot in change.iter().flat_map(|it| it.slots.keys()) {
-            keys.push(storage_trie(&hash).leaf_key(&slot_hash(*slot)).into());
+        let old = decode_or_default(&save(account_trie().leaf_key(&hash))?)?;
+        let fields = overwritten_fields(&old, change.as_ref());
+        old_values.extend(fields.map(|(field, value)| OldValue { address, field, value }));
+        for &slot in change.iter().flat_map(|it| it.slots.keys()) {
+            let value = decode_or_default(&save(storage_trie(&hash).leaf_key(&slot_hash(slot)))?)?;
+            old_values.push(OldValue { address, field: Field::Slot(slot), value });
         }
-    }
-    for row in &keys {
-        let old = state.get(row)?.unwrap_or_default().to_vec();
-        state.put(&old_value_key(row, number), &old)?;
     }
     rows::put(state, &key(CHANGED_KEYS_PREFIX, &number.to_be_bytes()), &keys)?;
     let expired = number.saturating_sub(STATE_HISTORY_BLOCKS);
     let list = key(CHANGED_KEYS_PREFIX, &expired.to_be_bytes());
     let expired_keys = rows::get::<Vec<Bytes>>(state, &list)?;
     expired_keys.iter().flatten().try_for_each(|row| state.delete(&old_value_key(row, expired)))?;
-    state.delete(&list)
+    state.delete(&list)?;
+    Ok(old_values)
+}
+
+/// The fields of an account that a change or a deletion overwrites, with their old values.
+fn overwritten_fields(
+    old: &Account,
+    change: Option<&AccountChange>,
+) -> impl Iterator<Item = (Field, U256)> + use<> {
+    let fields = [
+        (Field::Nonce, U256::from(old.nonce), change.is_none_or(|it| it.nonce != old.nonce)),
+        (Field::Balance, old.balance, change.is_none_or(|it| it.balance != old.balance)),
+        (Field::CodeHash, old.code_hash.into(), change.is_none_or(|it| it.code.is_some())),
+    ];
+    fields.into_iter().filter_map(|(field, value, changes)| changes.then_some((field, value)))
+}
+
+/// Decodes a saved value. It is empty if its row did not exist.
+fn decode_or_default<T: Decodable + Default>(old: &[u8]) -> Result<T, Fault> {
+    if old.is_empty() { Ok(T::default()) } else { rows::decode(old) }
 }
 
 fn old_value_key(row: &[u8], number: u64) -> Vec<u8> {

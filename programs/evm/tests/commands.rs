@@ -34,6 +34,27 @@ fn without_a_node_it_says_where_to_name_one() {
 }
 
 #[test]
+fn fixtures_leave_out_a_case_that_calls_the_blob_precompile() {
+    let (dir, word) = (tempfile::tempdir().unwrap(), "22".repeat(32));
+    let run_case = |precompile: u8| {
+        // Any signature belongs to some account. The expected root is wrong, so the case never
+        // passes.
+        let tx = format!("0xf86080808301000094{precompile:040x}80801ba0{word}a0{word}");
+        let case = serde_json::json!({ "one": {
+            "pre": {},
+            "env": {
+                "currentNumber": "1", "currentTimestamp": "1", "currentGasLimit": "100000", "currentBaseFee": "0",
+                "currentDifficulty": "0", "currentRandom": "0", "currentCoinbase": "00".repeat(20),
+            },
+            "post": { "Cancun": [{ "txbytes": tx, "hash": word, "logs": word }] },
+        }});
+        std::fs::write(dir.path().join("one.json"), case.to_string()).unwrap();
+        run(&["fixtures", dir.path().to_str().unwrap()]).0
+    };
+    assert_eq!([run_case(10), run_case(9)], [Some(0), Some(1)]);
+}
+
+#[test]
 fn fixtures_fail_without_a_case_and_with_a_wrong_one() {
     let dir = tempfile::tempdir().unwrap();
     let fixtures = || run(&["fixtures", dir.path().to_str().unwrap()]);

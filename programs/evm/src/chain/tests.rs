@@ -138,3 +138,23 @@ fn longest_code_fits_a_call_and_its_gas() {
         assert_eq!(world.code(contract.code_hash).unwrap()[..], code[10..]);
     });
 }
+
+#[test]
+fn calls_before_the_switch_leave_the_rows_that_they_always_did() {
+    with_wallet(|wallet| {
+        // This contract counts its calls, stores the time, and logs.
+        let code = hex!("600e8060095f395ff35f546001015f55426001555f5fa0");
+        let counter = wallet.send(TxKind::Create, 0, &code).unwrap().sender.create(0);
+        for turn in 0..80 {
+            wallet.send([OTHER, counter][turn % 2].into(), 1, &[]).unwrap();
+        }
+        // From the switch on, this call makes an empty block.
+        assert!(wallet.call(&[0x81, 81]).unwrap_err().starts_with("invalid transaction"));
+        let rows = wallet.state.range(&[], &[0xff]).unwrap().flatten();
+        let rows: Vec<u8> = rows.flat_map(|(key, value)| [key, value].concat()).collect();
+        assert_eq!(
+            alloy_primitives::keccak256(rows),
+            hex!("677bf54346124a74ffe2edd153e3771a1d5dad5b0d16259922441e938d09e879")
+        );
+    });
+}

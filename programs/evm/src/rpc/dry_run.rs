@@ -1,110 +1,173 @@
-//! `eth_call` and `eth_estimateGas`, which run an unsigned transaction and discard its changes.
+//! `eth_call`, `eth_estimateGas` and `eth_createAccessList`, which run an unsigned transaction and
+//! discard its changes.
+//!
+//! The newest block can be hours old. So unless a client names a block, the transaction runs in the
+//! block that would come next: with the next number, and the present time.
+
+use std::collections::BTreeMap;
 
 use alloy_eips::eip2930::{AccessList, AccessListItem};
-use alloy_primitives::{Bytes, U256};
-use hypernode_runner::{Fault, State};
-use revm::context::TxEnv;
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
+use hypernode_runner::Fault;
 use revm::context::result::{ExecutionResult, HaltReason};
-use serde_json::Value;
+use revm::context::{BlockEnv, TxEnv};
+use revm::state::EvmState;
+use serde_json::json;
 
-use super::params::{self, Params, invalid_params_error, optional_u64, parse_optional};
-use super::render::{hex, quantity};
-use super::{Code, RpcError, RpcResult};
-use crate::blocks::{self, BLOCK_GAS_LIMIT};
+use super::accounts::{Accounts, Overrides};
+use super::params::{BlockName, Params};
+use super::reader::Reader;
+use super::render::{self, hex, quantity};
+use super::{Code, RpcError, RpcResult, unsigned};
 use crate::machine::{self, Environment};
-use crate::world::WorldState;
 
-/// A gas estimate may be too high by one part in this many, as in geth.
+/// The search for a gas limit may end too high by one part in this many, as in geth.
 const GAS_TOLERANCE_DIVISOR: u64 = 64;
+/// Other blocks in which a transaction may land, as seconds and blocks after the next one. A
+/// block's time can be a little behind our clock.
+const NEARBY_BLOCKS: [(i64, u64); 5] = [(-1, 0), (1, 0), (2, 1), (15, 8), (60, 64)];
+/// The margin for a transaction that looks at its block is this much, which fills one more storage
+/// slot, and a tenth of its gas. Unused gas costs nobody anything.
+const MARGIN_GAS: u64 = 22_100;
+const MARGIN_DIVISOR: u64 = 10;
+/// An access list changes the gas that is left, which can change what a transaction touches. So it
+/// is made again until it stays the same, but only this often.
+const ACCESS_LIST_ROUNDS_MAX: usize = 4;
 /// The selector of `Error(string)`, which begins the output of Solidity's `revert("why")`.
 const ERROR_SELECTOR: [u8; 4] = [0x08, 0xc3, 0x79, 0xa0];
 
 struct DryRun<'a, 'b> {
-    world: WorldState<'a, 'b>,
+    accounts: Accounts<'a, 'b>,
     env: Environment,
     tx: TxEnv,
 }
 
 /// Answers `eth_call` with the output that a transaction would return.
-pub(crate) fn call(state: &State<'_>, params: &Params) -> RpcResult {
-    let trial = DryRun::new(state, params, false)?;
-    Ok(hex(require_success(trial.run(trial.tx.gas_limit)?)?.into_output().unwrap_or_default()))
+pub(crate) fn call(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+    let trial = DryRun::new(reader, params, false)?;
+    Ok(hex(require_success(trial.run(trial.tx.gas_limit)?.0)?.into_output().unwrap_or_default()))
 }
 
-/// Searches for the lowest gas limit at which a transaction succeeds, which can exceed its use.
-pub(crate) fn estimate_gas(state: &State<'_>, params: &Params) -> RpcResult {
-    let trial = DryRun::new(state, params, true)?;
-    let used = require_success(trial.run(trial.tx.gas_limit)?)?.gas_used();
-    // Most transactions need what they use or a little more, so the search starts there.
-    let (mut too_little, mut enough, mut next) = (used - 1, trial.tx.gas_limit, used);
-    while enough - too_little > 1 + enough / GAS_TOLERANCE_DIVISOR {
-        match trial.run(next) {
-            Ok(result) if result.is_success() => enough = next,
-            Ok(_) | Err(Fault::Refused(_)) => too_little = next,
-            Err(broken) => return Err(broken.into()),
+/// Answers `eth_estimateGas` with a gas limit that is still enough a moment later.
+pub(crate) fn estimate_gas(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+    let mut trial = DryRun::new(reader, params, true)?;
+    let limit = trial.tx.gas_limit;
+    machine::take_has_read_block();
+    let used = match trial.run(limit)?.0 {
+        ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. } => {
+            let message = format!("out of gas: gas required exceeds allowance ({limit})");
+            return Err(RpcError::new(Code::Rejected, message));
         }
-        next = too_little.midpoint(enough).min(too_little + too_little / 4);
+        result => require_success(result)?.gas_used(),
+    };
+    let mut gas = trial.search_gas_limit(used)?;
+    if !machine::take_has_read_block() {
+        return Ok(quantity(gas));
     }
-    Ok(quantity(enough))
+    // Many contracts do extra work in the first transaction of each second or block.
+    let next = trial.env.block.clone();
+    for (seconds, blocks) in NEARBY_BLOCKS {
+        trial.env.block = shift_block(&next, seconds, blocks);
+        if !trial.succeeds(gas)? && trial.succeeds(limit)? {
+            gas = trial.search_gas_limit(gas + 1)?;
+        }
+    }
+    Ok(quantity(limit.min(gas + gas / MARGIN_DIVISOR + MARGIN_GAS)))
+}
+
+/// Answers `eth_createAccessList`. As in geth, a transaction that fails gets its list, too.
+pub(crate) fn create_access_list(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+    let mut trial = DryRun::new(reader, params, true)?;
+    let (mut result, mut touched) = trial.run(trial.tx.gas_limit)?;
+    for _ in 0..ACCESS_LIST_ROUNDS_MAX {
+        let list = trial.list_accesses(&touched);
+        if list == trial.tx.access_list {
+            break;
+        }
+        trial.tx.access_list = list;
+        (result, touched) = trial.run(trial.tx.gas_limit)?;
+    }
+    let list = render::access_list(&trial.tx.access_list);
+    let mut answer = json!({ "accessList": list, "gasUsed": quantity(result.gas_used()) });
+    if let Err(error) = require_success(result) {
+        answer["error"] = error.message.into();
+    }
+    Ok(answer)
 }
 
 impl<'a, 'b> DryRun<'a, 'b> {
-    /// With `is_next`, the transaction runs in the block after the one that `params` names.
-    fn new(
-        state: &'a State<'b>,
-        params: &Params,
-        is_next: bool,
-    ) -> Result<DryRun<'a, 'b>, RpcError> {
-        let ((world, mut block), request) = (params::world_at(state, params.at(1))?, params.at(0));
-        if !request.is_object() || params.at(2).as_object().is_some_and(|it| !it.is_empty()) {
-            return Err(invalid_params_error(
-                "expected a transaction and a block; the state cannot be overridden",
-            ));
-        }
-        if is_next {
+    /// If `params` names a block by number or hash, the transaction runs in that block, or with
+    /// `runs_after` in one that follows it.
+    fn new(reader: &Reader<'a, 'b>, params: &Params, runs_after: bool) -> Result<Self, RpcError> {
+        let chain_id = reader.head()?.chain_id;
+        let mut tx = unsigned::parse_transaction(params.at(0), chain_id)?;
+        let (name, overrides) =
+            (params.optional(1)?.unwrap_or_default(), Overrides::parse(params.at(2))?);
+        let (mut accounts, mut block) = reader.accounts(name)?;
+        accounts.overrides = overrides;
+        if runs_after || name == BlockName::Latest {
             block = block.child(hypernode_runner::now_ms() / 1000);
         }
-        let caller = parse_optional(&request["from"])?.unwrap_or_default();
-        let access_list = parse_access_list(&request["accessList"])?;
-        let chain_id = blocks::head(state)?.chain_id;
-        let to = Some(&request["to"]).filter(|it| **it != "");
-        let tx = TxEnv {
-            tx_type: u8::from(!access_list.is_empty()),
-            caller,
-            nonce: world.account(caller)?.map_or(0, |it| it.nonce),
-            kind: to.map_or(Ok(None), parse_optional)?.into(),
-            value: parse_optional(&request["value"])?.unwrap_or_default(),
-            data: parse_optional(&request["input"])?
-                .or(parse_optional(&request["data"])?)
-                .unwrap_or_default(),
-            gas_limit: optional_u64(&request["gas"])?
-                .filter(|it| *it > 0)
-                .unwrap_or(BLOCK_GAS_LIMIT)
-                .min(BLOCK_GAS_LIMIT),
-            chain_id: Some(chain_id),
-            access_list,
-            ..TxEnv::default()
-        };
-        let env = Environment { chain_id, block: block.environment(), is_dry_run: true };
-        Ok(DryRun { world, env, tx })
+        let mut block = block.environment();
+        unsigned::override_block(&mut block, params.at(3))?;
+        tx.gas_limit = tx.gas_limit.min(block.gas_limit);
+        Ok(DryRun { accounts, env: Environment { chain_id, block, is_dry_run: true }, tx })
     }
 
-    fn run(&self, gas_limit: u64) -> Result<ExecutionResult, Fault> {
-        machine::run(self.world, &self.env, TxEnv { gas_limit, ..self.tx.clone() }).map(|it| it.0)
+    fn run(&self, gas_limit: u64) -> Result<(ExecutionResult, EvmState), Fault> {
+        machine::execute(&mut &self.accounts, &self.env, TxEnv { gas_limit, ..self.tx.clone() })
+    }
+
+    fn succeeds(&self, gas_limit: u64) -> Result<bool, Fault> {
+        match self.run(gas_limit) {
+            Ok((result, _)) => Ok(result.is_success()),
+            Err(Fault::Refused(_)) => Ok(false),
+            Err(broken) => Err(broken),
+        }
+    }
+
+    /// Searches for the lowest gas limit at which the transaction succeeds, which can exceed its
+    /// use. Most need `at_least` or a little more, so the search starts there.
+    fn search_gas_limit(&self, at_least: u64) -> Result<u64, Fault> {
+        let (mut too_little, mut enough, mut next) = (at_least - 1, self.tx.gas_limit, at_least);
+        while enough - too_little > 1 + enough / GAS_TOLERANCE_DIVISOR {
+            *(if self.succeeds(next)? { &mut enough } else { &mut too_little }) = next;
+            next = too_little.midpoint(enough).min(too_little + too_little / 4);
+        }
+        Ok(enough)
+    }
+
+    /// Lists what a run has loaded. An account that is warm anyway is listed only for its slots.
+    fn list_accesses(&self, touched: &EvmState) -> AccessList {
+        let is_party = |address: &Address| {
+            [Some(&self.tx.caller), self.tx.kind.to(), Some(&self.env.block.beneficiary)]
+                .contains(&Some(address))
+        };
+        let in_order: BTreeMap<_, _> = touched.iter().collect();
+        let items = in_order.into_iter().filter_map(|(address, account)| {
+            let is_warm =
+                is_party(address) || account.is_created() || machine::is_precompile(address);
+            let mut storage_keys: Vec<B256> =
+                account.storage.keys().map(|it| (*it).into()).collect();
+            storage_keys.sort();
+            (!is_warm || !storage_keys.is_empty())
+                .then_some(AccessListItem { address: *address, storage_keys })
+        });
+        AccessList(items.collect())
     }
 }
 
-fn parse_access_list(list: &Value) -> Result<AccessList, RpcError> {
-    let item = |item: &Value| {
-        let keys = item["storageKeys"].as_array().into_iter().flatten();
-        let keys = keys.map(|key| Ok(parse_optional(key)?.unwrap_or_default()));
-        Ok(AccessListItem {
-            address: parse_optional(&item["address"])?.unwrap_or_default(),
-            storage_keys: keys.collect::<Result<_, RpcError>>()?,
-        })
-    };
-    let items = list.as_array().into_iter().flatten().map(item);
-    items.collect::<Result<Vec<_>, RpcError>>().map(AccessList)
+/// A block like this one, some seconds and blocks later.
+fn shift_block(block: &BlockEnv, seconds: i64, blocks: u64) -> BlockEnv {
+    let time = block.timestamp.saturating_to::<u64>().saturating_add_signed(seconds);
+    // A later block has another parent, and so another random value.
+    let random = if blocks == 0 { block.prevrandao } else { Some(keccak256(blocks.to_be_bytes())) };
+    BlockEnv {
+        number: block.number + U256::from(blocks),
+        timestamp: U256::from(time),
+        prevrandao: random,
+        ..block.clone()
+    }
 }
 
 fn require_success(result: ExecutionResult) -> Result<ExecutionResult, RpcError> {
@@ -115,7 +178,7 @@ fn require_success(result: ExecutionResult) -> Result<ExecutionResult, RpcError>
                 || "execution reverted".to_owned(),
                 |why| format!("execution reverted: {why}"),
             );
-            Err(RpcError { code: Code::Reverted, message, data: Some(output) })
+            Err(RpcError { code: Code::Reverted, message, data: Some(hex(output)) })
         }
         ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), gas_used } => {
             Err(RpcError::new(Code::Rejected, format_args!("out of gas after {gas_used}")))

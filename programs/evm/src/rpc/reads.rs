@@ -1,12 +1,12 @@
 //! The JSON-RPC methods that only read the chain.
 
-use alloy_consensus::Account;
-use alloy_primitives::{B256, keccak256};
-use hypernode_runner::State;
+use alloy_primitives::{B256, U256};
 use serde_json::{Value, json};
 
-use super::filters::LogFilter;
-use super::params::{self, Params};
+use super::accounts::Accounts;
+use super::logs::LogFilter;
+use super::params::{self, BlockName, NumberOrTag, Params, invalid_params_error};
+use super::reader::{Reader, pruned_error};
 use super::render::{self, hex, quantity};
 use super::{RpcError, RpcResult, dry_run};
 use crate::blocks::{self, BLOCK_GAS_LIMIT, Block};
@@ -16,98 +16,146 @@ const FEE_HISTORY_BLOCKS_MAX: u64 = 1_024;
 const PERCENTILES_MAX: usize = 100;
 
 /// A function that answers one read-only method.
-pub(crate) type ReadMethod = fn(&State<'_>, &Params) -> RpcResult;
+pub(crate) type ReadMethod = fn(&Reader<'_, '_>, &Params) -> RpcResult;
 
-/// Looks up a read-only method by its JSON-RPC name.
-pub(crate) fn find_method(name: &str) -> Option<ReadMethod> {
+/// Looks up a read-only method by its JSON-RPC name. Returns how many parameters it takes, too.
+pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
     Some(match name {
-        "eth_chainId" => |state, _| Ok(quantity(blocks::head(state)?.chain_id)),
-        "net_version" => |state, _| Ok(blocks::head(state)?.chain_id.to_string().into()),
-        "eth_blockNumber" => |state, _| Ok(quantity(blocks::head(state)?.newest)),
-        "eth_feeHistory" => fee_history,
-        "eth_getBalance" => |state, params| Ok(quantity(account(state, params)?.balance)),
-        "eth_getTransactionCount" => |state, params| Ok(quantity(account(state, params)?.nonce)),
-        "eth_getCode" => |state, params| {
-            Ok(hex(params::world_at(state, params.at(1))?
-                .0
-                .code(account(state, params)?.code_hash)?))
-        },
-        "eth_getStorageAt" => |state, params| {
-            Ok(hex(B256::from(
-                params::world_at(state, params.at(2))?
-                    .0
-                    .slot(params.parse_required(0)?, params.parse_required(1)?)?,
-            )))
-        },
-        "eth_call" => dry_run::call,
-        "eth_estimateGas" => dry_run::estimate_gas,
-        "eth_getLogs" => |state, params| LogFilter::parse(params.at(0))?.find_all(state),
-        "eth_getBlockByNumber" | "eth_getBlockByHash" => |state, params| {
-            render_block(state, params, |it| render::block(it, *params.at(1) == true))
-        },
-        "eth_getBlockTransactionCountByNumber" | "eth_getBlockTransactionCountByHash" => {
-            |state, params| {
-                render_block(state, params, |it| quantity(u8::from(!it.bytes.is_empty())))
-            }
+        "eth_chainId" => (0, |reader, _| Ok(quantity(reader.head()?.chain_id))),
+        "net_version" => (0, |reader, _| Ok(reader.head()?.chain_id.to_string().into())),
+        "eth_blockNumber" => (0, |reader, _| reader.number(BlockName::Latest).map(quantity)),
+        "eth_feeHistory" => (3, fee_history),
+        "eth_getBalance" => (2, |reader, params| {
+            let address = params.required(0)?;
+            Ok(quantity(accounts(reader, params, 1)?.info(address)?.balance))
+        }),
+        "eth_getTransactionCount" => (2, |reader, params| {
+            let address = params.required(0)?;
+            Ok(quantity(accounts(reader, params, 1)?.info(address)?.nonce))
+        }),
+        "eth_getCode" => (2, |reader, params| {
+            let address = params.required(0)?;
+            Ok(hex(accounts(reader, params, 1)?.code(address)?))
+        }),
+        "eth_getStorageAt" => (3, |reader, params| {
+            let (address, slot) = (params.required(0)?, params.required(1)?);
+            Ok(hex(B256::from(accounts(reader, params, 2)?.slot(address, slot)?)))
+        }),
+        "eth_call" => (4, dry_run::call),
+        "eth_estimateGas" => (4, dry_run::estimate_gas),
+        "eth_createAccessList" => (3, dry_run::create_access_list),
+        "eth_getLogs" => (1, |reader, params| LogFilter::parse(params.at(0))?.find_all(reader)),
+        "eth_getBlockByNumber" => (2, |reader, params| block(reader, by_number(params)?, params)),
+        "eth_getBlockByHash" => (2, |reader, params| block(reader, by_hash(params)?, params)),
+        "eth_getBlockTransactionCountByNumber" => {
+            (1, |reader, params| render_block(reader, by_number(params)?, transaction_count))
         }
-        "eth_getBlockReceipts" => |state, params| {
-            render_block(state, params, |it| {
+        "eth_getBlockTransactionCountByHash" => {
+            (1, |reader, params| render_block(reader, by_hash(params)?, transaction_count))
+        }
+        "eth_getBlockReceipts" => (1, |reader, params| {
+            render_block(reader, params.required(0)?, |it| {
                 it.transaction().map(|_| render::receipt(it)).into_iter().collect()
             })
-        },
-        "eth_getTransactionByBlockNumberAndIndex" | "eth_getTransactionByBlockHashAndIndex" => {
-            |state, params| {
-                let is_first = params::optional_u64(params.at(1))? == Some(0);
-                render_block(state, params, |it| {
-                    if is_first { render::transaction(it) } else { Value::Null }
-                })
-            }
+        }),
+        "eth_getTransactionByBlockNumberAndIndex" => {
+            (2, |reader, params| transaction_at_index(reader, by_number(params)?, params))
+        }
+        "eth_getTransactionByBlockHashAndIndex" => {
+            (2, |reader, params| transaction_at_index(reader, by_hash(params)?, params))
         }
         "eth_getTransactionByHash" => {
-            |state, params| render_transaction(state, params, render::transaction)
+            (1, |reader, params| render_transaction(reader, params, render::transaction))
         }
         "eth_getTransactionReceipt" => {
-            |state, params| render_transaction(state, params, render::receipt)
+            (1, |reader, params| render_transaction(reader, params, render::receipt))
         }
         _ => return None,
     })
 }
 
-fn account(state: &State<'_>, params: &Params) -> Result<Account, RpcError> {
-    Ok(params::world_at(state, params.at(1))?
-        .0
-        .account(params.parse_required(0)?)?
-        .unwrap_or_default())
+/// The accounts at the block that the parameter at `index` names, or at the newest.
+fn accounts<'a, 'b>(
+    reader: &Reader<'a, 'b>,
+    params: &Params,
+    index: usize,
+) -> Result<Accounts<'a, 'b>, RpcError> {
+    Ok(reader.accounts(params.optional(index)?.unwrap_or_default())?.0)
 }
 
-fn render_block(state: &State<'_>, params: &Params, show: impl Fn(&Block) -> Value) -> RpcResult {
-    Ok(blocks::block(state, params::block_number(state, params.at(0))?)?
-        .as_ref()
-        .map_or(Value::Null, show))
+fn by_number(params: &Params) -> Result<BlockName, RpcError> {
+    Ok(params.required::<NumberOrTag>(0)?.0)
 }
 
-fn render_transaction(state: &State<'_>, params: &Params, show: fn(&Block) -> Value) -> RpcResult {
-    let hash = params.parse_required(0)?;
-    let block = blocks::find(state, &hash)?.filter(|it| keccak256(&it.bytes) == hash);
-    Ok(block.as_ref().map_or(Value::Null, show))
+fn by_hash(params: &Params) -> Result<BlockName, RpcError> {
+    params.required(0).map(BlockName::Hash)
 }
 
-fn fee_history(state: &State<'_>, params: &Params) -> RpcResult {
-    let head = blocks::head(state)?;
-    let last = params::block_number(state, params.at(1))?.clamp(head.oldest, head.newest);
-    let first = (last + 1)
-        .saturating_sub(
-            params::optional_u64(params.at(0))?.unwrap_or(1).min(FEE_HISTORY_BLOCKS_MAX),
-        )
-        .max(head.oldest);
+fn block(reader: &Reader<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
+    let is_full = params.optional(1)?.unwrap_or(false);
+    render_block(reader, name, |it| render::block(it, is_full))
+}
+
+fn transaction_count(block: &Block) -> Value {
+    quantity(u8::from(!block.bytes.is_empty()))
+}
+
+fn transaction_at_index(reader: &Reader<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
+    let is_first = params.required::<U256>(1)?.is_zero();
+    render_block(reader, name, |it| if is_first { render::transaction(it) } else { Value::Null })
+}
+
+fn render_block(
+    reader: &Reader<'_, '_>,
+    name: BlockName,
+    show: impl Fn(&Block) -> Value,
+) -> RpcResult {
+    Ok(reader.block(name)?.as_ref().map_or(Value::Null, show))
+}
+
+fn render_transaction(
+    reader: &Reader<'_, '_>,
+    params: &Params,
+    show: fn(&Block) -> Value,
+) -> RpcResult {
+    Ok(reader.block_of_transaction(&params.required(0)?)?.as_ref().map_or(Value::Null, show))
+}
+
+/// Answers `eth_feeHistory`. Its specification allows fewer blocks than were asked for.
+fn fee_history(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+    // geth takes this one number in decimal, too.
+    let decimal = params.at(0).as_str().and_then(|it| it.parse::<u64>().ok());
+    let count = decimal.map_or_else(|| params.required(0), Ok)?.min(FEE_HISTORY_BLOCKS_MAX);
+    let percentiles = count_percentiles(params.at(2))?;
+    let (last, head) = (reader.number(params.required::<NumberOrTag>(1)?.0)?, reader.head()?);
+    if last > head.newest {
+        let newest = head.newest;
+        return Err(invalid_params_error(format_args!("request beyond head block {newest:#x}")));
+    }
+    if last < head.oldest {
+        return Err(pruned_error(&head));
+    }
+    let first = (last + 1).saturating_sub(count).max(head.oldest);
     let used = |number| {
-        Ok(blocks::block(state, number)?
+        Ok(blocks::block(reader.state, number)?
             .map_or(0.0, |it| it.gas_used as f64 / BLOCK_GAS_LIMIT as f64))
     };
     let ratios = (first..=last).map(used).collect::<Result<Vec<f64>, RpcError>>()?;
-    let rewards = vec!["0x0"; params.at(2).as_array().map_or(0, Vec::len).min(PERCENTILES_MAX)];
+    let blocks = ratios.len();
     Ok(json!({
-        "oldestBlock": quantity(first), "baseFeePerGas": vec!["0x0"; ratios.len() + 1],
-        "reward": vec![rewards; ratios.len()], "gasUsedRatio": ratios,
+        "oldestBlock": quantity(first), "baseFeePerGas": vec!["0x0"; blocks + 1],
+        "reward": vec![vec!["0x0"; percentiles]; blocks], "gasUsedRatio": ratios,
+        "baseFeePerBlobGas": vec!["0x1"; blocks + 1], "blobGasUsedRatio": vec![0; blocks],
     }))
+}
+
+fn count_percentiles(request: &Value) -> Result<usize, RpcError> {
+    let list = params::parse_list(request, "the percentiles")?;
+    let valid = list.iter().map(|it| it.as_f64().filter(|it| (0.0..=100.0).contains(it)));
+    match valid.collect::<Option<Vec<f64>>>() {
+        Some(all) if all.len() <= PERCENTILES_MAX && all.is_sorted() => Ok(all.len()),
+        Some(_) | None => Err(invalid_params_error(format_args!(
+            "expected up to {PERCENTILES_MAX} rising percentiles between 0 and 100"
+        ))),
+    }
 }

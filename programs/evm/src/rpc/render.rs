@@ -2,7 +2,8 @@
 
 use std::fmt::LowerHex;
 
-use alloy_consensus::{Transaction, TxEnvelope};
+use alloy_consensus::{Header, Transaction, TxEnvelope};
+use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_primitives::{Log, keccak256, logs_bloom};
 use alloy_rlp::Encodable;
 use serde_json::{Value, json};
@@ -21,19 +22,34 @@ pub(crate) fn quantity(number: impl LowerHex) -> Value {
 
 /// Renders a block, with its full transaction if `is_full`, and otherwise with only its hash.
 pub(crate) fn block(block: &Block, is_full: bool) -> Value {
-    let header = block.header();
-    let shown = |tx: TxEnvelope| if is_full { transaction(block) } else { hex(tx.tx_hash()) };
+    let (header, tx) = (block.header(), block.transaction());
+    // In RLP a block is a list of its header, its transactions, and no uncles or withdrawals.
+    let payload_length =
+        header.length() + alloy_rlp::list_length::<_, TxEnvelope>(tx.as_slice()) + 2;
+    let mut shown = header_fields(block, &header);
+    shown["size"] = quantity(payload_length + alloy_rlp::length_of_length(payload_length));
+    let show = |tx: TxEnvelope| if is_full { transaction(block) } else { hex(tx.tx_hash()) };
+    shown["transactions"] = tx.map(show).into_iter().collect();
+    (shown["uncles"], shown["withdrawals"]) = (json!([]), json!([]));
+    shown["totalDifficulty"] = "0x0".into();
+    shown
+}
+
+/// Renders a block's header, as a subscription to `newHeads` gets it.
+pub(crate) fn header(block: &Block) -> Value {
+    header_fields(block, &block.header())
+}
+
+fn header_fields(block: &Block, header: &Header) -> Value {
     json!({
         "number": quantity(block.number), "hash": hex(block.hash), "parentHash": hex(block.parent),
         "timestamp": quantity(block.time), "stateRoot": hex(block.state_root),
         "transactionsRoot": hex(header.transactions_root), "receiptsRoot": hex(header.receipts_root),
         "logsBloom": hex(header.logs_bloom), "gasLimit": quantity(header.gas_limit), "gasUsed": quantity(block.gas_used),
         "miner": hex(header.beneficiary), "mixHash": hex(header.mix_hash), "nonce": hex(header.nonce),
-        "sha3Uncles": hex(header.ommers_hash), "uncles": [], "difficulty": "0x0", "totalDifficulty": "0x0", "extraData": "0x",
-        "baseFeePerGas": "0x0", "withdrawalsRoot": header.withdrawals_root.map(hex), "withdrawals": [],
+        "sha3Uncles": hex(header.ommers_hash), "difficulty": "0x0", "extraData": "0x",
+        "baseFeePerGas": "0x0", "withdrawalsRoot": header.withdrawals_root.map(hex),
         "blobGasUsed": "0x0", "excessBlobGas": "0x0", "parentBeaconBlockRoot": header.parent_beacon_block_root.map(hex),
-        "size": quantity(header.length() + block.bytes.len()),
-        "transactions": block.transaction().map(shown).into_iter().collect::<Value>(),
     })
 }
 
@@ -50,19 +66,29 @@ pub(crate) fn transaction(block: &Block) -> Value {
     let mut shown = json!({
         "hash": hex(tx.tx_hash()), "type": quantity(kind), "from": hex(block.sender), "to": tx.to().map(hex),
         "blockHash": hex(block.hash), "blockNumber": quantity(block.number), "transactionIndex": "0x0",
-        "chainId": tx.chain_id().map(quantity), "nonce": quantity(tx.nonce()), "value": quantity(tx.value()), "input": hex(tx.input()),
+        "blockTimestamp": quantity(block.time), "nonce": quantity(tx.nonce()), "value": quantity(tx.value()), "input": hex(tx.input()),
         "gas": quantity(tx.gas_limit()), "gasPrice": quantity(tx.gas_price().unwrap_or(0)),
         "v": quantity(v), "r": quantity(signature.r()), "s": quantity(signature.s()),
     });
+    if let Some(id) = tx.chain_id() {
+        shown["chainId"] = quantity(id);
+    }
     if let Some(list) = tx.access_list() {
-        let items = list.iter().map(|it| json!({ "address": hex(it.address), "storageKeys": it.storage_keys.iter().map(hex).collect::<Value>() }));
-        (shown["accessList"], shown["yParity"]) = (items.collect(), quantity(parity));
+        (shown["accessList"], shown["yParity"]) = (access_list(list), quantity(parity));
     }
     if let Some(tip) = tx.max_priority_fee_per_gas() {
         (shown["maxFeePerGas"], shown["maxPriorityFeePerGas"]) =
             (quantity(tx.max_fee_per_gas()), quantity(tip));
     }
     shown
+}
+
+pub(crate) fn access_list(list: &AccessList) -> Value {
+    let show = |item: &AccessListItem| {
+        let keys: Value = item.storage_keys.iter().map(hex).collect();
+        json!({ "address": hex(item.address), "storageKeys": keys })
+    };
+    list.iter().map(show).collect()
 }
 
 /// The receipt of a block's transaction; null if it has none.

@@ -14,7 +14,8 @@ use smol::Timer;
 use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 
-use super::{Code, REQUEST_TIMEOUT, RpcError, RpcServer};
+use super::reader::Freshness;
+use super::{BatchContext, Code, REQUEST_TIMEOUT, RpcError, RpcServer};
 use crate::world::WorldState;
 use crate::{blocks, transaction};
 
@@ -67,24 +68,37 @@ impl Drop for NonceWaitGuard<'_> {
 
 impl RpcServer {
     /// Submits a transaction, and returns its hash once it is final. Sending it again is harmless.
-    pub(super) async fn send_raw_transaction(&self, bytes: Bytes) -> Result<B256, RpcError> {
+    pub(super) async fn send_raw_transaction(
+        &self,
+        bytes: Bytes,
+        batch: &BatchContext<'_>,
+    ) -> Result<B256, RpcError> {
         (bytes.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
         // A transaction that is invalid in any state is refused here, where it costs no fuel.
-        let chain_id = self.read(|state| Ok(blocks::head(state)?.chain_id)).await?;
+        let chain_id =
+            self.read(Freshness::Unchecked, |it| Ok(blocks::head(it.state)?.chain_id)).await?;
         let tx = transaction::decode(&bytes, chain_id)?;
         let (hash, sender, nonce) = (*tx.tx_hash(), transaction::recover_sender(&tx)?, tx.nonce());
-        let is_final =
-            async || self.read(move |state| Ok(blocks::find(state, &hash)?.is_some())).await;
-        if let Some(next) = self.wait_for_turn(sender, nonce).await? {
-            let why = format!(
-                "nonce too {}: next nonce {next}, tx nonce {nonce}",
-                if nonce < next { "low" } else { "high" }
-            );
-            return is_final().await?.then_some(hash).ok_or(RpcError::new(Code::Rejected, why));
+        let is_final = async || {
+            self.read(Freshness::Unchecked, move |it| Ok(blocks::find(it.state, &hash)?.is_some()))
+                .await
+        };
+        if let Some(mut next) = self.wait_for_turn(sender, nonce).await? {
+            if nonce > next {
+                // The missing transactions may be final elsewhere, or held up for lack of a quorum.
+                self.catch_up(batch).await?;
+                next = self.read_next_nonce(sender).await?;
+            }
+            if nonce != next {
+                let side = if nonce < next { "low" } else { "high" };
+                let why = format!("nonce too {side}: next nonce {next}, tx nonce {nonce}");
+                return is_final().await?.then_some(hash).ok_or(RpcError::new(Code::Rejected, why));
+            }
         }
         let _in_flight = InFlightTxGuard::new(self, sender, nonce);
         self.chain.cache_sender(hash, sender);
-        match within(REQUEST_TIMEOUT, self.submit_in_nonce_order(&bytes, sender, nonce)).await {
+        let submit = self.space.quorum().guard(self.submit_in_nonce_order(&bytes, sender, nonce));
+        match within(REQUEST_TIMEOUT, submit).await {
             Ok(_) => Ok(hash),
             // Another member may have submitted the same transaction first.
             Err(Error::Refused(_)) if is_final().await? => Ok(hash),
@@ -132,7 +146,7 @@ impl RpcServer {
         self.nonces.borrow_mut().awaiting_previous_nonce.insert((sender, nonce), wake.clone());
         let _waiting = NonceWaitGuard(self, (sender, nonce));
         for turn in 0..NONCE_WAITS_MAX {
-            next = self.read(move |state| Ok(next_nonce(state, sender)?)).await?;
+            next = self.read_next_nonce(sender).await?;
             let known =
                 self.nonces.borrow().in_flight.get(&sender).map_or(next, |it| it.1.max(next));
             // The previous nonce may come through another member, so we also poll the state.
@@ -145,6 +159,10 @@ impl RpcServer {
             }
         }
         Ok(Some(next))
+    }
+
+    async fn read_next_nonce(&self, sender: Address) -> Result<u64, RpcError> {
+        self.read(Freshness::Unchecked, move |it| Ok(next_nonce(it.state, sender)?)).await
     }
 }
 
