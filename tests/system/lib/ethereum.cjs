@@ -1,4 +1,4 @@
-// What test_evm.py needs of JavaScript: solc, signing, and the same steps with ethers and with viem.
+// What the tests of the EVM need of JavaScript: solc, signing, and the steps of ethers, viem and web3.js.
 
 const fs = require("node:fs");
 
@@ -42,9 +42,9 @@ const parts = {
     const overdraft = await token.transfer(FRIEND, 2000000).catch((error) => token.interface.parseError(error.data));
     return {
       address: deployed.contractAddress,
-      receipts: [deployed, sent].map((it) => [it.blockNumber, it.status, it.gasUsed]),
+      receipts: [deployed, sent].map((it) => [it.status, it.gasUsed]),
       balance: await read.balanceOf(FRIEND),
-      logs: logs.map((it) => [it.blockNumber, ...it.args]),
+      logs: logs.map((it) => [it.blockNumber - sent.blockNumber, ...it.args]),
       reasons: [await token.never().catch((error) => error.reason), overdraft.name, ...overdraft.args],
     };
   },
@@ -61,13 +61,58 @@ const parts = {
     const changes = [await three.getFilterChanges({ filter }), await three.getFilterChanges({ filter })];
     return {
       address: token.address,
-      receipts: [deployed, sent].map((it) => [it.blockNumber, it.status, it.gasUsed]),
+      receipts: [deployed, sent].map((it) => [it.status, it.gasUsed]),
       balance: await three.readContract({ ...token, functionName: "balanceOf", args: [FRIEND] }),
-      logs: changes.map((logs) => logs.map((it) => [it.blockNumber, it.args])),
+      logs: changes.map((logs) => logs.map((it) => [it.blockNumber - sent.blockNumber, it.args])),
       reasons: [await two.simulateContract({ ...token, functionName: "never" }).catch((error) => error.cause.reason)],
     };
   },
+
+  // Each of these waits for an event and for four confirmations, and returns what it has seen.
+  async "ethers-waits"(key, url) {
+    const { ContractFactory, JsonRpcProvider, Wallet, WebSocketProvider } = require("ethers");
+    const provider = url.startsWith("ws") ? new WebSocketProvider(url, undefined, { cacheTimeout: -1 }) : new JsonRpcProvider(url, undefined, { cacheTimeout: -1 });
+    const { abi, code } = input();
+    const token = await (await new ContractFactory(abi, code, new Wallet(key, provider)).deploy()).waitForDeployment();
+    const { promise: event, resolve } = deferred();
+    await token.once(token.filters.Transfer(null, FRIEND), (it) => resolve(it.args.value));
+    const receipt = await (await token.transfer(FRIEND, 7)).wait(4);
+    return { event: await event, confirmations: await receipt.confirmations() };
+  },
+
+  async "viem-waits"(key, url) {
+    const { createWalletClient, http, publicActions, webSocket } = require("viem");
+    const account = require("viem/accounts").privateKeyToAccount(key);
+    const client = createWalletClient({ account, transport: url.startsWith("ws") ? webSocket(url) : http(url) }).extend(publicActions);
+    const { abi, code } = input();
+    const deployed = await client.waitForTransactionReceipt({ hash: await client.deployContract({ abi, bytecode: code }) });
+    const [token, { promise: event, resolve }] = [{ abi, address: deployed.contractAddress }, deferred()];
+    client.watchContractEvent({ ...token, eventName: "Transfer", poll: !url.startsWith("ws"), onLogs: ([it]) => resolve(it.args.value) });
+    // This goes through Multicall3, and gives the watch time to begin.
+    const contracts = [{ ...token, functionName: "balanceOf", args: [FRIEND] }];
+    await client.multicall({ contracts, allowFailure: false, multicallAddress: "0xcA11bde05977b3631167028862bE2a173976CA11" });
+    const hash = await client.writeContract({ ...token, functionName: "transfer", args: [FRIEND, 7] });
+    await client.waitForTransactionReceipt({ hash, confirmations: 4 });
+    return { event: await event, confirmations: await client.getTransactionConfirmations({ hash }) };
+  },
+
+  async "web3js-waits"(key, url) {
+    const web3 = new (require("web3").Web3)(url);
+    const [[{ address: from }], { abi, code }] = [web3.eth.accounts.wallet.add(key), input()];
+    const token = await new web3.eth.Contract(abi).deploy({ data: code }).send({ from });
+    const [event, confirmed] = [deferred(), deferred()];
+    token.events.Transfer().on("data", (it) => event.resolve(it.returnValues.value));
+    const transfer = { from, to: token.options.address, data: token.methods.transfer(FRIEND, 7).encodeABI() };
+    const signed = await web3.eth.accounts.signTransaction({ ...transfer, gasPrice: await web3.eth.getGasPrice() }, key);
+    web3.eth.sendSignedTransaction(signed.rawTransaction).on("confirmation", (it) => it.confirmations >= 4 && confirmed.resolve(it.confirmations));
+    return { event: await event.promise, confirmations: await confirmed.promise };
+  },
 };
+
+function deferred() {
+  let resolve;
+  return { promise: new Promise((it) => (resolve = it)), resolve };
+}
 
 async function main([part, ...words]) {
   const result = await parts[part](...words);

@@ -1,4 +1,4 @@
-"""Ethereum's tools, and chains beside nodes. `test_evm.py` and `benches/beside-anvil` use it."""
+"""Ethereum's tools, and chains beside nodes. The tests of the EVM and `benches/beside-anvil` use it."""
 
 import http.client
 import json
@@ -11,10 +11,21 @@ from .waiting import wait
 
 TOOLS = CACHE / "ethereum"
 MACHINE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
+NPM_INSTALL = ["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"]
 FROM_NPM = [f"@foundry-rs/{it}-linux-{MACHINE}@1.7.1" for it in ("cast", "anvil")]
 FROM_NPM += ["ethers@6.17", "viem@2.58", "solc@0.8.39", "@openzeppelin/contracts@5"]
 CAST, ANVIL = (str(TOOLS / f"node_modules/@foundry-rs/{it}-linux-{MACHINE}/bin/{it}") for it in ("cast", "anvil"))
 PYTHON = str(TOOLS / "python/bin/python")
+# Only `test_evm_tools.py` needs these. Hardhat needs a newer Node.js than Debian has.
+FRAMEWORKS = CACHE / "ethereum-frameworks"
+NODE_MACHINE = "x64" if MACHINE == "amd64" else MACHINE
+NODE_PACKAGE = f"node-linux-{NODE_MACHINE}"
+FRAMEWORKS_FROM_NPM = [f"@foundry-rs/forge-linux-{MACHINE}@1.7.1", f"{NODE_PACKAGE}@22.24", "web3@4.16"]
+FRAMEWORKS_FROM_NPM += ["hardhat@3.18.0", "@nomicfoundation/hardhat-ignition@3.1"]
+# Under an older Node.js, npm leaves this part of Hardhat out unless it is named.
+FRAMEWORKS_FROM_NPM += [f"@nomicfoundation/edr-linux-{NODE_MACHINE}-gnu@0.22.0"]
+FORGE = str(FRAMEWORKS / f"node_modules/@foundry-rs/forge-linux-{MACHINE}/bin/forge")
+HARDHAT = [FRAMEWORKS / "node_modules" / it for it in (f"{NODE_PACKAGE}/bin/node", ".bin/hardhat")]
 CHAIN_ID, ANVIL_PORT = 31337, 8600
 # The first account of every anvil. Everybody knows its key.
 KEY = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
@@ -25,7 +36,7 @@ def install():
     ready = TOOLS / "ready"
     if not ready.exists() or ready.read_text().split() != FROM_NPM:
         TOOLS.mkdir(parents=True, exist_ok=True)
-        run("npm", "install", "--prefix", TOOLS, "--ignore-scripts", "--no-audit", "--no-fund", *FROM_NPM)
+        run(*NPM_INSTALL, "--prefix", TOOLS, *FROM_NPM)
         run("chmod", "+x", CAST, ANVIL)
         run("python3", "-m", "venv", TOOLS / "python")
         run(PYTHON, "-m", "pip", "install", "--quiet", "web3==8.0.*")
@@ -33,10 +44,20 @@ def install():
         ready.write_text(" ".join(FROM_NPM))
 
 
+def install_frameworks():
+    install()
+    ready = FRAMEWORKS / "ready"
+    if not ready.exists() or ready.read_text().split() != FRAMEWORKS_FROM_NPM:
+        FRAMEWORKS.mkdir(parents=True, exist_ok=True)
+        run(*NPM_INSTALL, "--prefix", FRAMEWORKS, *FRAMEWORKS_FROM_NPM)
+        run("chmod", "+x", FORGE, HARDHAT[0])
+        ready.write_text(" ".join(FRAMEWORKS_FROM_NPM))
+
+
 def script(*words, given=None):
     """Runs a part of ethereum.cjs."""
     file = Path(__file__).with_suffix(".cjs")
-    return run("env", f"NODE_PATH={TOOLS}/node_modules", "node", file, *words, given=given)
+    return run("env", f"NODE_PATH={TOOLS}/node_modules:{FRAMEWORKS}/node_modules", "node", file, *words, given=given)
 
 
 def token():
@@ -51,10 +72,14 @@ def sign(transactions):
 class Rpc:
     def __init__(self, port):
         self.port, self.url = port, f"http://127.0.0.1:{port}"
+        self.ws_url = f"ws://127.0.0.1:{port}"
 
     def post(self, body, headers=None):
+        return self.request("POST", body, {"Content-Type": "application/json"} | (headers or {}))
+
+    def request(self, method, body=None, headers=None):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
-        connection.request("POST", "/", body, {"Content-Type": "application/json"} | (headers or {}))
+        connection.request(method, "/", body, headers or {})
         answer = connection.getresponse()
         return answer, answer.read()
 
@@ -67,24 +92,31 @@ class Rpc:
     def ask(self, *call):
         return self.batch([call])[0]
 
+    def newest(self):
+        return int(self.ask("eth_blockNumber"), 16)
+
     def has_begun(self):
         try:
-            return self.ask("eth_chainId") == hex(CHAIN_ID)
+            return isinstance(self.ask("eth_chainId"), str)
         except OSError:
             return False
 
 
-def serve(node, *options):
+def serve(node, *options, program=None):
     """Runs the chain beside a node, with a low priority as its service does."""
     words = ["--api", node.socket, "--listen", str(8540 + node.number), *options]
-    return node.spawn("evm", "nice", os.environ["HYPERNODE_EVM"], *words)
+    return node.spawn("evm", "nice", program or os.environ["HYPERNODE_EVM"], *words)
 
 
-def begin(net, *options):
-    """Begins a chain on a cluster, and returns its servers and their processes."""
-    new = ["new", "default", "--chain-id", str(CHAIN_ID), "--fund", f"{OWNER}=10000ether"]
+def begin(net, *options, chain_id=CHAIN_ID, programs=None):
+    """Begins a chain on a cluster, and returns its servers and their processes.
+
+    `programs` maps a node to another build of `hypernode-evm`.
+    """
+    new = ["new", "default", "--chain-id", str(chain_id), "--fund", f"{OWNER}=10000ether"]
     run(os.environ["HYPERNODE_EVM"], *new, "--api", net[1].socket)
-    processes, servers = [serve(it, *options) for it in net], [Rpc(8540 + it.number) for it in net]
+    processes = [serve(it, *options, program=(programs or {}).get(it)) for it in net]
+    servers = [Rpc(8540 + it.number) for it in net]
     wait("the chain", 180, lambda: all(it.has_begun() for it in servers))
     return servers, processes
 

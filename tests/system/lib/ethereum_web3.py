@@ -34,8 +34,8 @@ sent = two.wait_for_transaction_receipt(token.functions.transfer(FRIEND, 7).tran
 logs = read.events.Transfer.get_logs(from_block=0, argument_filters={"to": FRIEND})
 json.dump({
     "address": deployed.contractAddress,
-    "receipts": [[it.blockNumber, it.status, it.gasUsed] for it in (deployed, sent)],
+    "receipts": [[it.status, it.gasUsed] for it in (deployed, sent)],
     "balance": read.functions.balanceOf(FRIEND).call(),
-    "logs": [[it.blockNumber, dict(it.args)] for it in logs],
+    "logs": [[it.blockNumber - sent.blockNumber, dict(it.args)] for it in logs],
     "reasons": [reason(token.functions.never())],
 }, sys.stdout)
