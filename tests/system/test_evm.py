@@ -145,8 +145,12 @@ def test_port_serves_websockets_and_its_page_and_says_when_it_has_no_quorum(netw
         assert one.post("[]", {"Origin": origin})[0].status == 403
     answer, page = one.request("GET", headers={"User-Agent": "Mozilla/5.0", "Host": "<b>board"})
     assert answer.status == 403
-    answer, page = one.request("GET", headers={"Host": "app.example.org", "X-Forwarded-Host": "app.example.org:<b>"})
-    assert b"app.example.org:&lt;b&gt;" in page
+    # A port that is not on loopback takes any proxy's word for its name. This one has no chain yet.
+    words = ["--api", net[1].socket, "--chain", "open", "--listen", "0.0.0.0:8550"]
+    net[1].spawn("open", os.environ["HYPERNODE_EVM"], *words)
+    wait("the open port", 60, lambda: "answers JSON-RPC" in (net[1].directory / "open.log").read_text())
+    page = Rpc(8550).request("GET", headers={"X-Forwarded-Host": "<b>"})[1]
+    assert b"http://&lt;b&gt;" in page and b"has not begun" in page
     answer, page = one.request("GET", headers={"User-Agent": "Mozilla/5.0"})
     assert answer.status == 200 and "default-src 'none'" in answer.getheader("Content-Security-Policy")
     for words in one.url, str(ethereum.CHAIN_ID), extension, "--allow-origin", "Multicall3", "CREATE2":
