@@ -210,13 +210,15 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
             "ask for a revision between the last compaction and the present one",
         ),
         Code::Unimplemented => (400, "not_here", "leave that out, or ask there"),
-        Code::Unavailable if *refusal == quorum::no_leader() => {
-            (503, "unavailable", "`hypernode status` says who is missing; nothing was changed")
-        }
+        Code::Unavailable if *refusal == quorum::no_leader() => (
+            503,
+            "unavailable",
+            "`hypernode members` shows within a minute who is missing; nothing was changed",
+        ),
         Code::Unavailable if *refusal == quorum::write_interrupted() => (
             503,
             "unavailable",
-            "`hypernode status` says who is missing; the write may still happen",
+            "`hypernode members` shows within a minute who is missing; the write may still happen",
         ),
         Code::Unavailable if refusal.message.starts_with(Error::NOT_WRITTEN) => {
             (503, "unavailable", "try again later")

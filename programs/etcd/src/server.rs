@@ -224,7 +224,8 @@ async fn respond(
         };
         return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
     }
-    if head.method != Method::POST && admitted.is_ok() {
+    // A store that is at its limits is alive, and a supervisor must not restart it for that.
+    if head.method != Method::POST && (admitted.is_ok() || head.uri.path() == "/livez") {
         if let Some(response) = tasks.service.answer_get(&head.uri).await {
             return response;
         }

@@ -234,4 +234,5 @@ fn connection_beyond_the_limit_is_told_so() {
         Vec::from_iter((0..network::CONNECTIONS_MAX).map(|_| watch(&member, "", json!({}))));
     let (status, body) = get(&member, "/version");
     assert!(status == 503 && body.contains("takes 100 connections"), "{status} {body}");
+    assert_eq!(get(&member, "/livez").0, 200);
 }

@@ -47,7 +47,8 @@ pub trait Log: Send + 'static {
     }
 
     /// Asks the voters once, and fails if too few answer. Voters that run and cannot be asked count
-    /// as answering. With this default, the quorum is never lost.
+    /// as answering. [`Error::Refused`] says that the node does not ask them for another reason, as
+    /// while it joins. With this default, the quorum is never lost.
     async fn check_quorum(&self) -> Result<(), Error> {
         Ok(())
     }

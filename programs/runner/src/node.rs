@@ -249,12 +249,14 @@ impl Log for Node {
     }
 
     async fn check_quorum(&self) -> Result<(), Error> {
-        match self.ask_for_fresh_height().await? {
-            FreshHeightResponse::Refused {
-                error: Refusal { code, message, action, retry_after: Some(_) },
-            } if code == NO_QUORUM_CODE => Err(unavailable(format_args!("{message}; {action}"))),
-            // Any other refusal has another cause, which the client's own request will name.
-            FreshHeightResponse::Refused { .. } | FreshHeightResponse::Known(_) => Ok(()),
+        let FreshHeightResponse::Refused { error } = self.ask_for_fresh_height().await? else {
+            return Ok(());
+        };
+        let why = format!("{}; {}", error.message, error.action);
+        match (error.code == NO_QUORUM_CODE, error.retry_after) {
+            (true, None) => Ok(()),
+            (true, Some(_)) => Err(unavailable(why)),
+            (false, _) => Err(Error::Refused(why.into_bytes())),
         }
     }
 
@@ -342,8 +344,10 @@ async fn error_with_prefix(
     let message = answer["error"]["message"].as_str().unwrap_or("it gives no reason");
     Err(match answer["error"]["code"].as_str() {
         Some("pruned") => Error::Gone,
-        // The topics of programs are valid under rules 2, so the network must have rules 1.
-        Some("bad_topic") => unavailable("the network has no rules 2 yet; see `hypernode status`"),
+        // The topics of programs are valid under rules 2, so this node's chain has rules 1.
+        Some("bad_topic") => unavailable(
+            "this node is still joining, or its network has no rules 2 yet; see `hypernode status`",
+        ),
         Some("not_ready" | "not_a_member") => unavailable(format_args!("{prefix}{message}")),
         Some(_) | None => unavailable(message),
     })

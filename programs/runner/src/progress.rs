@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::encoding::{StateRoot, hex};
+use crate::error::Error;
 use crate::log::{Agreement, Phase, Report, Snapshot};
 
 /// For how many marks we collect roots. A slow member writes its root after later marks.
@@ -19,8 +20,8 @@ pub(crate) struct Progress {
     pub stopped: Option<String>,
     /// Set while the node is behind the state: the reason with which all requests then fail.
     pub node_behind_reason: Option<String>,
-    /// Whether the voters have been silent for seconds, and have not answered since.
-    pub has_lost_quorum: bool,
+    /// Set when the voters have been silent for seconds, until they answer again: the reason.
+    pub quorum_loss: Option<Error>,
     /// Whether records that are written now will run by the rules of the switch.
     pub has_switched_rules: bool,
     /// Whether a call has come since the last mark.

@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use hypernode_http::timeout;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
@@ -21,6 +22,8 @@ use crate::progress::SharedProgress;
 const LOSS_TIME: Duration = Duration::from_millis(2_500);
 /// Most requests end sooner than this, and so cause no question to the voters.
 const FIRST_CHECK_DELAY: Duration = Duration::from_millis(500);
+/// Voters that run answer within this time, also from other homes.
+const ANSWER_TIME: Duration = Duration::from_millis(750);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pauses between two checks, after an answer and after a failure.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -52,16 +55,23 @@ pub(crate) fn new(shared: &SharedProgress) -> (Quorum, QuorumChecker) {
 }
 
 impl Quorum {
-    /// Asks the voters once, and fails if too few answer. It never writes.
+    /// Asks the voters once. Fails within seconds if too few answer, or if the node cannot ask them
+    /// yet. It never writes.
     pub async fn check(&self) -> Result<(), Error> {
-        self.ask(Request::Check).await?
+        self.ask_voters().await.map_err(|error| match error {
+            Error::Refused(why) => unavailable(String::from_utf8_lossy(&why)),
+            error => error,
+        })
     }
 
     /// Fails if the quorum was lost and is not back. It costs nothing while all is well.
     pub async fn require(&self) -> Result<(), Error> {
-        match self.shared.with(|it| it.has_lost_quorum) {
-            true => self.check().await,
-            false => Ok(()),
+        if self.shared.with(|it| it.quorum_loss.is_none()) {
+            return Ok(());
+        }
+        match self.ask_voters().await {
+            Err(Error::Refused(_)) => Ok(()),
+            result => result,
         }
     }
 
@@ -76,6 +86,16 @@ impl Quorum {
     pub async fn guard<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         self.require().await?;
         work.or(async { Err(self.loss().await) }).await
+    }
+
+    /// A question to silent voters takes seconds to fail. Once they are known to be silent, it gets
+    /// only the time in which they would answer.
+    async fn ask_voters(&self) -> Result<(), Error> {
+        let (patience, reason) = match self.shared.with(|it| it.quorum_loss.clone()) {
+            Some(reason) => (ANSWER_TIME, reason),
+            None => (LOSS_TIME, unavailable("too few voters answer in time")),
+        };
+        timeout(patience, self.ask(Request::Check)).await.ok_or(reason)??
     }
 
     async fn ask<T>(&self, request: fn(Sender<T>) -> Request) -> Result<T, Error> {
@@ -103,7 +123,8 @@ impl QuorumChecker {
             let result = within(CHECK_TIMEOUT, log.check_quorum()).await;
             // A new seal shows a quorum, even if a busy machine has missed the voters' answers.
             failing = failing.filter(|_| !was_idle).or(Some(begun));
-            failing.take_if(|(_, height)| result.is_ok() || self.height() > *height);
+            let is_silent = !matches!(result, Ok(()) | Err(Error::Refused(_)));
+            failing.take_if(|(_, height)| !is_silent || self.height() > *height);
             match (&result, failing) {
                 (Err(error), Some((since, _))) if since.elapsed() >= LOSS_TIME => {
                     self.set_loss(Some(error));
@@ -112,7 +133,7 @@ impl QuorumChecker {
                 (_, Some(_)) => {}
                 (_, None) => self.set_loss(None),
             }
-            let result = result.or_else(|error| failing.map_or(Ok(()), |_| Err(error)));
+            let result = if is_silent && failing.is_none() { Ok(()) } else { result };
             checks.iter().for_each(|check| _ = check.try_send(result.clone()));
             waiting_for_loss.retain(|it| !it.is_closed());
         }
@@ -160,8 +181,9 @@ impl QuorumChecker {
     }
 
     fn set_loss(&self, reason: Option<&Error>) {
-        let was_lost =
-            self.shared.with(|it| std::mem::replace(&mut it.has_lost_quorum, reason.is_some()));
+        let was_lost = self
+            .shared
+            .with(|it| std::mem::replace(&mut it.quorum_loss, reason.cloned()).is_some());
         match (was_lost, reason) {
             (false, Some(reason)) => ::log::warn!("clients are refused for now: {reason}"),
             (true, None) => ::log::info!("enough members answer again"),

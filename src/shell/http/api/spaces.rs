@@ -76,8 +76,10 @@ pub(super) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
     if context.engine.borrow().node()?.sealed_state().has_rules_2() {
         return Ok(());
     }
-    let action = "`hypernode status` says how far the network is";
-    let message = "the key-value store and other programs need rules 2";
+    let action =
+        "`hypernode status` says whether this node is still joining, or how far the network is";
+    let message =
+        "the key-value store and other programs need rules 2, which this node does not have yet";
     Err(ApiError::unavailable("rules_1", message, action))
 }
 
@@ -171,7 +173,8 @@ pub(crate) fn list(service: &ApiState) -> SpacesDocument {
         if phase == Phase::Running
             && engine.node().is_ok_and(|node| !node.sealed_state().has_rules_2())
         {
-            (phase, reason) = (Phase::Starting, Some("it waits for rules 2".to_owned()));
+            (phase, reason) =
+                (Phase::Starting, Some("it waits for rules 2 on this node".to_owned()));
         }
         let root = agreement.map(|it| RootDocument {
             height: it.height,
