@@ -242,7 +242,7 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
     };
     let status = StatusCode::from_u16(status).expect("they are valid");
     let message = match [quorum::no_leader(), quorum::write_interrupted()].contains(refusal) {
-        true => "too few members answer for a quorum",
+        true => "too few voters answer for a quorum",
         false => refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: "),
     };
     let error = json!({ "error": { "code": code, "message": message, "action": action } });

@@ -114,7 +114,7 @@ fn member_without_a_quorum_says_so_and_answers_what_needs_none() {
     );
     let paths = ["/health", "/readyz", "/health?serializable=true", "/livez"];
     assert_eq!(paths.map(|path| get(&member, path).0), [503, 503, 200, 200]);
-    assert!(get(&member, "/v1/kv?key=door").1.contains("too few members answer"));
+    assert!(get(&member, "/v1/kv?key=door").1.contains("too few voters answer"));
 
     member.set_quorum(true);
     put(&member, "door", "shut");

@@ -30,10 +30,10 @@ use alloy_primitives::U256;
 use alloy_primitives::utils::format_ether;
 use async_signal::{Signal, Signals};
 use hypernode_runner::http::within;
-use hypernode_runner::{Error, Node, Program, Space, find_call, topic, write_calls};
-use smol::block_on;
+use hypernode_runner::{Error, Log, Node, Program, Space, find_call, topic, write_calls};
 use smol::future::FutureExt;
 use smol::stream::StreamExt;
+use smol::{Timer, block_on};
 
 use arguments::{Arguments, Command, NewChainArguments};
 use chain::{EvmProgram, Genesis};
@@ -41,6 +41,7 @@ use predeploys::{PREDEPLOYS, Predeploy};
 
 /// How long we wait for the node to answer, or to seal a genesis.
 const NODE_TIMEOUT: Duration = Duration::from_secs(120);
+const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn main() -> ExitCode {
     let done = match arguments::parse() {
@@ -129,6 +130,7 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
     block_on(within(NODE_TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
     let first = async {
         if find_call(&node, &topic, Genesis::from_call).await?.is_none() {
+            wait_for_quorum(&node).await;
             // They share one record, so that no other transaction can come between them.
             let deployments = PREDEPLOYS.iter().map(Predeploy::transaction);
             write_calls(&node, &topic, [ours.to_call()].into_iter().chain(deployments)).await?;
@@ -156,13 +158,31 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
                 .to_owned(),
         ),
         Err(Error::TooLong) => Err("there are too many funds; about a thousand fit".to_owned()),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(format!("{error}; giving the same command again does no harm")),
+    }
+}
+
+/// Says why, if it has to wait. A new network takes a moment until it can take the genesis.
+async fn wait_for_quorum(node: &Node) {
+    let mut has_said_why = false;
+    while let Err(error) = node.check_quorum().await {
+        if !std::mem::replace(&mut has_said_why, true) {
+            let why = match error {
+                Error::Refused(why) => String::from_utf8_lossy(&why).into_owned(),
+                error => error.to_string(),
+            };
+            let _ =
+                writeln!(io::stderr(), "hypernode-evm: waiting, and nothing is written yet: {why}");
+        }
+        Timer::after(QUORUM_POLL_INTERVAL).await;
     }
 }
 
 fn explain_node_error(error: Error) -> String {
     match error {
-        Error::Unavailable(why) => format!("{why}; --api names the socket of a running node"),
+        Error::Unavailable(why) => {
+            format!("{why}; --api names the socket of a running node, such as DIRECTORY/api.sock")
+        }
         error => error.to_string(),
     }
 }

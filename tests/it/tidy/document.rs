@@ -136,9 +136,10 @@ pub fn cited_pages(files: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// A page has one topic. Only the reference of the API is long.
+/// A page has one topic. Only the reference of the API and the changelog are long.
 pub fn page_lines(files: &[Source]) -> Vec<String> {
-    let pages = files.iter().filter(|it| it.path.ends_with(".md") && !it.path.ends_with("/api.md"));
+    let may_be_long = |path: &str| path.ends_with("/api.md") || path == "CHANGELOG.md";
+    let pages = files.iter().filter(|it| it.path.ends_with(".md") && !may_be_long(&it.path));
     let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
     long.map(|page| format!("{}: more than {PAGE_LINES_MAX} lines: split it by topic", page.path))
         .collect()

@@ -102,7 +102,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         if number < oldest {
             let message = format!(
                 "missing trie node: the oldest block with a state is {oldest:#x}; this member keeps \
-                 old states for {} minutes, in {} MiB of memory",
+                 old states for {} minutes, in {} MiB of memory, and loses them at a restart",
                 history::KEPT_SECONDS / 60,
                 history::MEMORY_BYTES_MAX >> 20
             );

@@ -141,7 +141,5 @@ fn parse_access_list(request: &Value) -> Result<AccessList, RpcError> {
 }
 
 fn unsupported_error(what: std::fmt::Arguments<'_>) -> RpcError {
-    invalid_params_error(format_args!(
-        "{what} is not supported: there are no blobs, and the fork is Cancun"
-    ))
+    invalid_params_error(format_args!("{what} is not supported: the fork is Cancun, without blobs"))
 }
