@@ -37,6 +37,17 @@ python_tools() {
     echo "$tools"
 }
 
+# conda_tool NAME VERSION prints the path of a program: the one on the PATH, or else conda-forge's, which is kept.
+conda_tool() {
+    local tools=${XDG_CACHE_HOME:-$HOME/.cache}/hypernode/$1-$2
+    type -P "$1" && return
+    if [ ! -x "$tools/bin/$1" ]; then
+        type micromamba >/dev/null 2>&1 || { echo "install $1 or micromamba" >&2 && return 1; }
+        micromamba create --quiet --yes --prefix "$tools" --channel conda-forge "$1=$2" >&2 || return
+    fi
+    echo "$tools/bin/$1"
+}
+
 # Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed,
 # or has taken longer than TIME_LIMIT.
 side_by_side() {

@@ -16,6 +16,14 @@ die() {
     exit 1
 }
 
+# Ends unless these commands are there: COMMAND, or COMMAND:PACKAGE if the names differ.
+needs() {
+    local tool
+    for tool in "$@"; do
+        type "${tool%:*}" >/dev/null 2>&1 || die "there is no ${tool%:*} here" "run: sudo apt install ${tool#*:}"
+    done
+}
+
 # What is to be known of an architecture: Rust's name and the compiler's, the qemu that runs it here if one is needed,
 # and the glibc that boards have.
 architectures='arm64|armhf|riscv64|amd64'
@@ -32,6 +40,18 @@ architecture() {
     *) die "usage: boards/${0##*/} $architectures" ;;
     esac
 }
+
+# Prints the architecture of a card image, or fails if there is no image for that board.
+card_boards='rpi|orangepi-pc|orangepi-zero3'
+board_architecture() {
+    case $1 in
+    rpi | orangepi-zero3) echo arm64 ;;
+    orangepi-pc) echo armhf ;;
+    *) return 1 ;;
+    esac
+}
+
+source_version() { sed -n '0,/^version = /s/^version = "\(.*\)"/\1/p' "$repo/Cargo.toml"; }
 
 # The date that binaries and packages bear: of the last commit, so that the same source gives the same bytes.
 source_date() {

@@ -41,7 +41,7 @@ begin_package() {
     install_cargo_deb
     SOURCE_DATE_EPOCH=$(source_date)
     export SOURCE_DATE_EPOCH
-    release=$(sed -n '0,/^version = /s/^version = "\(.*\)"/\1/p' "$repo/Cargo.toml")-$revision
+    release=$(source_version)-$revision
     maintainer=$(sed -n 's/^maintainer = "\(.*\)"/\1/p' "$repo/Cargo.toml")
     made=$repo/target/boards/deb
     mkdir -p "$made"
