@@ -110,7 +110,7 @@ def test_refusals_are_true_while_a_node_listens_and_without_a_quorum(network):
     said = wait("the loss of the quorum", 30, lambda: "no write could be sealed" in (it := net[1].run("round")) and it)
     assert "idle: nothing" not in said
     said = net[1].attempt("kv", "get", "door").stderr
-    assert "hypernode status" in said and "if this was a write" not in said, said
+    assert "nothing was changed" in said and "if this was a write" not in said, said
 
 
 def test_key_from_key_new_writes_soon_after_its_start_with_one_member_off(network):
