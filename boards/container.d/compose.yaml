@@ -18,6 +18,6 @@ services:
     # To join without the page:
     # environment:
     #   HYPERNODE_JOIN: "hn1…"
-    #   HYPERNODE_NAME: anna
+    #   HYPERNODE_NAME: ben
 volumes:
   data:
