@@ -191,6 +191,23 @@ fn exported_sign_state_is_imported_completely() {
 }
 
 #[test]
+fn state_that_had_yet_to_listen_still_has_to_after_its_import() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = Node::new(&folder.path().join("one"));
+    let [second, third] = ["two", "three"].map(|name| first.second(&folder.path().join(name)));
+    drop(second.guard());
+    assert_eq!(
+        (third.import(&second.good(&["export"])), third.state()),
+        (Some(0), json!("waiting"))
+    );
+    assert_eq!(
+        (second.import(&third.good(&["export"])), second.state()),
+        (Some(0), json!("waiting"))
+    );
+    assert_eq!((first.import(&third.good(&["export"])), first.state()), (Some(0), json!("proven")));
+}
+
+#[test]
 fn import_of_older_sign_state_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::new(&folder.path().join("one"));

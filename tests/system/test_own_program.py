@@ -16,7 +16,7 @@ class Names:
     def __init__(self, node):
         token = node.directory / "names-token"
         if not token.exists():
-            token.write_text(node.run("token", "new", "names", "--write"))
+            token.write_text(node.run("token", "new", "names", "--write-data"))
         page = re.search("the page: (.*)", (node.network.directory / "devnet.log").read_text())[1]
         address = page.replace(".1:", f".{node.number}:")
         self.process = node.spawn("names", EXAMPLE, address, token, stdin=PIPE, stdout=PIPE)

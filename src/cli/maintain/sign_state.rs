@@ -192,7 +192,12 @@ fn import(
             .with_cause(&*error)
             .action("this key has signed twice: keep all its nodes down and find out which")
     })?;
-    save_state(&mut guard, sign::SignState { protection: ProtectionState::Proven, ..merged })?;
+    let state =
+        match [guard.state().protection, brought.protection].contains(&ProtectionState::Proven) {
+            true => sign::SignState { protection: ProtectionState::Proven, ..merged },
+            false => merged.waiting(),
+        };
+    save_state(&mut guard, state)?;
     show_updated_state(out, json, &guard, &config, key)
 }
 

@@ -106,7 +106,13 @@ impl Document {
         let gaps = Gaps::read(self.unknown_until, &self.gaps, newest)
             .ok_or("its gaps are not between the slots that it has signed")?;
         let (block, vote, heartbeat) = (self.block, self.vote, self.heartbeat);
-        Ok(SignState { block, gaps, vote, heartbeat, protection: ProtectionState::Proven })
+        // A node that was still listening may not have known all that its key has signed.
+        let is_complete = ![ProtectionState::New, ProtectionState::Waiting]
+            .map(word)
+            .contains(&&*self.protection);
+        let protection =
+            if is_complete { ProtectionState::Proven } else { ProtectionState::Waiting };
+        Ok(SignState { block, gaps, vote, heartbeat, protection })
     }
 }
 
