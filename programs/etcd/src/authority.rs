@@ -37,15 +37,15 @@ impl<S> AnyAuthority<S> {
         AnyAuthority { stream, buffer: Vec::new(), checked_bytes: PREFACE_BYTES }
     }
 
-    /// Checks and mends the frame at the start of the buffer, if enough of it has come.
+    /// Checks the first frame of the buffer once enough of it has come, and replaces a bad authority.
     fn check_next_frame(&mut self) -> Option<()> {
         let &[a, b, c, kind, flags, ..] = self.buffer.first_chunk::<FRAME_HEAD_BYTES>()?;
         let mut length = u32::from_be_bytes([0, a, b, c]) as usize;
         if kind == HEADERS_FRAME && length <= FRAME_BYTES_MAX {
             let payload = FRAME_HEAD_BYTES..FRAME_HEAD_BYTES + length;
-            if let Some(mended) = mend_headers(self.buffer.get(payload.clone())?, flags) {
-                length = mended.len();
-                self.buffer.splice(payload, mended);
+            if let Some(replaced) = replace_authority(self.buffer.get(payload.clone())?, flags) {
+                length = replaced.len();
+                self.buffer.splice(payload, replaced);
                 self.buffer[..3].copy_from_slice(&(length as u64).to_be_bytes()[5..]);
             }
         }
@@ -112,7 +112,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for AnyAuthority<S> {
 }
 
 /// The payload of a `HEADERS` frame with its authority replaced, or `None` if it stays as it is.
-fn mend_headers(payload: &[u8], flags: u8) -> Option<Vec<u8>> {
+fn replace_authority(payload: &[u8], flags: u8) -> Option<Vec<u8>> {
     let skipped =
         usize::from(flags & PADDED_FLAG != 0) + 5 * usize::from(flags & PRIORITY_FLAG != 0);
     let mut rest = payload.get(skipped..)?;

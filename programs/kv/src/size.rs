@@ -45,7 +45,8 @@ pub fn write_timeout(bytes: usize) -> Duration {
 }
 
 /// Refuses an encoded message whose steps would take too much memory once it is decoded. What fits
-/// a record always passes, as it did before the switch. Malformed bytes are left to the decoder.
+/// a record always passes, so that old calls keep their results. Malformed bytes are left to the
+/// decoder.
 pub fn check_step_count(encoded: &[u8], kind: MessageKind) -> Result<(), Fault> {
     // A record can hold a few bytes more than an honest writer puts there.
     if encoded.len() <= CALL_BYTES_MAX + 64 {

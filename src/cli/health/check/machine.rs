@@ -208,7 +208,7 @@ fn check_open_files_limit(status: &Result<StatusDocument, Failure>) -> Option<Fi
     let message = format!("{limit} at most");
     Some(match limit {
         ..LOW_OPEN_FILES_LIMIT => {
-            Finding::warning("open_files", message, "set LimitNOFILE=4096 in the service")
+            Finding::warning("open_files", message, "set LimitNOFILE=8192 in the service")
         }
         _ => Finding::good("open_files", message),
     })
