@@ -208,6 +208,18 @@ fn state_that_had_yet_to_listen_still_has_to_after_its_import() {
 }
 
 #[test]
+fn retiring_a_state_that_had_yet_to_listen_does_not_make_it_complete() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = Node::new(&folder.path().join("one"));
+    let [second, third] = ["two", "three"].map(|name| first.second(&folder.path().join(name)));
+    drop(second.guard());
+    let export = second.good(&["export", "--retire"]);
+    assert!(second.guard().record(block(4, 1)).is_err());
+    assert_ne!(third.import(&second.show().to_string()), Some(0));
+    assert_eq!((third.import(&export), third.state()), (Some(0), json!("waiting")));
+}
+
+#[test]
 fn import_of_older_sign_state_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::new(&folder.path().join("one"));

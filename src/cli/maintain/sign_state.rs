@@ -155,7 +155,11 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResul
     }
     let document = Document::new(&config.network, key, &state);
     if retire {
-        let protection = ProtectionState::Unproven(UnprovenReason::Retired);
+        // A retired state counts as complete when it is exported again.
+        let protection = ProtectionState::Unproven(match state.protection {
+            ProtectionState::New | ProtectionState::Waiting => UnprovenReason::Missing,
+            _ => UnprovenReason::Retired,
+        });
         let retired = SignRecord::Correction(sign::SignState { protection, ..state });
         guard.record(retired).map_err(export_failure)?;
         print_stderr(
