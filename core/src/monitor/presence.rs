@@ -35,7 +35,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 pub use crate::contract::event_context::Identity;
 use crate::contract::note::Note;
-use crate::p2p::peers::{Peer, Peers};
+use crate::p2p::peers::{ClosedPeer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
@@ -58,6 +58,8 @@ const RECENTLY_HEARD_MS: u64 = 3 * 60_000;
 const SEARCH_AGAIN_MS: u64 = 20_000;
 /// How long a member that has said goodbye has to come back. A board restarts in less.
 const RESTART_GRACE_MS: u64 = 5 * 60_000;
+/// For this long after its connection has ended, a member may be down without being away yet.
+const UNDETECTED_ABSENCE_MAX_MS: u64 = RESTART_GRACE_MS + MINUTE_MS;
 /// A life sign is ignored if it is dated less than this after the one before, unless somebody
 /// searches for the member.
 const LIFE_SIGN_INTERVAL_MIN_MS: u64 = 5_000;
@@ -113,6 +115,8 @@ struct MemberPresence {
     last_heard_before_own_outage: Option<Timestamp>,
     /// When the member was last known to be online.
     seen_at: Option<Timestamp>,
+    /// When its last connection ended, unless that was routine.
+    lost_at: Option<Monotonic>,
     /// When we last sent or forwarded a search for the member. We then forward its next life sign.
     searched_at: Option<Monotonic>,
     /// How many of the member's life signs we have forwarded in the current minute.
@@ -212,6 +216,13 @@ impl Presence {
         absence.is_some_and(|it| {
             (it.is_unanswered || it.is_reported) && !it.is_away && !it.has_said_goodbye
         })
+    }
+
+    /// Whether a member's connection has ended so recently that it may be down, although it is not
+    /// away yet.
+    pub(crate) fn was_lost_lately(&self, member: &PublicKey, now: Monotonic) -> bool {
+        let lost_at = self.members.get(member).and_then(|member| member.lost_at);
+        lost_at.is_some_and(|at| now.since(at) < UNDETECTED_ABSENCE_MAX_MS)
     }
 
     /// Whether a silent member could not reach us even if it were running: we reached it only
@@ -395,8 +406,10 @@ impl Presence {
 
     /// Notes when a member was last heard on a connection that has ended. That can be some seconds
     /// before we noticed the end.
-    pub(crate) fn on_disconnected(&mut self, now: Now, peer: &Peer) {
+    pub(crate) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
+        let peer = &closed.peer;
         let Some(member) = peer.key.and_then(|key| self.members.get_mut(&key)) else { return };
+        member.lost_at = (!closed.is_routine()).then_some(now.mono);
         let heard_at = peer.heard_at(now);
         member.seen_at = Some(heard_at);
         // `tick` may have missed the member already, earlier in this event.

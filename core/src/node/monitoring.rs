@@ -106,7 +106,7 @@ impl Monitoring {
 
     pub(super) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
         let ClosedPeer { peer, is_rotated } = closed;
-        self.presence.on_disconnected(now, peer);
+        self.presence.on_disconnected(now, closed);
         let loss = member_address_of(peer).map(|member| LostConnection {
             member,
             heard_at: peer.heard_at(now),

@@ -5,15 +5,14 @@ use std::collections::BTreeSet;
 use super::Node;
 use super::members::SwitchStatus;
 use crate::contract::status::{
-    BeatStatus, ClockStatus, EndedPeer, FreshReadFailure, PeerCounts, RulesStatus, Status,
-    TipStatus, UpdateStatus,
+    BeatStatus, ClockStatus, FreshReadFailure, PeerCounts, RulesStatus, Status, TipStatus,
+    UpdateStatus,
 };
 use crate::fetch::fresh;
 use crate::monitor::health::Verdict;
 use crate::rules::beats::Beats;
 use crate::types::clock::{Monotonic, Now, Slot};
 use crate::types::key::PublicKey;
-use crate::types::message::ByeReason;
 use crate::types::name::{Name, title};
 use crate::validator::duty;
 
@@ -23,9 +22,6 @@ const EVIDENCE_SHOWN_MAX: usize = 64;
 const LEAVING_MEMBERS_SHOWN_MAX: usize = 16;
 /// For this long after a start, missing voters are assumed to be still connecting.
 const STARTUP_CONNECT_GRACE_MS: u64 = 20_000;
-/// For this long after its connection has ended, a voter may be down without being reported as away
-/// yet.
-const OFFLINE_DETECTION_DELAY_MS: u64 = 6 * 60_000;
 
 impl Node {
     /// The state of the node at this moment.
@@ -132,17 +128,10 @@ impl Node {
         if self.status(now).beats.is_some_and(|beats| beats.lacks_voters) {
             return FreshReadFailure::VotersAway;
         }
-        // A connection that ended for one of these reasons does not suggest that the peer is down.
-        let routine = [ByeReason::Rotation.code(), ByeReason::Full.code()];
-        let is_lost = |it: &EndedPeer| {
-            it.ended_ms < OFFLINE_DETECTION_DELAY_MS && !routine.contains(&&*it.code)
-        };
-        let lost: BTreeSet<PublicKey> =
-            self.ended(now).into_iter().filter(is_lost).filter_map(|it| it.public_key).collect();
+        let presence = self.monitoring.presence();
         let may_run = |key: &&PublicKey| {
-            let is_silent = self.monitoring.presence().away(key).is_some()
-                || self.monitoring.presence().is_state_unknown(key);
-            connected.contains(key) || !lost.contains(key) && !is_silent
+            let is_silent = presence.away(key).is_some() || presence.is_state_unknown(key);
+            connected.contains(key) || !presence.was_lost_lately(key, now.mono) && !is_silent
         };
         let keys = voters.voters().iter().map(|voter| &voter.public_key);
         match fresh::is_quorum(voters, keys.filter(may_run)) {

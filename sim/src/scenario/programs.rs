@@ -137,6 +137,22 @@ fn read_is_never_told_to_write_while_the_voters_are_off() {
 }
 
 #[test]
+fn read_is_not_told_to_write_when_two_voters_with_one_address_stop() {
+    let mut world = paced_network("one home", 10, 30, 1);
+    let home = [203, 0, 113, 7].into();
+    for (host, port) in [(3, 7003), (4, 7004)] {
+        world.hosts[host].endpoint.port = port;
+        world.change_address(host, home);
+        world.restart(host, 1_000);
+    }
+    world.run_until(world.now + 10 * 60_000);
+    assert_eq!(read_failure(&world, 0), FreshReadFailure::NoAnswer, "all are connected");
+    (3..NODES).for_each(|host| world.stop(host));
+    world.run_until(world.now + 1_000);
+    assert_eq!(read_failure(&world, 0), FreshReadFailure::Connecting);
+}
+
+#[test]
 fn read_in_a_large_network_is_told_to_write() {
     let mut world = honest_network("large", &NetworkSpec::new(48));
     run_to(&mut world, 4);

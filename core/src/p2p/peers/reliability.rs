@@ -38,6 +38,7 @@ use crate::contract::event::PeerId;
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
+use crate::types::message::ByeReason;
 
 /// A failure doubles a peer's score, and then adds this much.
 const FAILURE_PENALTY: u16 = 15;
@@ -207,6 +208,14 @@ pub struct ClosedPeer {
     pub peer: Peer,
     /// Whether we closed the connection because the dial list has changed, or to make room.
     pub is_rotated: bool,
+}
+
+impl ClosedPeer {
+    /// Whether either side closed the connection only to replace it with another. That does not
+    /// suggest that the peer is down.
+    pub(crate) fn is_routine(&self) -> bool {
+        self.is_rotated || matches!(self.peer.bye, Some(ByeReason::Rotation | ByeReason::Full))
+    }
 }
 
 #[cfg(test)]
