@@ -1,8 +1,8 @@
 //! Cuts the plaintext of a channel into messages (`docs/protocol.md` §11), on byte buffers.
 //!
 //! A frame's length is checked before its body is buffered. Frames above 64 KiB are accepted only
-//! in response to our requests. The exceptions are proposals and prepare quorums, so a peer can
-//! make us buffer at most 258 KiB unasked.
+//! in response to our requests. The exceptions are proposals and prepare quorums, of up to 258 KiB,
+//! and lists of messages, of up to 2 MiB, whose requests are not counted here.
 
 use std::cell::Cell;
 use std::fmt;

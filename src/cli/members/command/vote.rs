@@ -162,7 +162,7 @@ impl VoteClient<'_> {
                               the round."
                 .to_owned(),
             (true, _, Some(why)) => format!("Your node is for it. But only a seal decides, and none can come at present: {why}."),
-            (true, false, None) => "Your node is for it, but has no vote yet: it gets one when four members or more run.".to_owned(),
+            (true, false, None) => "Your node is for it, but has no vote yet: it gets one when enough members run, which takes at least four.".to_owned(),
             (true, true, None) => "Your node votes for it. The next seals count the vote, and show those of the others.".to_owned(),
         }
     }
