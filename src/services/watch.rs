@@ -46,6 +46,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// For this many polls after the node has lost the other members, the uplink is probed even if no
 /// message is waiting.
 const EARLY_UPLINK_PROBE_POLLS: u32 = 36;
+/// For this many polls, a fallback reports nothing about its own node. The owner's service may only
+/// be restarting, and would say the same.
+const FALLBACK_SILENT_POLLS: u32 = 12;
 
 /// The running watch service.
 pub(crate) struct WatchService {
@@ -61,8 +64,8 @@ pub(crate) struct WatchService {
     isolation: IsolationLevel,
     /// How many consecutive polls have found the node isolated.
     isolated_polls: u32,
-    has_polled: bool,
-    /// Whether the node has started this service. Then nobody has asked for its own conditions.
+    poll_count: u32,
+    /// Whether the node has started this service, because its owner runs none.
     is_fallback: bool,
     /// `None` if the worker for monitors runs, whose alerts say the same.
     down_monitors: Option<DownMonitors>,
@@ -87,7 +90,7 @@ impl WatchService {
             is_node_down: false,
             isolation: IsolationLevel::None,
             isolated_polls: 0,
-            has_polled: false,
+            poll_count: 0,
             is_fallback: false,
             down_monitors: Some(DownMonitors::default()),
             alerts_to_print: channel::bounded(monitor_worker::ALERTS_MAX),
@@ -158,7 +161,7 @@ impl WatchService {
             // The node may be restarting, so sent notices are kept for the next poll. Only an error
             // in the first poll can be fatal.
             Err(failure)
-                if self.has_polled
+                if self.poll_count > 0
                     || matches!(failure.exit(), Exit::Unreachable | Exit::Storage) =>
             {
                 self.unreported_sent_notices = order.sent;
@@ -169,9 +172,9 @@ impl WatchService {
             }
             Err(failure) => return Err(failure),
         };
-        self.has_polled = true;
+        self.poll_count = self.poll_count.saturating_add(1);
         let facts = PollFindings::gather(&self.api, self.config.as_deref(), watch.as_ref());
-        if !self.is_fallback {
+        if self.reports_own_conditions() {
             self.alert_state.queue_alerts_for_changes(now, &facts).iter().try_for_each(print)?;
         }
         // The node may have reconnected between two requests of this poll, so the previous poll
@@ -197,6 +200,12 @@ impl WatchService {
         outbox.send(now, is_muted, doubted, send);
         self.alert_state.write();
         Ok(())
+    }
+
+    /// A fallback does so only for an owner who has set a contact.
+    fn reports_own_conditions(&self) -> bool {
+        !self.is_fallback
+            || self.alert_state.contact.is_some() && self.poll_count > FALLBACK_SILENT_POLLS
     }
 
     /// Probes the uplink while the node is still waiting for the members that it has lost, so that

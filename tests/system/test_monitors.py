@@ -335,6 +335,7 @@ def test_costs_of_200_healthy_services(network):
 
 def test_node_alone_probes_and_alerts(network):
     services, anna = Services(network), network.add_home("anna")
+    anna.forward_port()
     anna.found()
     anna.stop()
     anna.start(with_watch=False)
@@ -349,6 +350,9 @@ def test_node_alone_probes_and_alerts(network):
     figures, faults = services.judge()
     print(*figures, sep="\n")
     assert not faults
+
+    network.add_home("ben").join(anna.invite("--address", anna.public_address))
+    wait("the alert about ben's request", 120, lambda: any("ben" in it.text for it in network.ntfy.messages))
 
     anna.node.kill()
     wait("the node's own `watch` to end with it", 30, lambda: not run("ip", "netns", "pids", anna.name))

@@ -52,8 +52,8 @@ pub(crate) struct Watch {
     #[argh(option)]
     pub remember: Option<PathBuf>,
 
-    /// only probe monitors, send their alerts and write to other owners, with a built-in program. A
-    /// node starts this by itself if no `watch --on-change` runs
+    /// probe monitors and send alerts with a built-in program. A node that has monitors starts this
+    /// by itself if no `watch --on-change` runs
     #[argh(switch)]
     pub fallback: bool,
 
