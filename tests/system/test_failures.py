@@ -78,8 +78,10 @@ def store_is_killed(net):
     wait("a put", 180, lambda: net[1].run("kv", "put", "door", "open"))
     [store] = children(net[1].pid)
     os.kill(store, signal.SIGKILL)
-    wait("the task to be back", 180, lambda: is_back(net[1], "store"))
+    wait("the failure", 180, lambda: task(net[1], "store")["down"] or is_back(net[1], "store"), pause=0.05)
+    # The read waits for the new process.
     assert net[1].run("kv", "get", "door").strip() == "open"
+    wait("the task to be back", 180, lambda: is_back(net[1], "store"))
 
 
 def log_is_not_read(net):

@@ -60,6 +60,8 @@ pub(crate) struct ApiState {
     pub key_space_monitor: RefCell<KeySpaceMonitor>,
     /// Closed when the key-value store is first needed. Nothing is ever sent.
     pub kv_store_start_signal: (Sender<()>, Receiver<()>),
+    /// When the store's process last ended. Its reports from before say nothing about the next one.
+    pub kv_store_ended_at: Cell<Monotonic>,
     pub kv_body_permits: Semaphore,
     pub kv_stream_permits: Semaphore,
     /// Held while an answer of the store is read. They can be long, so we read one at a time.
@@ -101,6 +103,7 @@ impl ApiState {
             key_space_reports: RefCell::default(),
             key_space_monitor: RefCell::default(),
             kv_store_start_signal: smol::channel::bounded(1),
+            kv_store_ended_at: Cell::default(),
             kv_body_permits: Semaphore::new(CONCURRENT_KV_BODIES_MAX),
             kv_stream_permits: Semaphore::new(CONCURRENT_KV_STREAMS_MAX),
             kv_response_lock: Mutex::new(()),

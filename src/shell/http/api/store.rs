@@ -87,7 +87,12 @@ pub(crate) async fn run(service: &ApiState, mut command: Command) {
     while Server::Space(dir.clone()).answers().await {
         Timer::after(EXTERNAL_STORE_POLL_INTERVAL).await;
     }
-    service.tasks.run(Job::Store, async || child::run_once(&mut command).await).await;
+    let attempt = async || {
+        let how = child::run_once(&mut command).await;
+        service.kv_store_ended_at.set(service.context.clock.now().mono);
+        how
+    };
+    service.tasks.run(Job::Store, attempt).await;
 }
 
 impl<'a> Forward<'a> {
@@ -113,6 +118,7 @@ impl<'a> Forward<'a> {
             .key_space_reports
             .borrow()
             .get(&key_space_topic(&name)?)
+            .filter(|(_, at)| *at > service.kv_store_ended_at.get())
             .map(|(report, _)| report.phase);
         let is_running = phase == Some(hypernode_runner::Phase::Running);
         if !is_running && !wait_for_start(&store, name == DEFAULT_KEY_SPACE).await {
