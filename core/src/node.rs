@@ -120,7 +120,7 @@ impl Node {
             signing: Signing::open(&setup, &replica, now, db),
             connections: Connections::open(&setup, db),
             monitoring: Monitoring::open(&setup, &replica, db),
-            records: Records::open(db),
+            records: Records::open(&replica, setup.signed.vote, db),
             members: Members::open(&replica, &recent, db),
             joining: Joining::open(db),
             restarts,
@@ -237,7 +237,10 @@ impl Node {
         self.settle_blocks(ctx);
         let confirmed_index = self.records.reads().first_confirmed_index();
         self.signing.run_double_sign_protection(ctx, &self.replica, confirmed_index);
-        self.records.send_records(ctx, &mut self.replica, &self.storage, &self.signing);
+        self.records.settle_recovery(ctx, &self.replica, &self.storage, &mut self.signing);
+        ctx.at_time(self.replica.time_for_records(ctx.now), |ctx| {
+            self.records.send_records(ctx, &mut self.replica, &self.storage, &self.signing);
+        });
         self.forge(ctx);
         self.settle_duties(ctx);
         self.storage.settle(ctx, &mut self.replica, self.members.versions());

@@ -8,4 +8,5 @@ pub(crate) mod holders;
 pub mod index;
 pub mod own_records;
 pub mod proofs;
+pub(crate) mod recovery;
 pub(crate) mod stored_bytes;

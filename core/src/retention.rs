@@ -7,6 +7,7 @@ mod audit;
 pub(crate) mod backfill;
 mod base;
 mod calls;
+pub(crate) mod eviction;
 pub mod export;
 pub mod extent;
 pub mod import;

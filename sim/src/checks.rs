@@ -441,10 +441,7 @@ impl InvariantChecker {
         let Some(other) = other.filter(|other| hosts[*other].honest && hosts[index].honest) else {
             return;
         };
-        // A peer that cannot answer because of a fault looks the same as one that refuses to.
-        let disturbed =
-            [index, other].iter().any(|host| time < hosts[*host].lateness_excused_until);
-        if is_misbehaviour(reason) && !(disturbed && reason == ByeReason::Promise) {
+        if is_misbehaviour(reason) {
             let what = format!("blames honest host {other}: {reason}");
             self.report_violation(time, Some(index), what);
         }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::event::Effect;
-use hypernode_core::contract::event::step::Output;
+use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Table};
@@ -81,8 +81,8 @@ pub(crate) struct Host {
     /// The time of the last clock step, and the sum of all steps since the node last read its
     /// clock.
     unseen_clock_steps: Option<(u64, i64)>,
-    /// Until this time, a fault excuses late or missing answers of this host.
-    pub lateness_excused_until: u64,
+    /// While the process is frozen, the inputs that wait for it, each with its frame number.
+    pub frozen_inputs: Option<Vec<(Input, u64)>>,
     /// Whether the process should run. It is false before a late start and after the host was
     /// switched off.
     pub should_run: bool,
@@ -145,7 +145,7 @@ impl Host {
             clock_jump_seen_at: None,
             tolerated_steps_ms: 0,
             unseen_clock_steps: None,
-            lateness_excused_until: 0,
+            frozen_inputs: None,
             should_run: false,
         }
     }

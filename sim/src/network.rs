@@ -10,6 +10,8 @@
 //! A relayed connection has two *hops*, to the relay and from there on, and meets the delays and
 //! the cuts of both.
 
+mod retransmission;
+
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -119,6 +121,10 @@ struct LinkDirection {
     busy_until: u64,
     last_arrival: u64,
     held: Vec<Frame>,
+    /// When TCP first sent the held frames, and when it tries next.
+    retransmission: Option<(u64, u64)>,
+    /// Whether the sender has closed during a cut, so that the receiver was not told.
+    is_aborted: bool,
     /// Whether all frames in this direction are lost, including those in flight.
     drops_all_frames: bool,
 }
@@ -130,6 +136,8 @@ pub(crate) struct Net {
     /// For each ordered pair of hosts, how many faults currently cut the path between them.
     cuts_per_path: Vec<u16>,
     pub impairments: Vec<Impairment>,
+    /// Whether held frames wait for `retransmit`. Otherwise they leave as soon as a cut heals.
+    pub has_tcp_timers: bool,
     links: Vec<Link>,
     /// For each host, exactly those of its ends whose `LinkEnd::open` is set.
     open_ends_by_host: Vec<BTreeSet<PeerId>>,
@@ -164,6 +172,7 @@ impl Net {
             latency,
             cuts_per_path: vec![0; hosts * hosts],
             impairments: vec![Impairment::default(); hosts],
+            has_tcp_timers: false,
             links: Vec::new(),
             open_ends_by_host: vec![BTreeSet::new(); hosts],
             relayed_ends: BTreeSet::new(),
@@ -301,6 +310,9 @@ impl Net {
         let rates = self.hops(peer).map(|(from, _)| self.impairments[from].rate);
         let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(BYTES_PER_SECOND);
         let cut = self.is_outbound_cut(peer);
+        if self.has_tcp_timers && !cut && self.links[link].lanes[1 - side].is_aborted {
+            return Delivery::Reset;
+        }
         let lane = &mut self.links[link].lanes[side];
         if cut || !lane.held.is_empty() {
             lane.held.push(frame.clone());
@@ -347,6 +359,7 @@ impl Net {
         lane.held = Vec::new();
         lane.drops_all_frames |= lose;
         if cut {
+            lane.is_aborted = true;
             return now + CUT_TIMEOUT_MS;
         }
         // Closing does not wait for the long backlog of a slow sender, so the backlog is lost.
@@ -392,7 +405,7 @@ impl Net {
     pub(crate) fn heal(&mut self, from: usize, to: usize) -> Vec<(PeerId, Vec<Frame>)> {
         let cuts = &mut self.cuts_per_path[from * self.host_count + to];
         *cuts -= 1;
-        if *cuts > 0 {
+        if *cuts > 0 || self.has_tcp_timers {
             return Vec::new();
         }
         let mut waiting = Vec::new();

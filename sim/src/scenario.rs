@@ -24,6 +24,8 @@ mod rules_2;
 mod runner;
 mod sealing;
 mod stored;
+#[cfg(test)]
+mod urgent;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.

@@ -55,20 +55,7 @@ impl Village {
     /// Creates a network with one member behind each router, about to start. Without a profile it
     /// stays with rules 1.
     pub fn new(seed: &str, routers: &[Router], profile: Option<Profile>) -> Village {
-        let usual = Parameters::default();
-        let spec = NetworkSpec {
-            slot_seconds: 10,
-            slots: 5,
-            forge_peers_min: 1,
-            dial_count: usual.dial_count,
-            activity_rounds: usual.activity_rounds,
-            voting_rounds: usual.voting_rounds,
-            tests_per_slot: usual.tests_per_slot,
-            record_bytes: usual.record_bytes,
-            profile,
-            lists_all_endpoints: false,
-            ..NetworkSpec::new(routers.len())
-        };
+        let spec = default_spec(routers.len(), profile);
         let mut world = honest_network(seed, &spec);
         for (host, router) in world.hosts.iter_mut().zip(routers) {
             host.router = *router;
@@ -140,5 +127,23 @@ impl Village {
     /// The violations that the checks have found so far.
     pub fn violations(&self) -> &[Violation] {
         &self.world.checks.violations
+    }
+}
+
+/// A network with the defaults of `hypernode network new`.
+pub(crate) fn default_spec(nodes: usize, profile: Option<Profile>) -> NetworkSpec {
+    let usual = Parameters::default();
+    NetworkSpec {
+        slot_seconds: 10,
+        slots: 5,
+        forge_peers_min: 1,
+        dial_count: usual.dial_count,
+        activity_rounds: usual.activity_rounds,
+        voting_rounds: usual.voting_rounds,
+        tests_per_slot: usual.tests_per_slot,
+        record_bytes: usual.record_bytes,
+        profile,
+        lists_all_endpoints: false,
+        ..NetworkSpec::new(nodes)
     }
 }

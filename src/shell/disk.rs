@@ -9,6 +9,7 @@ pub(crate) mod draft;
 pub mod file_permissions;
 mod json_file;
 pub mod key_file;
+pub(crate) mod last_record_file;
 pub mod ledger;
 pub(crate) mod login_file;
 pub(crate) mod monitor_files;

@@ -39,6 +39,7 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::SignRecord;
 use serde::{Deserialize, Serialize};
 
+use super::disk::last_record_file::LastRecordFile;
 use super::disk::sign_state_file::{SignStateError, SignStateFile};
 use super::disk::sign_state_mirror;
 use super::disk::store::{Store, StoreError};
@@ -87,6 +88,9 @@ pub struct Engine {
     verifier: Verifier,
     supervisor: Supervisor<Failure>,
     refused_signature_count: u64,
+    last_record: LastRecordFile,
+    /// Whether the core has not been told the number in `last_record` yet.
+    is_last_record_new: bool,
     recent: VecDeque<RecentBlock>,
     log_throttle: LogThrottle,
     disk_monitor: DiskMonitor,
@@ -102,6 +106,8 @@ pub struct Engine {
     submitted_restart: Option<Box<Restart>>,
     /// Whether the core has not been told of `parts.contact` yet.
     is_contact_new: bool,
+    /// Whether a program has written urgent calls since the core was last told so.
+    has_urgent_calls: bool,
     registration: RegistrationSettings,
     has_asked_to_leave: bool,
 }
@@ -187,6 +193,8 @@ impl Engine {
         let verifier = Verifier::remembering(parts.limits.verified);
         let node = open_node(&parts, &verifier, now, &mut recorder)?;
         Ok(Engine {
+            last_record: LastRecordFile::beside(parts.guard.path()),
+            is_last_record_new: true,
             parts,
             verifier,
             supervisor: Supervisor::new(node),
@@ -201,6 +209,7 @@ impl Engine {
             are_readers_new: false,
             submitted_restart: None,
             is_contact_new: false,
+            has_urgent_calls: false,
             registration: RegistrationSettings::default(),
             has_asked_to_leave: false,
         })
@@ -241,11 +250,17 @@ impl Engine {
 
     /// A change in the shell that the core must learn before its next input.
     fn take_news(&mut self) -> Option<Input> {
+        if std::mem::take(&mut self.is_last_record_new) && self.last_record.number() > 0 {
+            return Some(Input::LastRecordNumber(self.last_record.number()));
+        }
         if std::mem::take(&mut self.is_contact_new) {
             return Some(Input::Contact(self.contact().map(|it| it.as_str().to_owned())));
         }
         if std::mem::take(&mut self.are_readers_new) && !self.own_readers.is_empty() {
             return Some(Input::Readers(self.own_readers.clone()));
+        }
+        if std::mem::take(&mut self.has_urgent_calls) {
+            return Some(Input::UrgentCalls);
         }
         if let Some(restart) = self.submitted_restart.take() {
             return Some(Input::Restart(restart));
@@ -254,7 +269,7 @@ impl Engine {
         {
             return Some(Input::Registration(self.registration.intended()));
         }
-        self.disk_monitor.take_reserve_change().map(Input::DiskReserve)
+        self.disk_monitor.take_change()
     }
 
     fn step_core(
@@ -318,6 +333,11 @@ impl Engine {
         (self.own_readers, self.are_readers_new) = (readers, true);
     }
 
+    /// Tells the core before its next input that a program writes urgent calls.
+    pub(crate) fn note_urgent_calls(&mut self) {
+        self.has_urgent_calls = true;
+    }
+
     /// Gives the core a signed restart before its next input.
     pub(crate) fn submit_restart(&mut self, restart: Restart) {
         self.submitted_restart = Some(Box::new(restart));
@@ -368,6 +388,15 @@ impl Engine {
         &self.shell_health_problems
     }
 
+    /// The warning about a damaged journal. It lasts until the process ends.
+    pub(crate) fn journal_problem(&self) -> Option<Reason> {
+        let damage = self.parts.store.journal_damage()?.describe();
+        let text = format!(
+            "the journal of the database: {damage}. Check the disk; this warning ends with the next start"
+        );
+        Some(Reason::new("journal_damaged", text))
+    }
+
     /// The recorder, if the engine was opened with one.
     pub(crate) fn recorder(&self) -> Option<&Recorder> {
         self.recorder.as_ref()
@@ -389,6 +418,10 @@ impl Engine {
                 Output::Intake => self.write(now, Store::take_in_journal),
                 outward => outcome.outward.push(outward),
             }
+        }
+        // New records are in the database by now, and none has left yet.
+        if let Some(number) = self.node().ok().and_then(Node::last_record_number) {
+            self.last_record.set(number);
         }
         if self.node().is_ok() { outcome } else { StepOutcome::core_failed() }
     }
@@ -503,6 +536,7 @@ impl Engine {
         self.supervisor.run(node);
         self.registration.is_new = true;
         self.are_readers_new = true;
+        self.is_last_record_new = true;
         self.disk_monitor.reset_reported();
     }
 

@@ -228,6 +228,7 @@ fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
 
     let open = || Store::open(dir, NETWORK, MAP).unwrap_or_else(|error| panic!("{what}: {error}"));
     let mut store = open();
+    assert!(!dir.join("chain/journal.damaged").exists(), "{what}: a power cut is called damage");
     let read = |store: &Store| {
         let reader = store.reader();
         let found = disk::content(&reader);

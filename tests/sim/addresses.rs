@@ -146,9 +146,10 @@ fn former_address_of_a_member_is_not_trusted_with_other_ports() {
         homes.say(3, AddressMessage::Records(vec![record]));
         homes.pass(11);
     }
-    // The endpoint in the network file is dialled twice a minute all the same.
+    // The endpoint in the network file is dialled all the same: every second for a minute, and then
+    // twice a minute.
     let dials = homes.take_dials(ip);
-    assert!(dials < 4 * 130, "{dials}");
+    assert!(dials < 4 * (60 + 130), "{dials}");
 }
 
 #[test]

@@ -4,6 +4,7 @@ import shutil
 import time
 
 from lib import internet
+from lib.cluster import Cluster
 from lib.waiting import wait
 
 MIB = 1 << 20
@@ -53,3 +54,37 @@ def test_member_that_writes_without_pause_fills_no_disk(network, request):
     wait("the drop", network.rounds(6), lambda: "dropped" in codes(hog))
     # `watch` tells of a condition when it has lasted for two minutes.
     wait("a message", 180, lambda: any(it.owner == "anna" and "reserve" in it.text for it in network.ntfy.messages))
+
+
+def test_one_small_disk_evicts_old_records_and_keeps_working(network, request):
+    net = Cluster(network, 4)
+    net.found("programs")
+    small, disk = net[4], net[4].directory / "data/chain"
+    disk.mkdir(parents=True)
+    internet.sh(f"mount -t tmpfs -o size=32m,mode=700 small {disk}")
+    request.addfinalizer(lambda: internet.sh(f"umount --lazy {disk}"))
+    net.start()
+    wait("the store", 120, lambda: small.run("kv", "put", "door", "open") is not None)
+    batch, count = [{"topic": "bulk", "content": "x" * 60_000}] * 5, 120
+    for number in range(count):
+        # The writer leaves it to the small node to make room, however slow the machine is.
+        wait("room", 90, lambda: net[1].write("tick") and small.request("/v1/status")["disk"]["room_bytes"] > 5 * MIB)
+        assert net[1].request("/v1/records?wait=sealed", batch).get("sealed"), number
+
+    assert "records_evicted" in codes(small)
+    for path in "/v1/records?topic=bulk&from=1&limit=1", "/v1/stream?from=1":
+        assert small.request(path)["error"]["code"] == "pruned"
+    assert "evicted" in small.attempt("db", "export", network.directory / "export").stderr
+    small.kill()
+    assert small.ask("db", "check")["valid"]
+    small.start()
+    wait("the store after a restart", 60, lambda: small.run("kv", "get", "door") == "open")
+    small.run("write", "--wait", "still here")
+    assert "still here" in small.run("read", "--last", "1")
+
+    small.stop()
+    internet.sh(f"mount -o remount,size=256m {disk}")
+    net.settings["keep"] = "all"
+    small.start()
+    first = "/v1/records?topic=bulk&from=1&limit=1"
+    assert wait("the old records", 120, lambda: small.request(first).get("records")) == net[1].request(first)["records"]

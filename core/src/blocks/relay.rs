@@ -55,6 +55,11 @@ const PENDING_BLOCKS_MAX: usize = 16;
 const REFUSED_TXS_MAX: usize = 1_024;
 /// For one message, how many of the peers that have it are remembered.
 const HOLDERS_PER_TX_MAX: usize = 64;
+/// The rate at which records are pushed over a relayed connection. It is an eighth of what such a
+/// connection may carry (§18), since votes and fresh reads need the rest.
+const RELAYED_PUSH_BYTES_PER_MS: u64 = 2;
+/// For how long that rate can be saved up.
+const RELAYED_PUSH_BURST_MS: u64 = 8_000;
 
 /// An announced block whose messages are not all here yet.
 #[derive(Debug)]
@@ -85,6 +90,8 @@ pub(crate) struct Relay {
     tx_fetcher: TxFetcher,
     pending: BTreeMap<BlockHash, PendingBlock>,
     refused: VecDeque<TxId>,
+    /// When the budget for pushing records over relayed connections is full again.
+    relayed_push_refilled_at: Monotonic,
 }
 
 impl Relay {
@@ -111,6 +118,17 @@ impl Relay {
     /// Announces new messages at the end of this event, without waiting for a batch.
     pub(crate) fn announce_now(&mut self, now: Monotonic) {
         self.flush_at = Some(now);
+    }
+
+    /// Whether this many bytes may be pushed over relayed connections now. If so, they are counted.
+    pub(crate) fn spend_relayed_push_budget(&mut self, now: Monotonic, bytes: usize) -> bool {
+        let cost_ms = (bytes as u64).div_ceil(RELAYED_PUSH_BYTES_PER_MS);
+        let refilled_at = self.relayed_push_refilled_at.max(now).plus(cost_ms);
+        let fits = refilled_at <= now.plus(RELAYED_PUSH_BURST_MS);
+        if fits {
+            self.relayed_push_refilled_at = refilled_at;
+        }
+        fits
     }
 
     /// Tells a peer the ids of all messages in the mempool that are in no block yet, for example

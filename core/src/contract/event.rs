@@ -140,6 +140,28 @@ pub struct WriteOrder {
     pub key: Option<Hash>,
 }
 
+impl WriteOrder {
+    /// For how long after its acceptance a node signs an expiring write.
+    pub const EXPIRY_MS: u64 = 30_000;
+    /// The last bytes of an expiring write's idempotency key. As part of the key they are stored
+    /// and exported with the record, in a form that every release can read.
+    const EXPIRY_TAG: [u8; 8] = *b"expiring";
+
+    /// Makes this a write that the node gives up after [`WriteOrder::EXPIRY_MS`]. This changes its
+    /// idempotency key. A write without a key does not expire.
+    #[must_use]
+    pub fn expiring(mut self) -> WriteOrder {
+        if let Some(tag) = self.key.as_mut().and_then(|key| key.0.last_chunk_mut()) {
+            *tag = WriteOrder::EXPIRY_TAG;
+        }
+        self
+    }
+
+    pub(crate) fn is_expiring_key(key: &Hash) -> bool {
+        key.0.ends_with(&WriteOrder::EXPIRY_TAG)
+    }
+}
+
 /// Why a request to write a record is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum WriteRefusal {

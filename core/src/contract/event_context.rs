@@ -22,6 +22,16 @@ pub struct EventContext<'a> {
     pub budget: SignatureBudget,
 }
 
+impl EventContext<'_> {
+    /// Runs `work` as if the clocks showed `now`.
+    pub(crate) fn at_time<T>(&mut self, now: Now, work: impl FnOnce(&mut Self) -> T) -> T {
+        let own = std::mem::replace(&mut self.now, now);
+        let result = work(self);
+        self.now = own;
+        result
+    }
+}
+
 /// Our secret key, our network, and the verifier of signatures.
 pub type Identity<'a> = (&'a SecretKey, &'a Network, &'a Verifier);
 

@@ -2,7 +2,7 @@
 //! (`docs/protocol/13-storage.md`).
 //!
 //! From the [`Floor`] on, all blocks and seals are there. Below it are the blocks with records, and
-//! what their proofs need.
+//! what their proofs need, unless they were evicted (`retention/eviction.rs`).
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -149,7 +149,28 @@ pub fn floor_in(key: &[u8], value: &[u8]) -> Option<Floor> {
 /// While older records are being fetched: up to which height some may be missing, and how many of
 /// those are here.
 pub fn missing_records(db: &dyn Reader) -> Option<(Height, Fetching)> {
-    get::<MissingRecords>(db, RowKind::MissingRecords, &[]).map(|gap| (gap.until, gap.progress()))
+    records_to_fetch(db).map(|gap| (gap.until, gap.progress()))
+}
+
+/// The records that are missing, unless this node has evicted them.
+pub(crate) fn records_to_fetch(db: &dyn Reader) -> Option<MissingRecords> {
+    get(db, RowKind::MissingRecords, &[]).filter(|_| records_evicted_below(db).is_none())
+}
+
+/// The height below which this node has evicted records because its disk is too small.
+pub fn records_evicted_below(db: &dyn Reader) -> Option<Height> {
+    // Release 0.3.0 fetches the records again, and leaves this row behind.
+    get(db, RowKind::EvictedBelow, &[]).filter(|_| !has_all_records(db))
+}
+
+/// Turns evicted records into missing ones, which are then fetched.
+pub(crate) fn end_eviction(db: &mut Overlay) {
+    db.delete(Table::OwnRecords, RowKind::EvictedBelow.key(&[]));
+}
+
+/// Whether no record is evicted or still to be fetched.
+pub(crate) fn has_all_records(db: &dyn Reader) -> bool {
+    db.get(Table::OwnRecords, &RowKind::MissingRecords.key(&[])).is_none()
 }
 
 /// The first stored block of the best chain at or above a height.

@@ -560,7 +560,7 @@ pub struct BeatStatus {
     pub waiting_since: Option<Round>,
     /// Whether this node is a voter, and has signed no vote since its start.
     pub awaits_vote: bool,
-    /// Whether so many voters are away that a write could not be sealed.
+    /// Whether so few voters answer at present that a write could not be sealed.
     pub lacks_voters: bool,
 }
 

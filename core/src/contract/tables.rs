@@ -145,6 +145,8 @@ impl Table {
 pub(crate) enum RowKind {
     /// Key of an applicant ‖ why its request to join is over → when its invitation ran out.
     EndedRequest = b'J',
+    /// A single row, which exists while the database may lack records that our key has signed.
+    LostRecords = b'L',
     /// Position in the order of arrival → a restart that the restart keys have signed.
     Restart = b'R',
     /// Digest of a snapshot's description → the members that hold it, until they are a quorum.
@@ -163,6 +165,9 @@ pub(crate) enum RowKind {
     Floor = b'f',
     /// A single row that says which records are still missing after a jump to a recent seal.
     MissingRecords = b'g',
+    /// A single row with the height below which records were evicted. While it is there, the
+    /// missing records are not fetched.
+    EvictedBelow = b'V',
     /// One-time key of an invitation that this node has made → until when it can be used.
     Invitation = b'i',
     /// Topic or sender ‖ 0 ‖ height of a block with such a record → the previous such height, or 0.

@@ -31,13 +31,14 @@ impl SnapshotPartRequests {
         source: usize,
         peers: &Peers,
     ) {
-        let members: Vec<PeerId> =
-            peers.ready().filter(|it| it.masternode).map(|it| it.id).collect();
+        let mut members: Vec<_> = peers.ready().filter(|it| it.masternode).collect();
+        // A snapshot would use up what a relayed connection may carry, so those come last.
+        members.sort_by_key(|it| it.relayed.is_some());
         if members.is_empty() || self.open.len() >= OPEN_REQUESTS_MAX {
             return ctx.out.reply(id, Answer::SnapshotPart(None));
         }
         let (peer, request) =
-            (members[source % members.len()], self.last_request_number.wrapping_add(1));
+            (members[source % members.len()].id, self.last_request_number.wrapping_add(1));
         ctx.out.send(peer, Message::Space(SpaceMessage::WantPart { request, part }));
         self.open.insert(request, (id, peer, ctx.now.mono.plus(ANSWER_TIMEOUT_MS)));
         self.last_request_number = request;

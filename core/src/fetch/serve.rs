@@ -89,18 +89,15 @@ pub(crate) fn send_common_point(
     ctx.out.send(peer, answer);
 }
 
-/// Sends the headers of our best chain above a point. While the tip that we `announced` last is not
-/// on that chain, it answers `Gone`, or the peer would ban us for announcing a false tip.
+/// Sends the headers of our best chain above a point.
 pub(crate) fn send_headers(
     ctx: &mut EventContext,
     peer: PeerId,
     request: u32,
     above: &Point,
-    announced: &Point,
     chain: &Chain,
 ) {
-    let kept = chain.is_main(announced, &ctx.db);
-    let answer = match chain.headers_above(above, &ctx.db).filter(|_| kept) {
+    let answer = match chain.headers_above(above, &ctx.db) {
         Some(headers) => Message::Headers { request, headers },
         None => Message::Gone { request },
     };
@@ -117,9 +114,9 @@ pub(crate) fn send_ancestors(
 ) {
     let branch = chain.branch(of, ANCESTORS_MAX, &ctx.db);
     let headers: Vec<_> = branch.iter().map(|header| (**header).clone()).collect();
-    let answer = match headers.is_empty() {
-        true => Message::Gone { request },
-        false => Message::Headers { request, headers },
+    let answer = match headers.last().is_some_and(|last| last.point() == *of) {
+        true => Message::Headers { request, headers },
+        false => Message::Gone { request },
     };
     ctx.out.send(peer, answer);
 }

@@ -17,9 +17,10 @@
 //!    may have them, so members that are on another chain are asked for that one meanwhile.
 //!
 //! Headers are asked from one peer at a time, and each body from one peer, so little is fetched
-//! twice unless somebody is late. A peer that promised a chain and does not have it, or sends what
-//! is provably wrong, is banned. One that is late is not asked for a while, and less likely to be
-//! asked later: `peers/reliability.rs` draws whom to ask.
+//! twice unless somebody is late. A peer that sends what is provably wrong is banned. One that is
+//! late, or lacks the chain that it has shown, may be honest: a seal can take its blocks away at
+//! any moment. It is not asked for a while, and less likely to be asked later:
+//! `peers/reliability.rs` draws whom to ask.
 //!
 //! The block that has a prepare quorum may be on nobody's best chain. Its headers are fetched apart
 //! from all this (`ancestors.rs`).
@@ -213,9 +214,16 @@ impl Sync {
         self.on_bodies_not_found(now.mono, peers, from, number);
     }
 
+    /// Shortens the pause of a peer that was too late. Call it for each answer, before handling it.
+    pub(crate) fn on_peer_answered(&mut self, now: Monotonic, peer: PeerId) {
+        self.backoff.on_late_answer(peer, now, self.answer_timeout_ms);
+        self.due = self.backoff.next_expiry().map_or(self.due, |at| at.min(self.due));
+    }
+
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.
     pub(crate) fn on_disconnected(&mut self, peer: PeerId) -> bool {
         self.backoff.remove(peer);
+        self.ancestors.on_disconnected(peer);
         self.target_lacked_by_peer.remove(&peer);
         self.asked_tips.remove(&peer);
         self.unknown_tip_since.remove(&peer);
@@ -236,7 +244,7 @@ impl Sync {
             return;
         }
         (self.ticked_at, self.due) = (now, now.plus(60_000));
-        self.backoff.expire(now);
+        self.backoff.expire(now, inputs.chain.newest_adopted_seal().index);
         self.expire_late_requests(now, peers);
         // Before the headers: once the target is stalled, lighter chains are worth a request again.
         self.check_stall(now, inputs);
@@ -330,6 +338,7 @@ impl Sync {
             if let Some(request) = self.headers.take() {
                 peers.failed(request.peer);
                 self.abandon_headers(request.peer, now);
+                self.backoff.back_off(request.peer, now, answer_ms);
             }
         }
         let late: Vec<PeerId> = self

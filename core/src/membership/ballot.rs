@@ -106,6 +106,12 @@ impl BallotKeeper {
             return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
         }
         let mut whole = self.decisions();
+        // Only a seal deletes an expired vote. A node that was away for long must not cast it.
+        for vote in
+            self.votes().iter().filter(|it| !it.is_counted && !is_fresh(it.since, round, network))
+        {
+            whole.retain(|it| *it != vote.decision);
+        }
         // Do not vote for the new key of a member that our operator has a vote about. Otherwise it
         // could escape being dropped by changing its key.
         let is_free = |old: &Address| {

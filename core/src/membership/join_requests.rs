@@ -167,8 +167,18 @@ impl JoinRequests {
     /// Deletes a request if its inviter is no longer a member, or its invitation expired a week
     /// ago. If the applicant has become a member, the invitation is only marked as used.
     pub fn retain(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
+        self.retain_at(ctx, state, network, ctx.now.wall);
+    }
+
+    /// Like [`JoinRequests::retain`], with `now` in place of the wall clock.
+    pub(crate) fn retain_at(
+        &mut self,
+        ctx: &mut EventContext,
+        state: &SealedState,
+        network: &Network,
+        now: Timestamp,
+    ) {
         let is_member = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
-        let now = ctx.now.wall;
         for invited in self.requests.values().copied().collect::<Vec<_>>() {
             let until: Timestamp = invited.request.voucher.until().plus(INVITATION_MS);
             if !is_member(&invited.inviter) || now >= until {
@@ -294,11 +304,15 @@ impl JoinRequests {
     }
 
     /// Remembers an invitation of ours, and forgets those that have expired or are too many.
-    pub(crate) fn remember_invitation(ctx: &mut EventContext, invitation: OpenInvitation) {
+    pub(crate) fn remember_invitation(
+        ctx: &mut EventContext,
+        invitation: OpenInvitation,
+        sealed_time: Timestamp,
+    ) {
         let mut known = own_invitations(&ctx.db);
         known.sort_by_key(|it| std::cmp::Reverse(it.until_hour));
         for (at, old) in known.iter().enumerate() {
-            if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= ctx.now.wall {
+            if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= sealed_time {
                 ctx.db.delete(Table::OwnRecords, RowKind::Invitation.key(&old.key.0));
             }
         }

@@ -177,21 +177,24 @@ pub fn judge(status: &Status) -> Verdict {
         reasons.extend(
             ahead
                 .or_else(|| check_seal_progress(status))
-                .or_else(|| check_voters_online(status))
+                .or_else(|| status.beats?.lacks_voters.then(|| too_few_voters(status)))
                 .or_else(|| check_first_vote(status)),
         );
     }
     reasons.extend(hints(status));
     reasons.extend(storage::storage_reasons(status));
-    for reason in &mut reasons {
-        if status.uptime_ms < STARTUP_GRACE_MS && reason.health == Health::Degraded {
-            reason.health = Health::Starting;
-        }
-    }
+    let mut reasons: Vec<Reason> =
+        reasons.into_iter().map(|it| excuse_at_start(it, status)).collect();
     // While blocks are fetched, the newest seal here may be older than a later admission.
     let is_known = !is_fetching(status) || standing::is_dropped_and_refused(status);
     reasons.extend(standing::lost_membership(status).filter(|_| is_known));
     Verdict::new(reasons)
+}
+
+/// Makes a reason milder while the node may not have reached anybody yet.
+fn excuse_at_start(reason: Reason, status: &Status) -> Reason {
+    let is_excused = status.uptime_ms < STARTUP_GRACE_MS && reason.health == Health::Degraded;
+    if is_excused { reason.with_health(Health::Starting) } else { reason }
 }
 
 /// Why a masternode signs nothing at present. `None` if it signs, or if it is an observer.
@@ -600,11 +603,11 @@ fn idle_rounds_after(status: &Status, last: Round) -> u64 {
 /// Reports that too many voters are offline for a seal. An idle network has no late seal that would
 /// show this. It is only a guess, so the text must not advise `members gone`, which can split the
 /// network.
-fn check_voters_online(status: &Status) -> Option<Reason> {
+pub(crate) fn too_few_voters(status: &Status) -> Reason {
     let text = "no write could be sealed: a third of the voters or more is away or cannot be reached; `hypernode members` \
                 says who";
     let action = by_network(status, "Tell their operators", "Keep this node running");
-    status.beats?.lacks_voters.then(|| Reason::new("votes_missing", format!("{text}. {action}")))
+    excuse_at_start(Reason::new("votes_missing", format!("{text}. {action}")), status)
 }
 
 /// Reports a voter that has not voted since its start. Without this, a software update that cannot

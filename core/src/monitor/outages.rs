@@ -157,15 +157,16 @@ impl Outages {
         peer_changes: u64,
         connected: &[(PeerId, Address)],
         sights: &Observations,
+        sealed_time: Timestamp,
     ) {
         (self.last_update, self.needs_update) = (Some((ctx.now.mono, peer_changes)), false);
         let before = self.recorder.log().clone();
-        self.recorder.update(ctx.now, sights, !connected.is_empty());
+        let horizon = retention_start(sealed_time);
+        self.recorder.update(ctx.now, sights, !connected.is_empty(), horizon);
         for (member, held) in &self.peer_logs {
             self.recorder.record_short_power_cut(member, &held.log);
         }
         self.own_writes.has_changes |= *self.recorder.log() != before;
-        let horizon = retention_start(ctx.now.wall);
         self.peer_logs.retain(|member, held| {
             sights.contains_key(member) && held.complete_until(ctx.now.wall) >= horizon
         });

@@ -107,6 +107,8 @@ pub struct Presence {
 #[derive(Debug, Default)]
 struct MemberPresence {
     sign: Option<LifeSign>,
+    /// Whether the member has last said that it can send messages to owners.
+    can_tell: bool,
     absence: Option<Absence>,
     /// How we last reached the member.
     route: Option<Route>,
@@ -281,6 +283,11 @@ impl Presence {
         member.seen_at.is_some() && member.absence.is_none_or(is_routine)
     }
 
+    /// Whether a member is online by the life signs that others pass on.
+    pub(crate) fn is_heard_through_others(&self, member: &PublicKey) -> bool {
+        self.is_there(member) && self.members[member].route == Some(Route::Gossip)
+    }
+
     /// Since when this node is cut off. As long as it is, it cannot know who is away.
     pub fn cut_off(&self) -> Option<Timestamp> {
         self.own_uplink_down_since
@@ -298,11 +305,7 @@ impl Presence {
 
     /// Whether a member has said that it can send messages to owners, and is not away.
     pub fn can_tell(&self, member: &PublicKey) -> bool {
-        let Some(MemberPresence { sign: Some(sign), absence, .. }) = self.members.get(member)
-        else {
-            return false;
-        };
-        sign.can_tell && !absence.is_some_and(|absence| absence.is_away)
+        self.members.get(member).is_some_and(|it| it.can_tell) && self.away(member).is_none()
     }
 
     /// Sets whether a client of this node can send messages to owners, and tells all members of a
@@ -570,10 +573,20 @@ impl Presence {
         (peers, (key, network, verifier)): (&Peers, Identity<'_>),
     ) -> bool {
         let is_member = state.member(&network.address_of(&sign.member)).is_some();
-        if sign.member == key.public() || !is_member || sign.at > ctx.now.wall.plus(AHEAD_MS) {
+        if sign.member == key.public() || !is_member {
             return true;
         }
         let member = self.members.entry(sign.member).or_default();
+        // What a member says on its own connection is its latest word, whatever the clocks show.
+        let connection = peers.member(&sign.member);
+        if connection == Some(from) {
+            member.can_tell = sign.can_tell;
+        }
+        if sign.at > ctx.now.wall.plus(AHEAD_MS) {
+            return true;
+        }
+        // A sign that we took while our own clock was ahead would block all later ones.
+        member.sign.take_if(|held| held.at > ctx.now.wall.plus(AHEAD_MS));
         let says_the_same =
             |held: &LifeSign| (held.is_leaving, held.can_tell) == (sign.is_leaving, sign.can_tell);
         if let Some(held) = &member.sign {
@@ -611,6 +624,9 @@ impl Presence {
             || is_news
                 && member.forwarded_life_signs.increment(ctx.now.mono) <= FORWARDS_PER_MINUTE_MAX;
         member.sign = Some(*sign);
+        if connection.is_none() {
+            member.can_tell = sign.can_tell;
+        }
         if !sign.is_leaving {
             if is_back && peers.member(&sign.member).is_none() {
                 (member.route, member.last_heard_before_own_outage) = (Some(Route::Gossip), None);

@@ -205,10 +205,6 @@ impl Blocks {
         &self.sync
     }
 
-    pub(super) fn announced_tip(&self) -> &Point {
-        &self.announced_tip
-    }
-
     pub(super) fn refused_blocks(&self) -> &BTreeMap<&'static str, u64> {
         &self.refused_blocks
     }
@@ -287,6 +283,7 @@ impl Blocks {
         bytes: u32,
     ) -> Result<(), ByeReason> {
         let (sync, chain) = (&mut self.sync, &mut self.chain);
+        sync.on_peer_answered(ctx.now.mono, from);
         if let Message::Intersect { request, point } = answer {
             return sync.on_intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
         }
@@ -310,6 +307,7 @@ impl Blocks {
         from: PeerId,
         request: u32,
     ) {
+        self.sync.on_peer_answered(now.mono, from);
         self.sync.on_not_found(now, from, request, peers);
     }
 

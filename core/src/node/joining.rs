@@ -38,7 +38,12 @@ impl Joining {
     }
 
     pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        self.join_requests.retain(ctx, replica.sealed_state(), &replica.network);
+        self.join_requests.retain_at(
+            ctx,
+            replica.sealed_state(),
+            &replica.network,
+            replica.sealed_time(ctx.now),
+        );
     }
 
     /// Handles a request to join that a member has forwarded.
@@ -117,7 +122,7 @@ impl Joining {
         }
         match order {
             InvitationOrder::Remember(invitation) => {
-                JoinRequests::remember_invitation(ctx, invitation)
+                JoinRequests::remember_invitation(ctx, invitation, replica.sealed_time(ctx.now))
             }
             InvitationOrder::Decline(invitation) => {
                 self.withdraw_admission_vote(ctx, replica, members, &invitation)?;

@@ -206,7 +206,13 @@ impl Members {
             return;
         }
         let sealed = replica.chain().sealed().clone();
-        self.ballot.follow(ctx, &sealed, round, &replica.network);
+        // Votes age by seals, so that a clock that is ahead deletes none.
+        self.ballot.follow(
+            ctx,
+            &sealed,
+            round.min(sealed.checkpoint.round.next()),
+            &replica.network,
+        );
         if !signing.may_sign_message(replica, round) || !replica.is_eligible_sender() {
             return;
         }

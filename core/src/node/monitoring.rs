@@ -10,6 +10,7 @@ use super::storage::Storage;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
+use crate::fetch::fresh;
 use crate::membership::ledger::LedgerFollower;
 use crate::monitor::member_tests::{MemberTestInputs, MemberTests};
 use crate::monitor::outages::{
@@ -221,6 +222,21 @@ impl Monitoring {
         self.presence.set_can_tell(ctx, can_tell, known);
     }
 
+    /// Whether enough voters answer right now for a seal. Unlike `lacks_online_quorum`, this gives
+    /// a missing voter no time to come back. In a large network we have no connection with most
+    /// voters, so there they count until we miss them.
+    pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
+        let (peers, presence) = (&replica.peers, &self.presence);
+        let answers = |key: &&PublicKey| match peers.with_key(key) {
+            Some(peer) => !peer.is_silent(now),
+            None if **key == peers.own_key() || presence.is_heard_through_others(key) => true,
+            None => !peers.is_small_network() && presence.not_up_since(key).is_none(),
+        };
+        let voters = replica.blocks.certificates().electorate();
+        let keys = voters.voters().iter().map(|voter| &voter.public_key);
+        fresh::is_quorum(voters, keys.filter(answers)) && !self.lacks_online_quorum(replica)
+    }
+
     /// Whether so many voters are known to be missing that the others could not seal.
     pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
         let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
@@ -264,7 +280,7 @@ impl Monitoring {
                 replica.peers.ready().filter_map(|it| Some((it.id, member_address_of(it)?)));
             let connected: Vec<(PeerId, Address)> = connected.collect();
             let sights = self.observe_members(replica, address_book, ctx.now, &connected);
-            self.outages.update(ctx, changes, &connected, &sights);
+            self.outages.update(ctx, changes, &connected, &sights, replica.sealed_time(ctx.now));
         }
     }
 

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use super::Node;
-use super::replica::Replica;
 use crate::contract::event::PeerId;
 use crate::contract::pruned;
 use crate::contract::status::{BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember};
@@ -19,7 +18,7 @@ use crate::monitor::presence::Presence;
 use crate::monitor::watchers::Watchers;
 use crate::p2p::peers::{MemberAddresses, Peer};
 use crate::records::index::RecordIndex;
-use crate::records::{own_records, proofs};
+use crate::records::proofs;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
@@ -29,7 +28,7 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
 use crate::types::cold_key::ColdKey;
-use crate::types::hash::TxId;
+use crate::types::hash::{Hash, TxId};
 use crate::types::host_port::HostPort;
 use crate::types::invitation::{INVITATION_MS, OpenInvitation, Voucher};
 use crate::types::key::PublicKey;
@@ -39,6 +38,7 @@ use crate::types::network::{Listed, Parameter};
 use crate::types::point::SealRef;
 use crate::types::tx::Tx;
 use crate::types::watch::WatchMessage;
+use crate::validator::duty::has_quorum_alone;
 
 /// The longest definition of a network that is sent to a newcomer, in bytes. It must fit into a
 /// frame of the usual size, which is too small for more than 1,000 founders.
@@ -153,26 +153,46 @@ impl Node {
         self.records.own_records().unsealed_texts()
     }
 
-    /// Whether the record of ours with this number is final.
+    /// Whether the write that was given this number is final.
     pub fn is_sealed_record(&self, db: &dyn Reader, number: u64) -> bool {
-        number <= self.records.last_own_record_number(&self.replica)
-            && own_records::height_of(db, number)
-                .is_some_and(|it| it <= self.replica.sealed_height())
+        self.records.is_number_final(&self.replica, db, number)
+            && !self.records.own_records().is_displaced(number)
     }
 
-    /// This node's quota of records in bytes, and how much of it no block of this round has used.
+    /// Whether the write that was given this number has expired, and will never be sealed.
+    pub fn is_expired_record(&self, db: &dyn Reader, number: u64) -> bool {
+        let own = self.records.own_records();
+        own.is_expiring(number)
+            && own.is_displaced(number)
+            && self.records.is_number_final(&self.replica, db, number)
+    }
+
+    /// The present number of the record that was submitted with an idempotency key.
+    pub fn record_number_of(&self, key: &Hash) -> Option<u64> {
+        self.records.own_records().number_of(key)
+    }
+
+    /// The highest number that this node has given to a record. A driver keeps it outside the
+    /// database, for `Input::LastRecordNumber`. `None` while the node takes no writes because its
+    /// database was lost or restored.
+    pub fn last_record_number(&self) -> Option<u64> {
+        (!self.records.is_recovering()).then(|| self.records.last_used_number(&self.replica))
+    }
+
+    /// This node's quota of records in bytes, and what this round's blocks and the waiting records
+    /// leave of it.
     pub fn record_quota(&self, now: Now) -> (u64, u64) {
-        let Replica { network, key, own_address, .. } = &self.replica;
-        let quota = self.replica.sealed_state().record_share(own_address);
-        let state = self.replica.chain().state();
-        let round = network.clock.at(now.wall).map(|(round, _)| round);
-        let used = round.map_or(0, |round| state.record_bytes_used_in(round, &key.public()));
-        (quota, quota.saturating_sub(used))
+        self.records.quota(&self.replica, now)
     }
 
     /// Whether the records of this node wait because disk space is short, here or at other members.
     pub fn are_own_records_refused(&self) -> bool {
         self.reserve.are_own_records_refused(&self.replica)
+    }
+
+    /// Whether this node can seal without any other, so that no other may have its final writes.
+    pub fn has_quorum_alone(&self) -> bool {
+        has_quorum_alone(self.replica.sealed_state(), &self.replica.key.public())
     }
 
     /// Whether older records or blocks are being fetched.

@@ -2,23 +2,28 @@
 //! has them (`records/own_records.rs`), confirms that a read is fresh (`fetch/fresh.rs`), and
 //! fetches snapshots (`fetch/parts.rs`).
 
+mod quota;
+
 use super::replica::Replica;
 use super::signing::Signing;
 use super::storage::Storage;
 use crate::blocks::chain::Change;
 use crate::contract::event::{PeerId, RequestId, WriteOrder, WriteRefusal};
 use crate::contract::event_context::{EventContext, SignatureConsumer};
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, Reader, Table};
 use crate::fetch::fresh::{self, FreshReads};
 use crate::fetch::parts::SnapshotPartRequests;
 use crate::records::own_records::{self, OwnRecords};
+use crate::records::recovery::Recovery;
 use crate::rules::beats::Beats;
+use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::rules::written::record_number;
-use crate::types::clock::{Monotonic, Now, Round};
+use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::hash::Hash;
 use crate::types::message::Message;
 use crate::types::message::past::OldBlock;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
-use crate::types::point::Point;
+use crate::types::sign::{ProtectionState, VoteRecord};
 use crate::types::tx::{Body, Tx, TxKey};
 use crate::validator::duty::has_quorum_alone;
 
@@ -28,19 +33,38 @@ const ROUNDS_BEHIND_MAX: u64 = 2;
 /// Owns the writes and reads of clients that are not finished yet.
 pub(super) struct Records {
     own_records: OwnRecords,
+    recovery: Recovery,
+    /// The index of our newest certificate at the start.
+    index_at_start: u64,
+    /// Whether our last vote rests on blocks or seals that the database lacked at the start. The
+    /// first event resets it.
+    is_older_than_last_vote: bool,
     reads: FreshReads,
     snapshot_part_requests: SnapshotPartRequests,
     /// Whether we have had all blocks at some time since the start. It never goes back to false.
     has_caught_up: bool,
+    /// Until when the end of the quota is kept for urgent calls.
+    quota_reserved_until: Monotonic,
 }
 
 impl Records {
-    pub(super) fn open(db: &dyn Reader) -> Records {
+    pub(super) fn open(
+        replica: &Replica,
+        last_vote: Option<VoteRecord>,
+        db: &dyn Reader,
+    ) -> Records {
+        let index_at_start = replica.blocks.certificates().last().index;
+        let is_empty = db.last(Table::Headers).is_none();
         Records {
+            recovery: Recovery::open(db),
+            index_at_start,
+            is_older_than_last_vote: last_vote
+                .is_some_and(|it| is_empty || it.index > index_at_start + 1),
             own_records: OwnRecords::open(db),
             reads: FreshReads::default(),
             snapshot_part_requests: SnapshotPartRequests::default(),
             has_caught_up: false,
+            quota_reserved_until: Monotonic(0),
         }
     }
 
@@ -54,6 +78,82 @@ impl Records {
 
     pub(super) fn has_caught_up(&self) -> bool {
         self.has_caught_up
+    }
+
+    /// Whether the database may lack records that our key has signed (`records/recovery.rs`).
+    pub(super) fn is_recovering(&self) -> bool {
+        self.recovery.is_running() || self.is_older_than_last_vote
+    }
+
+    /// The highest number that a record of ours has, in the chain or on its way there.
+    pub(super) fn last_used_number(&self, replica: &Replica) -> u64 {
+        self.own_records.next_number(self.last_own_record_number(replica)) - 1
+    }
+
+    /// Whether a final block has a record of ours with this number.
+    pub(super) fn is_number_final(&self, replica: &Replica, db: &dyn Reader, number: u64) -> bool {
+        number <= self.last_own_record_number(replica)
+            && own_records::height_of(db, number).is_some_and(|it| it <= replica.sealed_height())
+    }
+
+    /// Begins a recovery if the database does not know a number that we used before the start.
+    pub(super) fn check_last_record_number(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        number: u64,
+    ) {
+        if number > self.last_used_number(replica) {
+            self.recovery.begin(&mut ctx.db);
+        }
+    }
+
+    /// Begins a recovery if the sign state calls for one, and ends it when no block can bring a
+    /// record from before the start any more.
+    pub(super) fn settle_recovery(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+        signing: &mut Signing,
+    ) {
+        // Whoever has restored the sign state may have restored the database with it.
+        let is_sign_state_doubted = matches!(
+            signing.sign_state().protection,
+            ProtectionState::Waiting | ProtectionState::Unproven(_)
+        );
+        if std::mem::take(&mut self.is_older_than_last_vote) || is_sign_state_doubted {
+            self.recovery.begin(&mut ctx.db);
+        }
+        if !self.recovery.is_running() {
+            return;
+        }
+        let sealed = &replica.chain().sealed().checkpoint;
+        // By a clock that is behind, an old seal would seem to be from after the start.
+        let is_settled = sealed.index > self.index_at_start
+            && !replica.peers.is_clock_behind(ctx.now)
+            && sealed.round.min(replica.voting_round(ctx.now)) > start_round(replica, ctx.now);
+        if !is_settled {
+            // An idle network would seal nothing until its next beat.
+            signing.request_heartbeat();
+        } else if self.has_all_own_records(replica, signing, ctx.now)
+            && storage.backfill().last_record_before_gap(&replica.key.public()).is_none()
+        {
+            self.on_seal_adopted(ctx, replica, storage);
+            self.drop_waiting_copies(ctx, replica);
+            self.recovery.finish(&mut ctx.db);
+        }
+    }
+
+    /// Drops the waiting writes of a restored database that the chain has under other numbers.
+    fn drop_waiting_copies(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        for number in self.own_records.numbers_after(self.last_own_record_number(replica)) {
+            let (record, key) =
+                (self.own_records.record(number), self.own_records.idempotency_key(number));
+            let order =
+                WriteOrder { topic: record.topic, content: record.content, number: None, key };
+            self.recover_retried_write(ctx, replica, &order);
+        }
     }
 
     /// When there are next records to send, or a fresh read or a snapshot request needs attention.
@@ -74,16 +174,24 @@ impl Records {
         // Recover the writes of a retried list from the chain. Once one write turns out to be new,
         // so are those after it.
         for order in &orders {
-            self.recover_retried_write(ctx, replica, order);
+            if self.own_records.answer_for_retry(order).is_none() {
+                self.recover_retried_write(ctx, replica, order);
+            }
             if self.own_records.answer_for_retry(order).is_none() {
                 break;
             }
         }
         // A retry gets the original answer, even if the node could not accept new writes now.
-        let repeated: Option<_> =
+        let repeated: Option<Result<Vec<u64>, _>> =
             orders.iter().map(|it| self.own_records.answer_for_retry(it)).collect();
         if let Some(answer) = repeated {
-            return answer;
+            // During a recovery, a record that is not final may still get another number.
+            let may_move = |number: &u64| {
+                !self.is_number_final(replica, &ctx.db, *number)
+                    || self.own_records.is_displaced(*number)
+            };
+            let is_uncertain = self.is_recovering() && answer.iter().flatten().any(may_move);
+            return if is_uncertain { Err(WriteRefusal::NotReady) } else { answer };
         }
         let is_catching_up = !self.has_caught_up && storage.is_behind(replica, ctx.now.mono);
         if replica.blocks.is_refused_as_ex_member()
@@ -93,12 +201,26 @@ impl Records {
         }
         // This write may be a retry of one whose record we have not fetched yet.
         let lacks_own = storage.backfill().last_record_before_gap(&replica.key.public()).is_some();
-        if is_catching_up || lacks_own || !self.has_all_own_records(replica, signing, ctx.now) {
+        // A node that seals alone may have forgotten keys while its clock was far ahead.
+        let may_lack_key = orders.iter().any(|order| order.key.is_some())
+            && replica.chain().newest_adopted_seal().round > replica.voting_round(ctx.now).next();
+        if is_catching_up
+            || lacks_own
+            || may_lack_key
+            || self.is_recovering()
+            || !self.has_all_own_records(replica, signing, ctx.now)
+        {
             return Err(WriteRefusal::NotReady);
         }
         let share = replica.sealed_state().record_share(&replica.own_address);
         let rules = replica.chain().rule_set();
-        self.own_records.submit_all(ctx, orders, self.last_own_record_number(replica), share, rules)
+        if self.would_use_reserved_quota(replica, ctx.now, &orders) {
+            return Err(WriteRefusal::Share);
+        }
+        let last = self.last_own_record_number(replica);
+        ctx.at_time(replica.time_for_records(ctx.now), |ctx| {
+            self.own_records.submit_all(ctx, orders, last, share, rules)
+        })
     }
 
     /// Looks in the chain for the record of a repeated write that our database has lost.
@@ -108,15 +230,15 @@ impl Records {
         replica: &Replica,
         order: &WriteOrder,
     ) {
-        let is_new = self.own_records.answer_for_retry(order).is_none();
-        let Some(key) = order.key.filter(|_| is_new) else { return };
+        let Some(key) = order.key else { return };
         let marked =
             self.own_records.possible_duplicates_of(order).into_iter().find_map(|number| {
-                let tx = own_record_in_chain(ctx, replica, number)?;
-                let again = Tx::sign_with_nonce_mark(tx.round, tx.body, &key, replica.identity());
+                let tx = own_records::find_in_chain(ctx, &replica.key.public(), number)?;
+                let again = sign_record(replica, tx.round, tx.body, Some(key));
                 (again.signature == tx.signature).then_some(again.body)
             });
-        if let Some(Body::Record(record)) = marked {
+        let Some(Body::Record(record)) = marked else { return };
+        if !self.is_recovering() || self.is_number_final(replica, &ctx.db, record.number) {
             self.own_records.restore_idempotency_key(ctx, record, key);
         }
     }
@@ -130,15 +252,15 @@ impl Records {
         storage: &Storage,
         signing: &Signing,
     ) {
+        let unstepped = signing.timekeeper().wall_without_recent_steps(ctx.now);
+        self.own_records.set_expiry_time(replica.sealed_time(ctx.now).min(unstepped));
         if !self.has_caught_up {
             self.has_caught_up = self.has_all_own_records(replica, signing, ctx.now)
                 && !storage.is_behind(replica, ctx.now.mono);
         }
         let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
         let last = self.last_own_record_number(replica);
-        if !self.own_records.is_due(round, last)
-            || !self.has_all_own_records(replica, signing, ctx.now)
-        {
+        if !self.has_records_to_send(replica, signing, ctx.now) {
             return;
         }
         let sender = replica.key.public();
@@ -151,14 +273,8 @@ impl Records {
                 is_finished = false;
                 break;
             }
-            let (mark, body) = (
-                self.own_records.idempotency_key(number),
-                Body::Record(self.own_records.record(number)),
-            );
-            let tx = match mark {
-                Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark, replica.identity()),
-                None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
-            };
+            let (record, mark) = self.own_records.record_to_sign(number, ctx.now.wall);
+            let tx = sign_record(replica, round, Body::Record(record), mark);
             if replica.blocks.accept_message(ctx, &replica.peers, tx.id(), &tx).is_err() {
                 // Our quota is used up, or the mempool is full. We try again when blocks have taken
                 // some messages.
@@ -174,10 +290,11 @@ impl Records {
 
     /// Whether records of clients wait to be signed, and we may sign them now.
     fn has_records_to_send(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
-        let round = replica.network.clock.at(now.wall).map(|(round, _)| round);
+        let round =
+            replica.network.clock.at(replica.time_for_records(now).wall).map(|(round, _)| round);
         let is_due = round
             .is_some_and(|it| self.own_records.is_due(it, self.last_own_record_number(replica)));
-        is_due && self.has_all_own_records(replica, signing, now)
+        is_due && !self.is_recovering() && self.has_all_own_records(replica, signing, now)
     }
 
     /// Looks for our own records in the blocks that have joined the chain.
@@ -193,7 +310,7 @@ impl Records {
         for block in change.applied.iter().filter(|block| block.body.messages.iter().any(is_own)) {
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
-            self.own_records.scan_block(ctx, &own, block.point.height, at, &block.body.messages);
+            self.scan_block(ctx, replica, block.point.height, at, &block.body.messages);
             // Adopting a quick seal writes nothing to disk. So the records that it has made final
             // are removed from our queue with the next block.
             if replica.chain().newest_adopted_seal().is_quick()
@@ -225,7 +342,32 @@ impl Records {
     ) {
         for block in blocks {
             let (height, at) = (block.header.header.height, block.header.header.timestamp);
-            self.own_records.scan_block(ctx, &replica.key.public(), height, at, &block.messages);
+            self.scan_block(ctx, replica, height, at, &block.messages);
+        }
+    }
+
+    /// Registers our records in a block. One from before the start may be another write that has
+    /// the number and the text of a waiting one. Only its signature tells.
+    fn scan_block(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        height: Height,
+        at: Timestamp,
+        messages: &[Tx],
+    ) {
+        let (own, start) = (replica.key.public(), start_round(replica, ctx.now));
+        self.own_records.scan_block(ctx, &own, height, at, messages);
+        for tx in messages.iter().filter(|tx| tx.sender == own && tx.round <= start) {
+            let waiting = record_number(tx).filter(|it| self.own_records.text_of(*it).is_some());
+            let Some(number) = waiting else { continue };
+            let has_mark = |mark| {
+                sign_record(replica, tx.round, tx.body.clone(), mark).signature == tx.signature
+            };
+            // Older releases did not mark their signatures.
+            if !has_mark(self.own_records.idempotency_key(number)) && !has_mark(None) {
+                self.own_records.set_displaced(ctx, number, true);
+            }
         }
     }
 
@@ -254,7 +396,10 @@ impl Records {
     ) {
         let last =
             storage.backfill().last_record_before_gap(&replica.key.public()).unwrap_or(sealed);
-        self.own_records.sealed(ctx, last, self.last_own_record_number(replica));
+        let round = replica.chain().newest_adopted_seal().round;
+        let sealed_at = replica.network.clock.start_of(round.next(), Slot(0));
+        let (own, in_chain) = (replica.key.public(), self.last_own_record_number(replica));
+        self.own_records.forget_sealed(ctx, Some(&own), last, in_chain, sealed_at);
     }
 
     /// The number of our last record in the chain.
@@ -265,6 +410,7 @@ impl Records {
     /// Whether our chain has all records that we have signed. A node that was restored from a
     /// backup has to catch up first.
     fn has_all_own_records(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
+        let now = replica.time_for_records(now);
         let present = replica.network.clock.at(now.wall).map_or(Round(0), |(round, _)| round);
         let start = Round(replica.network.first_round.0.saturating_sub(1));
         let last = replica.chain().tip().at.map_or(start, |(round, _)| round);
@@ -277,7 +423,7 @@ impl Records {
         let last_vote = signing.sign_state().vote;
         let lacks_seal =
             last_vote.is_some_and(|it| it.index > replica.chain().certified_index() + 1);
-        signing.may_sign_message(replica, present)
+        signing.may_sign_record(replica, present, now)
             && is_recent
             && (self.has_caught_up || !lacks_seal)
             && (self.has_caught_up || beats == Beats::ALWAYS || most_peers_share_tip(replica))
@@ -355,11 +501,18 @@ impl Records {
     }
 }
 
-fn own_record_in_chain(ctx: &EventContext, replica: &Replica, number: u64) -> Option<Tx> {
-    let height = own_records::height_of(&ctx.db, number)?;
-    let body = ctx.db.body(&Point { height, hash: tables::main_hash(&ctx.db, height)? })?;
-    let wanted = TxKey::Record { sender: replica.key.public(), number };
-    body.messages.iter().find(|tx| tx.key() == wanted).cloned()
+fn sign_record(replica: &Replica, round: Round, body: Body, mark: Option<Hash>) -> Tx {
+    match mark {
+        Some(mark) => Tx::sign_with_nonce_mark(round, body, &mark, replica.identity()),
+        None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
+    }
+}
+
+/// The last round for which a peer can have accepted a message of ours before our start. It is
+/// counted back from now, since the clock may have been corrected meanwhile.
+fn start_round(replica: &Replica, now: Now) -> Round {
+    let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(replica.started_at)));
+    replica.voting_round(Now { wall: started.plus(CLOCK_SKEW_MS_MAX), ..now })
 }
 
 /// Whether most of our peers share our tip. On an idle network the age of our last block does not

@@ -11,8 +11,9 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::rules::names::Names;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
+use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::address::Address;
-use crate::types::clock::{Height, Monotonic, Now, Round};
+use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::name::title;
 use crate::types::network::{Network, Source};
@@ -62,6 +63,13 @@ impl Replica {
         self.blocks.chain().newest_adopted_seal().height
     }
 
+    /// A time that has passed both by our clock and by the voters' clocks. Whatever is deleted for
+    /// its age goes by this, so that a clock that is ahead deletes nothing.
+    pub(super) fn sealed_time(&self, now: Now) -> Timestamp {
+        let round = self.blocks.chain().newest_adopted_seal().round;
+        self.network.clock.start_of(round, Slot(0)).min(now.wall)
+    }
+
     /// The names of the members, for output that people read.
     pub(super) fn names(&self) -> Names<'_> {
         Names { network: &self.network, state: Some(self.sealed_state()) }
@@ -98,6 +106,15 @@ impl Replica {
     /// The present round by our clock, or the first round if the network has not started yet.
     pub(super) fn voting_round(&self, now: Now) -> Round {
         self.network.clock.at(now.wall).map_or(self.network.first_round, |(round, _)| round)
+    }
+
+    /// The time by which we sign records: that of our peers if our clock is ahead of theirs. Peers
+    /// that lie can only make a record too old, and then it is signed again.
+    pub(super) fn time_for_records(&self, mut now: Now) -> Now {
+        let is_corrected = |ms: &u64| *ms > CLOCK_SKEW_MS_MAX && self.sealed_state().has_switch();
+        let lead_ms = self.peers.clock_lead_ms(now).filter(is_corrected).unwrap_or(0);
+        now.wall.0 = now.wall.0.saturating_sub(lead_ms);
+        now
     }
 
     /// The connected peers that have proven to be members.

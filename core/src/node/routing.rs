@@ -33,8 +33,13 @@ impl Node {
             }
             Input::Stopping => self.monitoring.on_stopping(ctx),
             Input::DiskReserve(level) => self.reserve.set_level(level),
+            Input::DiskOutgrown(is_outgrown) => self.storage.set_disk_outgrown(is_outgrown),
+            Input::LastRecordNumber(number) => {
+                self.records.check_last_record_number(ctx, &self.replica, number)
+            }
             Input::Readers(list) => self.members.registry.set_readers(&self.replica, &list),
             Input::Restart(restart) => self.restarts.add(ctx, &self.replica.peers, &restart),
+            Input::UrgentCalls => self.records.reserve_quota(&self.replica, ctx.now.mono),
             Input::Registration(intended) => self.members.set_intended_registration(intended),
             Input::Contact(text) => {
                 let contact = text.and_then(|it| Contact::parse_own(&it).ok());
@@ -305,8 +310,7 @@ impl Node {
                 serve::send_common_point(ctx, to, *request, locator, replica.chain());
             }
             Message::WantHeaders { request, above } => {
-                let announced = replica.blocks.announced_tip();
-                serve::send_headers(ctx, to, *request, above, announced, replica.chain());
+                replica.blocks.serve_headers(ctx, &replica.peers, to, *request, above);
             }
             Message::WantAncestors { request, of } => {
                 serve::send_ancestors(ctx, to, *request, of, replica.chain());

@@ -136,10 +136,27 @@ impl Signing {
         replica.blocks.halt().is_halted() || self.sign_state.protection != ProtectionState::Proven
     }
 
-    /// Whether we may sign a record or a ballot for this round.
+    /// Whether we may sign a ballot for this round.
     pub(super) fn may_sign_message(&self, replica: &Replica, round: Round) -> bool {
+        self.is_clock_trusted() && self.may_sign_for_round(replica, round)
+    }
+
+    /// Whether we may sign a record at `now`, which comes from [`Replica::time_for_records`].
+    ///
+    /// A record promises nothing about time, so a clock that is ahead need not stop it. With a clock
+    /// that is behind we would not see its block, so its client had better ask another member.
+    pub(super) fn may_sign_record(&self, replica: &Replica, round: Round, now: Now) -> bool {
+        if !replica.sealed_state().has_switch() {
+            return self.may_sign_message(replica, round);
+        }
+        let is_corrected = self.may_clock_be_ahead() && replica.peers.clock_lead_ms(now).is_some();
+        (self.is_clock_trusted() || is_corrected)
+            && !replica.peers.is_clock_behind(now)
+            && self.may_sign_for_round(replica, round)
+    }
+
+    fn may_sign_for_round(&self, replica: &Replica, round: Round) -> bool {
         !self.is_blocked(replica)
-            && self.is_clock_trusted()
             && replica.knows_rules_of(round)
             && round >= replica.network.first_round
     }

@@ -10,7 +10,7 @@ use crate::contract::status::{
     UpdateStatus,
 };
 use crate::fetch::fresh;
-use crate::monitor::health::Verdict;
+use crate::monitor::health::{self, Health, Verdict};
 use crate::rules::beats::Beats;
 use crate::types::clock::{Monotonic, Now, Slot};
 use crate::types::key::PublicKey;
@@ -59,7 +59,7 @@ impl Node {
                 now.mono.since(monitoring.progress().last_progress_at),
             ),
             rules: self.rules_status(now),
-            beats: self.beat_status(),
+            beats: self.beat_status(now.mono),
             kept: Some(storage.status(replica)),
             disk: None,
             peers: self.peer_counts(now.mono),
@@ -117,7 +117,18 @@ impl Node {
     /// Adds a reason to a health verdict if records are refused because this node or other members
     /// lack disk space.
     pub fn explain_low_disk_space(&self, verdict: &mut Verdict) {
-        self.reserve.explain_refused_records(&self.replica, verdict)
+        self.reserve.explain_refused_records(&self.replica, verdict);
+        self.storage.eviction_reason().into_iter().for_each(|reason| verdict.add(reason));
+    }
+
+    /// Adds a reason to a healthy verdict if too few voters answer. Under rules 1, the `Status` from
+    /// which the verdict was made lacks this fact.
+    pub fn explain_missing_quorum(&self, status: &Status, verdict: &mut Verdict) {
+        let now = self.replica.started_at.plus(status.uptime_ms);
+        if verdict.health == Health::Healthy && !self.monitoring.reaches_quorum(&self.replica, now)
+        {
+            verdict.add(health::too_few_voters(status));
+        }
     }
 
     /// Why a fresh read has just failed.
@@ -132,7 +143,7 @@ impl Node {
         if now.mono.since(replica.started_at) < STARTUP_CONNECT_GRACE_MS {
             return FreshReadFailure::Connecting;
         }
-        if self.status(now).beats.is_some_and(|beats| beats.lacks_voters) {
+        if replica.sealed_state().has_rules_2() && self.monitoring.lacks_online_quorum(replica) {
             return FreshReadFailure::VotersAway;
         }
         let presence = self.monitoring.presence();
@@ -188,7 +199,7 @@ impl Node {
         }
     }
 
-    fn beat_status(&self) -> Option<BeatStatus> {
+    fn beat_status(&self, now: Monotonic) -> Option<BeatStatus> {
         let Node { replica, signing, monitoring, .. } = self;
         let beat_rounds = Beats::decided(replica.sealed_state(), &replica.network)?.rounds();
         let waiting = replica
@@ -204,7 +215,7 @@ impl Node {
             awaits_vote: signing
                 .wake_heartbeats()
                 .has_not_voted_since_start(signing.sign_state().vote),
-            lacks_voters: monitoring.lacks_online_quorum(replica),
+            lacks_voters: !monitoring.reaches_quorum(replica, now),
         })
     }
 

@@ -7,18 +7,20 @@ use std::rc::Rc;
 use super::replica::Replica;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::pruned::Floor;
+use crate::contract::pruned::{self, Floor};
 use crate::contract::status::KeptStatus;
 use crate::contract::tables::{self, Reader};
 use crate::finality::certificates::Certificates;
 use crate::membership::versions::MemberVersions;
+use crate::monitor::health::Reason;
 use crate::records::index::RecordIndex;
 use crate::retention::backfill::{Backfill, PageOutcome};
+use crate::retention::eviction::Evictor;
 use crate::retention::jump::Jump;
 use crate::retention::policy::{Keep, Retention};
 use crate::retention::pruner::Pruner;
 use crate::retention::serve::HistoryServer;
-use crate::types::clock::{Monotonic, Now};
+use crate::types::clock::{Height, Monotonic, Now};
 use crate::types::message::Message;
 use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
@@ -29,6 +31,9 @@ pub(super) struct Storage {
     /// The oldest block and seal from which our chain is complete, as last announced to peers.
     history_floor: Floor,
     pruner: Pruner,
+    evictor: Evictor,
+    /// The height below which records are evicted, as the database has it.
+    evicted_below: Option<Height>,
     jump: Jump,
     backfill: Backfill,
     /// Fetches the seals below the floor, for an archive node.
@@ -41,6 +46,8 @@ impl Storage {
         Storage {
             history_floor: Floor::of(db),
             pruner: Pruner::default(),
+            evictor: Evictor::default(),
+            evicted_below: pruned::records_evicted_below(db),
             jump: Jump::new(replica.network.clone(), replica.verifier.clone()),
             backfill: Backfill::open(&replica.network, db),
             older_seal_fetcher: None,
@@ -67,7 +74,14 @@ impl Storage {
             .as_ref()
             .map(|it| if it.has_seals_to_verify() { now } else { it.due() });
         let index = self.record_index.due(replica.chain().sealed());
-        let times = [self.pruner.due(), self.jump.due(), self.backfill.due(), older, index];
+        let times = [
+            self.pruner.due(),
+            self.eviction_due(),
+            self.jump.due(),
+            self.backfill.due(),
+            older,
+            index,
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -79,6 +93,20 @@ impl Storage {
     ) -> Option<Monotonic> {
         self.pruner.set_retention(retention, is_paused);
         self.pruner.due()
+    }
+
+    pub(super) fn set_disk_outgrown(&mut self, is_outgrown: bool) {
+        self.evictor.set_disk_outgrown(is_outgrown);
+    }
+
+    /// Tells the owner that this node no longer has all records.
+    pub(super) fn eviction_reason(&self) -> Option<Reason> {
+        let text = format!(
+            "the disk is too small for all records, so this node has deleted those below block {}, which the other \
+             members have. To get them back, move the database to a larger disk and set keep = \"all\"",
+            self.evicted_below?
+        );
+        Some(Reason::new("records_evicted", text))
     }
 
     /// Goes on with a network that lists another checkpoint.
@@ -112,8 +140,10 @@ impl Storage {
             self.jump.stop();
             return false;
         }
-        let is_archive = self.pruner.retention().keep == Keep::All;
-        let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, is_archive);
+        // After a jump all records are fetched, and a node that has evicted some has no room.
+        let avoids_jumps =
+            self.pruner.retention().keep == Keep::All || self.evicted_below.is_some();
+        let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
         let Some(landing) = landing
             .filter(|it| it.lands_above_seal(replica.blocks.chain().newest_adopted_seal().index))
         else {
@@ -131,6 +161,7 @@ impl Storage {
         }
         self.backfill = Backfill::open(&replica.network, &ctx.db);
         self.older_seal_fetcher = None;
+        self.evicted_below = None;
         self.pruner.restart();
         true
     }
@@ -142,6 +173,7 @@ impl Storage {
         replica: &mut Replica,
         versions: &MemberVersions,
     ) {
+        self.settle_eviction(ctx, replica);
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
         self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);
@@ -176,6 +208,10 @@ impl Storage {
         } else {
             None
         };
+        if self.evictor.on_answer(from, request, page.is_some()) {
+            replica.peers.answered(from, true, bytes);
+            return &[];
+        }
         match self.backfill.receive(ctx, from, request, page, &replica.network, &mut replica.peers)
         {
             PageOutcome::Unasked => {}
@@ -244,6 +280,7 @@ impl Storage {
         };
         let answer = sources
             .answer(question)
+            .filter(|_| !self.evictor.must_decline(question))
             .map(|answer| Message::Past { request, answer: Box::new(answer) });
         ctx.out.send(to, answer.unwrap_or(Message::Gone { request }));
     }
@@ -253,12 +290,29 @@ impl Storage {
         KeptStatus {
             first_height: self.history_floor.height,
             first_seal: self.history_floor.seal,
-            keep_ms: self.pruner.retention().keep_ms(),
+            keep_ms: self.pruner.keep_ms(replica.network.clock.round_ms()),
             pruning: self.pruner.is_running(),
             pruning_waits_for: self.pruner.blocking_member().map(|key| replica.display_name(&key)),
             jump: self.jump.state(),
             fetching_records,
             fetching_blocks,
+        }
+    }
+
+    /// When eviction has work next. It is the last resort after pruning.
+    fn eviction_due(&self) -> Option<Monotonic> {
+        self.evictor.due().filter(|_| self.pruner.is_at_limit() && !self.backfill.lacks_records())
+    }
+
+    /// Evicts old records, or begins to fetch them back if the owner now wants all.
+    fn settle_eviction(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        if self.pruner.retention().keep == Keep::All && self.evicted_below.take().is_some() {
+            pruned::end_eviction(&mut ctx.db);
+            self.backfill = Backfill::open(&replica.network, &ctx.db);
+        } else if self.eviction_due().is_some_and(|at| at <= ctx.now.mono) {
+            let (sealed, own) = (replica.chain().sealed(), replica.key.public());
+            self.evictor.tick(ctx, sealed, &replica.peers, &self.record_index, &own);
+            self.evicted_below = pruned::records_evicted_below(&ctx.db);
         }
     }
 

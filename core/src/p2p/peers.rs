@@ -268,7 +268,7 @@ impl Peers {
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
         if let Some(other) = self.ids_by_key.get(&hello.key).copied() {
-            let duplicate = self.duplicate_to_close(id, other, &hello.key);
+            let duplicate = self.duplicate_to_close(id, other, &hello.key, ctx.now.mono);
             self.close(ctx, duplicate, ByeReason::Duplicate);
             if duplicate == id {
                 return false;
@@ -534,13 +534,23 @@ impl Peers {
     /// could be closed. So both keep the one dialled by the node with the lower key. If one node
     /// has dialled both, the older one is closed: it is a detour, or left over from before a
     /// restart. Before all that, a direct connection wins over a relayed one.
-    fn duplicate_to_close(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
+    fn duplicate_to_close(
+        &self,
+        new: PeerId,
+        old: PeerId,
+        key: &PublicKey,
+        now: Monotonic,
+    ) -> PeerId {
         let is_relayed = |id: &PeerId| self.peers.get(id).is_some_and(|it| it.relayed.is_some());
         if is_relayed(&old) || is_relayed(&new) {
             return if is_relayed(&old) { old } else { new };
         }
         let dialled = |id: &PeerId| self.peers.get(id).is_some_and(|peer| peer.dialled);
-        if dialled(&old) && !dialled(&new) && self.own_key < *key { new } else { old }
+        // A peer that dials much later has lost the old connection, and we have not noticed yet.
+        let old_since = self.peers.get(&old).and_then(Peer::ready_since);
+        let is_simultaneous = old_since.is_some_and(|at| now.since(at) < HELLO_TIMEOUT_MS);
+        let have_crossed = is_simultaneous && dialled(&old) && !dialled(&new);
+        if have_crossed && self.own_key < *key { new } else { old }
     }
 
     fn add_ban(&mut self, ctx: &mut EventContext, peer: &Peer, reason: ByeReason) {
@@ -686,6 +696,13 @@ impl Peers {
         high.is_some_and(|high| {
             high - i128::from(self.network.clock.slot_ms) > now.wall_offset_ms()
         })
+    }
+
+    /// By how much our clock is ahead of more than half of the dial list, or 0 if it is not. `None`
+    /// while too few of them have told us their time.
+    pub(crate) fn clock_lead_ms(&self, now: Now) -> Option<u64> {
+        let (low, _) = self.majority_clock_bounds;
+        Some(u64::try_from(now.wall_offset_ms() - low?).unwrap_or(0))
     }
 
     /// Runs whenever a clock, the dial list or a connection has changed. Our clock counts as wrong

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::filter::{Filter, IndexTerm};
+use super::filter::{Filter, IndexTerm, is_program_topic};
 use super::holders;
 use crate::contract::pruned;
 use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
@@ -66,6 +66,14 @@ impl RecordIndex {
         let mut selection = self.select(db, filter);
         selection.terms.push(topics.iter().map(|topic| IndexTerm::topic(topic)).collect());
         selection
+    }
+
+    /// If records of a filter from a height on may be evicted, the height from which none is.
+    pub fn evicted_below(&self, db: &dyn Reader, filter: &Filter, from: Height) -> Option<Height> {
+        pruned::records_evicted_below(db).filter(|below| {
+            !filter.topic.as_deref().is_some_and(is_program_topic)
+                && self.select(db, filter).at_or_above(db, from) < *below
+        })
     }
 
     /// Whether a block that a round seal covers has a record of this topic.

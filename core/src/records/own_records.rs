@@ -6,10 +6,14 @@
 //! lost, the power goes. So we keep it until a seal covers it, and sign it again whenever neither
 //! the chain nor the mempool has a record of its number.
 //!
-//! Which numbers are taken, only the chain knows. A node that has lost its database has to fetch
-//! the chain first, and even then a block may bring a record that the node had signed before. Then
-//! our own record gets a new number, the next free one. And a number whose content is lost for good
-//! gets an empty record, because blocks take no record before that.
+//! Which numbers are taken, only the chain knows, so a node that has lost its database must wait
+//! (`recovery.rs`). If a block still brings another record under a waiting number, ours gets the
+//! next free one. A number whose content is lost for good gets an empty record, because blocks take
+//! no record before that.
+//!
+//! An *expiring* write must not happen long after its client has given up. After half a minute we
+//! sign an empty record in its place. A peer may still hold the original, so the chain decides
+//! which of the two gets the number. An expiring write never gets another number.
 //!
 //! A client that gets no answer, because it or the node has restarted, repeats its request. There
 //! are two ways to do that safely: with the same *idempotency key*, which we remember for a day, or
@@ -33,8 +37,9 @@ use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::network::RuleSet;
+use crate::types::point::Point;
 use crate::types::record::Record;
-use crate::types::tx::{Body, Tx};
+use crate::types::tx::{Body, Tx, TxKey};
 
 /// How long the idempotency key of a write is remembered.
 const IDEMPOTENCY_KEY_TTL_MS: u64 = DAY_MS;
@@ -59,9 +64,10 @@ pub struct OrderedRecord {
     digest: Hash,
     /// The idempotency key that the client gave.
     key: Option<Hash>,
+    /// When the record was accepted. Once a seal covers it, no earlier than the time of that seal.
     at: Timestamp,
     /// Whether the chain has another record of ours under this number. Until that is sealed a
-    /// better chain may still have this one.
+    /// better chain may still have this one. Without a text, this is a write that has expired.
     is_displaced: bool,
 }
 
@@ -80,9 +86,15 @@ pub struct OwnRecords {
     unsealed_bytes: u64,
     /// No record below this number waits for a seal.
     first_unsealed_number: u64,
+    /// The time by which idempotency keys age. A wrong clock must not be able to advance it.
+    expiry_time: Timestamp,
 }
 
 impl OrderedRecord {
+    fn is_expiring(&self) -> bool {
+        self.key.as_ref().is_some_and(WriteOrder::is_expiring_key)
+    }
+
     /// The bytes that the record will take in a block, or 0 once a seal covers it.
     fn unsealed_bytes(&self) -> u64 {
         self.text.as_ref().map_or(0, |(topic, content)| size(topic, content))
@@ -145,12 +157,31 @@ impl OwnRecords {
             last_fully_sent_at: None,
             unsealed_bytes,
             first_unsealed_number: 0,
+            expiry_time: Timestamp(0),
         }
+    }
+
+    pub(crate) fn set_expiry_time(&mut self, time: Timestamp) {
+        self.expiry_time = time;
+    }
+
+    /// The present number of the record that was submitted with an idempotency key.
+    pub(crate) fn number_of(&self, key: &Hash) -> Option<u64> {
+        self.numbers_by_idempotency_key.get(key).copied()
+    }
+
+    /// Whether the chain has another record under this number than the one that was submitted.
+    pub(crate) fn is_displaced(&self, number: u64) -> bool {
+        self.records.get(&number).is_some_and(|record| record.is_displaced)
+    }
+
+    pub(crate) fn is_expiring(&self, number: u64) -> bool {
+        self.records.get(&number).is_some_and(OrderedRecord::is_expiring)
     }
 
     /// The answer to a repeated write. `None` if we do not know its idempotency key.
     pub(crate) fn answer_for_retry(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
-        let number = *self.numbers_by_idempotency_key.get(&order.key?)?;
+        let number = self.number_of(&order.key?)?;
         let digest = digest(&order.topic, &order.content);
         let is_same = self.records.get(&number).is_some_and(|record| record.digest == digest);
         Some(if is_same { Ok(number) } else { Err(WriteRefusal::KeyUsed) })
@@ -170,6 +201,7 @@ impl OwnRecords {
     }
 
     /// Restores the idempotency key of a recovered record whose signature is marked with it.
+    /// If the same write waits under another number, that copy is dropped.
     pub(crate) fn restore_idempotency_key(
         &mut self,
         ctx: &mut EventContext,
@@ -179,6 +211,9 @@ impl OwnRecords {
         let Some((digest, at)) = self.recovered_from_chain.get(&record.number).copied() else {
             return;
         };
+        if let Some(copy) = self.number_of(&key) {
+            self.remove(ctx, copy);
+        }
         let (text, key) = (Some((record.topic, record.content)), Some(key));
         self.put(ctx, record.number, OrderedRecord { text, digest, key, at, is_displaced: false });
     }
@@ -281,6 +316,18 @@ impl OwnRecords {
         Record { number, topic, content }
     }
 
+    /// The record to sign for a number at the time `now`, and the key to mark the signature with.
+    pub(crate) fn record_to_sign(&self, number: u64, now: Timestamp) -> (Record, Option<Hash>) {
+        // A clock that was set back must not make a write live longer.
+        let has_expired = |record: &OrderedRecord| {
+            record.is_expiring() && now.0.abs_diff(record.at.0) > WriteOrder::EXPIRY_MS
+        };
+        match self.records.get(&number).is_some_and(has_expired) {
+            true => (Record { number, topic: String::new(), content: String::new() }, None),
+            false => (self.record(number), self.idempotency_key(number)),
+        }
+    }
+
     /// Registers our own records in a block that has joined the best chain. `at` is the block's
     /// time.
     pub(crate) fn scan_block(
@@ -305,9 +352,21 @@ impl OwnRecords {
         ctx.db.put(Table::OwnRecords, key_of(record.number), &height);
         let Some(ordered) = self.records.get(&record.number) else { return };
         let is_displaced = ordered.digest != digest(&record.topic, &record.content);
-        if ordered.is_displaced != is_displaced {
+        self.set_displaced(ctx, record.number, is_displaced);
+    }
+
+    /// Notes whether the chain's record with this number is another write than the submitted one.
+    pub(crate) fn set_displaced(
+        &mut self,
+        ctx: &mut EventContext,
+        number: u64,
+        is_displaced: bool,
+    ) {
+        if let Some(ordered) =
+            self.records.get(&number).filter(|it| it.is_displaced != is_displaced)
+        {
             let ordered = OrderedRecord { is_displaced, ..ordered.clone() };
-            self.put(ctx, record.number, ordered);
+            self.put(ctx, number, ordered);
         }
     }
 
@@ -319,7 +378,7 @@ impl OwnRecords {
         record: &Record,
         at: Timestamp,
     ) {
-        if self.records.contains_key(&record.number) || is_expired(at, ctx.now.wall) {
+        if self.records.contains_key(&record.number) || is_expired(at, self.expiry_time) {
             return;
         }
         let digest = digest(&record.topic, &record.content);
@@ -332,7 +391,7 @@ impl OwnRecords {
     fn expire_recovered(&mut self, ctx: &mut EventContext) {
         while let Some((&number, &(_, at))) = self.recovered_from_chain.first_key_value() {
             if self.recovered_from_chain.len() <= IDEMPOTENCY_KEYS_MAX
-                && !is_expired(at, ctx.now.wall)
+                && !is_expired(at, self.expiry_time)
             {
                 return;
             }
@@ -345,25 +404,52 @@ impl OwnRecords {
     /// idempotency keys for a day. A displaced record gets the next free number. `in_chain` is our
     /// last number in the chain, sealed or not.
     pub fn sealed(&mut self, ctx: &mut EventContext, last: u64, in_chain: u64) {
+        self.expiry_time = ctx.now.wall;
+        self.forget_sealed(ctx, None, last, in_chain, ctx.now.wall);
+    }
+
+    /// Like [`OwnRecords::sealed`], but does not go by the wall clock. With our key `own` it also
+    /// recovers the records that have displaced others.
+    pub(crate) fn forget_sealed(
+        &mut self,
+        ctx: &mut EventContext,
+        own: Option<&PublicKey>,
+        last: u64,
+        in_chain: u64,
+        sealed_at: Timestamp,
+    ) {
         self.expire_recovered(ctx);
         let waiting = self.records.range(self.first_unsealed_number..).map(|(number, _)| *number);
         let covered: Vec<u64> = waiting.take_while(|number| *number <= last).collect();
         self.first_unsealed_number = self.first_unsealed_number.max(last.saturating_add(1));
         for number in covered {
             let record = &self.records[&number];
-            if record.is_displaced && record.text.is_some() {
+            let is_displaced = record.is_displaced && record.text.is_some();
+            let winner = own.filter(|_| is_displaced).and_then(|own| {
+                let Body::Record(winner) = find_in_chain(ctx, own, number)?.body else {
+                    return None;
+                };
+                (!winner.content.is_empty()).then_some(winner)
+            });
+            // An expired write keeps its row, so that a retry does not revive it.
+            if is_displaced && (winner.is_some() || !record.is_expiring()) {
                 let next = self.next_number(in_chain);
                 let displaced = self.remove(ctx, number).expect("it is there");
-                self.put(ctx, next, OrderedRecord { is_displaced: false, ..displaced });
+                if !displaced.is_expiring() {
+                    self.put(ctx, next, OrderedRecord { is_displaced: false, ..displaced });
+                }
+                if let Some(winner) = winner {
+                    self.recover_from_chain(ctx, &winner, sealed_at);
+                }
             } else if record.key.is_none() {
                 self.remove(ctx, number);
             } else if record.text.is_some() {
-                let record = OrderedRecord { text: None, ..record.clone() };
+                let record = OrderedRecord { text: None, at: record.at.max(sealed_at), ..*record };
                 self.put(ctx, number, record);
             }
         }
         while let Some((&number, record)) = self.records.first_key_value() {
-            let is_old = is_expired(record.at, ctx.now.wall)
+            let is_old = is_expired(record.at, self.expiry_time)
                 || self.numbers_by_idempotency_key.len() > IDEMPOTENCY_KEYS_MAX;
             if number > last || !is_old {
                 return;
@@ -372,7 +458,8 @@ impl OwnRecords {
         }
     }
 
-    fn next_number(&self, last: u64) -> u64 {
+    /// The first free number, if `last` is our last one in the chain.
+    pub(crate) fn next_number(&self, last: u64) -> u64 {
         self.records.keys().next_back().copied().unwrap_or(0).max(last) + 1
     }
 
@@ -401,10 +488,24 @@ impl OwnRecords {
     }
 }
 
+/// Whether only its signature in the chain can show that a write repeats this record of ours.
+pub(crate) fn is_known_only_from_chain(db: &dyn Reader, number: u64) -> bool {
+    let stored = db.get(Table::Outbox, &key_of(number));
+    stored.and_then(|it| tables::parse::<OrderedRecord>(&it)).is_some_and(|it| it.key.is_none())
+}
+
 /// The height of the block that holds the record of ours with this number, unless it was undone
 /// since.
 pub fn height_of(db: &dyn Reader, number: u64) -> Option<Height> {
     tables::parse(&db.get(Table::OwnRecords, &key_of(number))?)
+}
+
+/// The message of the best chain that holds the record of our key `own` with this number.
+pub(crate) fn find_in_chain(ctx: &EventContext, own: &PublicKey, number: u64) -> Option<Tx> {
+    let height = height_of(&ctx.db, number)?;
+    let body = ctx.db.body(&Point { height, hash: tables::main_hash(&ctx.db, height)? })?;
+    let wanted = TxKey::Record { sender: *own, number };
+    body.messages.iter().find(|tx| tx.key() == wanted).cloned()
 }
 
 #[cfg(test)]
@@ -515,6 +616,17 @@ mod tests {
         test.event(|it, ctx| it.sealed(ctx, 3, 3));
         let next: Vec<_> = test.records.after(3).map(|it| (it.number, it.content)).collect();
         assert_eq!(next, [(4, "b".to_owned())]);
+    }
+
+    #[test]
+    fn key_of_a_write_that_waited_for_days_lasts_a_day_from_its_seal() {
+        let mut test = Fixture::new();
+        test.order("a", None, Some(1)).expect("there is room");
+        test.event(|it, ctx| {
+            ctx.now.wall = ctx.now.wall.plus(2 * IDEMPOTENCY_KEY_TTL_MS);
+            it.sealed(ctx, 1, 1);
+        });
+        assert_eq!(test.records.number_of(&Hash([1; 32])), Some(1));
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl Backfill {
     pub(crate) fn open(network: &Network, db: &dyn Reader) -> Backfill {
         let answer_ms = answer_ms(network.clock.slot_ms);
         let (missing_records, peer_picker) =
-            (pruned::get(db, RowKind::MissingRecords, &[]), Lottery::new(answer_ms));
+            (pruned::records_to_fetch(db), Lottery::new(answer_ms));
         Backfill {
             answer_timeout_ms: answer_ms,
             missing_records,
@@ -245,7 +245,10 @@ impl Backfill {
             is_kept && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
         };
         self.current_peer = self.current_peer.filter(|source| now < source.until).or_else(|| {
-            let holders: Vec<PeerId> = peers.ready().filter(has).map(|peer| peer.id).collect();
+            let holders: Vec<&Peer> = peers.ready().filter(has).collect();
+            let has_direct_source = holders.iter().any(|it| peers.is_reliable_and_direct(it));
+            let holders = holders.iter().filter(|it| it.relayed.is_none() || !has_direct_source);
+            let holders: Vec<PeerId> = holders.map(|peer| peer.id).collect();
             let peer = self.peer_picker.draw(now, &holders, peers)?;
             Some(PeerTurn {
                 peer,
@@ -284,44 +287,44 @@ impl Backfill {
         let now = ctx.now.mono;
         let took_ms = self.answer_timeout_ms.saturating_sub(self.next_request_at.since(now));
         let Some(((blocks, next), range)) = page.zip(self.next_range()) else {
-            peers.failed(from);
-            (self.current_peer, self.next_request_at) = (None, now.plus(RETRY_MS));
-            return PageOutcome::Stored(0);
+            return self.ask_another_peer(peers, from, now);
         };
         self.next_request_at = now.plus(PAUSE_BETWEEN_PAGES_MS);
-        let mut stored = 0;
-        let is_honest = match verify_page(blocks, next, range, &seal) {
-            None => false,
-            Some(points)
-                if points.iter().any(|it| {
-                    tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash)
-                }) =>
-            {
-                (self.current_peer, self.next_request_at) = (None, Monotonic(u64::MAX));
-                return PageOutcome::Contradicts;
-            }
-            Some(points) => {
-                let is_stored = |(point, block): &(&Point, &OldBlock)| {
-                    store_block_with_proof(
-                        &mut ctx.db,
-                        network,
-                        point,
-                        block,
-                        &seal,
-                        range.with_recordless_blocks,
-                    )
-                };
-                stored = points.iter().zip(blocks).take_while(is_stored).count();
-                stored == blocks.len() && self.record_page(ctx, blocks, next)
-            }
+        let Some(points) = verify_page(blocks, next, range, &seal) else {
+            // After a restart of the network, an honest peer may have another history.
+            return self.ask_another_peer(peers, from, now);
         };
-        if is_honest {
+        let contradicts =
+            |it: &Point| tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash);
+        if points.iter().any(contradicts) {
+            (self.current_peer, self.next_request_at) = (None, Monotonic(u64::MAX));
+            return PageOutcome::Contradicts;
+        }
+        let is_stored = |(point, block): &(&Point, &OldBlock)| {
+            store_block_with_proof(
+                &mut ctx.db,
+                network,
+                point,
+                block,
+                &seal,
+                range.with_recordless_blocks,
+            )
+        };
+        let stored = points.iter().zip(blocks).take_while(is_stored).count();
+        if stored == blocks.len() && self.record_page(ctx, blocks, next) {
             peers.rate(from, true, took_ms, self.answer_timeout_ms);
         } else {
             peers.ban(ctx, from, ByeReason::Invalid);
             self.current_peer = None;
         }
         PageOutcome::Stored(stored)
+    }
+
+    /// Gives up on a peer that has sent no useful page.
+    fn ask_another_peer(&mut self, peers: &mut Peers, from: PeerId, now: Monotonic) -> PageOutcome {
+        peers.failed(from);
+        (self.current_peer, self.next_request_at) = (None, now.plus(RETRY_MS));
+        PageOutcome::Stored(0)
     }
 
     /// Notes that a page is stored. False if its sender has left out a block.

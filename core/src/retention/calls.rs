@@ -98,6 +98,20 @@ pub(super) fn mark_topic_pruned(db: &mut Overlay, topic: &str, below: Height) {
 /// Deletes a block below the floor, and all that was kept for it alone.
 pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, messages: &[Tx]) {
     let height = point.height;
+    for record in records(messages) {
+        mark_topic_pruned(db, &record.topic, height.next());
+        let own = record.number.to_be_bytes().to_vec();
+        if db.get(Table::OwnRecords, &own).and_then(|it| tables::parse(&it)) == Some(height) {
+            db.delete(Table::OwnRecords, own);
+        }
+    }
+    index.remove(db, height, messages);
+    delete_block_and_proof(db, point);
+}
+
+/// Deletes a block below the floor, and what only the proofs of its records need.
+pub(super) fn delete_block_and_proof(db: &mut Overlay, point: &Point) {
+    let height = point.height;
     let named =
         |db: &dyn Reader, at: Height| Some(pruned::header_at(db, at)?.header.header.seal.index);
     let beside = [
@@ -108,14 +122,6 @@ pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, m
     if let Some(seal) = named(db, height).filter(|seal| !is_shared(seal)) {
         db.delete(Table::OwnRecords, RowKind::NamedCheckpoint.key(&seal.to_be_bytes()));
     }
-    for record in records(messages) {
-        mark_topic_pruned(db, &record.topic, height.next());
-        let own = record.number.to_be_bytes().to_vec();
-        if db.get(Table::OwnRecords, &own).and_then(|it| tables::parse(&it)) == Some(height) {
-            db.delete(Table::OwnRecords, own);
-        }
-    }
-    index.remove(db, height, messages);
     super::sweep::delete_block(db, point);
     history::prune_subtrees_around(db, height, pruned::Floor::of(db).height);
 }

@@ -61,7 +61,7 @@ impl<'a> Export<'a> {
             None => Anchor::genesis(network).checkpoint,
         };
         let lacks_base = sealed.index > 0 && base::read_base(db, network, &sealed).is_none();
-        if lacks_base || pruned::missing_records(db).is_some() {
+        if lacks_base || !pruned::has_all_records(db) {
             return Err(ExportError::Incomplete);
         }
         Ok(Export { db, network, floor: Floor::of(db), sealed })
@@ -265,7 +265,7 @@ pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
 impl fmt::Display for ExportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            ExportError::Incomplete => "the node has started at a recent seal, and does not have all that an export needs yet",
+            ExportError::Incomplete => "the node has started at a recent seal or evicted records, and does not have all that an export needs yet",
             ExportError::Behind => "the archive has a later seal than this node",
             ExportError::Unconnected => "the seals of this node do not follow from those of the archive",
             ExportError::Damaged => "a row is missing in the database",

@@ -31,7 +31,7 @@ impl StoredHistoryExtent {
             floor: Floor::of(db),
             prune_progress: pruned::get(db, RowKind::PruneProgress, &[]),
             backfill_progress: pruned::get(db, RowKind::BackfillProgress, &[]),
-            lacks_records: pruned::missing_records(db).is_some(),
+            lacks_records: !pruned::has_all_records(db),
             pruned_below_by_topic: pruned::rows(db, RowKind::CallsPrunedBelow, &[]).collect(),
         }
     }

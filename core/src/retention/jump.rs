@@ -386,7 +386,8 @@ impl Jump {
                 }
                 Some(false) => self.due = Some(ctx.now.mono),
                 None => {
-                    peers.ban(ctx, peer, ByeReason::Invalid);
+                    // The base may hold the unsigned checkpoint of a restart that we do not know.
+                    self.drop_failed_peer(attempt, peers, peer, ctx.now.mono, 1);
                     return None;
                 }
             }

@@ -1,13 +1,17 @@
 //! When a node prunes: once a day, in small steps, and not what a member with an older program
 //! still needs.
+//!
+//! With `Keep::Auto`, a node whose room is exhausted first keeps a day. If that frees too little,
+//! it keeps only the last rounds, since the alternative is to refuse writes.
 
 use super::calls::SnapshottedBlockPruner;
-use super::policy::{Retention, Room};
+use super::policy::{Keep, Retention, Room};
 use super::sweep::{self, PruneLimit, PruneStepOutcome};
 use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::{self, Floor};
+use crate::contract::tables::Reader;
 use crate::membership::versions::{self, MemberVersions};
 use crate::p2p::peers::Peers;
 use crate::records::index::RecordIndex;
@@ -18,12 +22,16 @@ use crate::types::version::FIRST_WITH_CHECKPOINT_SYNC;
 
 /// The pause between two steps. It leaves most of the time to other work.
 const PAUSE_BETWEEN_STEPS_MS: u64 = 50;
+/// By this time after a pass, the driver has measured how much room it has made.
+pub(super) const MEASUREMENT_DELAY_MS: u64 = 1_500;
 
 /// Schedules the passes of pruning, and runs each in small steps.
 #[derive(Default)]
 pub(crate) struct Pruner {
     retention: Retention,
     is_paused: bool,
+    /// How many passes have begun with `Keep::Auto` since room became exhausted.
+    passes_while_exhausted: u8,
     /// The pass that is under way, and the floor before it.
     current_pass: Option<(PruneLimit, Floor)>,
     /// The last phase of the current pass, which deletes calls that snapshots cover.
@@ -37,6 +45,7 @@ impl Pruner {
     pub(crate) fn set_retention(&mut self, retention: Retention, is_paused: bool) {
         if retention != self.retention {
             (self.next_step_at, self.blocking_member) = (Monotonic(0), None);
+            self.passes_while_exhausted = 0;
         }
         // A pass goes on when it has made room. Otherwise the database would stay at the threshold,
         // and prune all day.
@@ -53,6 +62,20 @@ impl Pruner {
 
     pub(crate) fn retention(&self) -> Retention {
         self.retention
+    }
+
+    /// For how long blocks are kept at present. `None` if none are pruned.
+    pub(crate) fn keep_ms(&self, round_ms: u64) -> Option<u64> {
+        if self.keeps_minimum() { Some(round_ms) } else { self.retention.keep_ms() }
+    }
+
+    /// Whether room is still exhausted, although all is pruned that can be.
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.keeps_minimum() && !self.is_running() && !self.is_paused
+    }
+
+    fn keeps_minimum(&self) -> bool {
+        self.passes_while_exhausted > 1
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -83,12 +106,8 @@ impl Pruner {
         if self.due().is_none_or(|at| now < at) {
             return false;
         }
-        let (sealed, keep_ms) = (chain.sealed(), self.retention.keep_ms().unwrap_or(u64::MAX));
-        let (limit, before) = *self.current_pass.get_or_insert_with(|| {
-            self.snapshotted_blocks = None;
-            let (newest, anchor) = (sealed.checkpoint.round, chain.oldest_state_index(&ctx.db));
-            (PruneLimit::new(&ctx.db, network, newest, anchor, keep_ms), Floor::of(&ctx.db))
-        });
+        let sealed = chain.sealed();
+        let (limit, before) = self.current_pass.unwrap_or_else(|| self.begin_pass(&ctx.db, chain));
         let must_prune = self.retention.room >= Room::Short;
         let connected = peers
             .ready()
@@ -120,9 +139,7 @@ impl Pruner {
         (self.blocking_member, self.next_step_at) = match progress {
             PruneStepOutcome::More => (None, now.plus(PAUSE_BETWEEN_STEPS_MS)),
             PruneStepOutcome::NeededBy(member) => (Some(member), now.plus(2 * round_ms)),
-            PruneStepOutcome::Done => {
-                (None, now.plus(self.retention.pass_ms(round_ms).unwrap_or(0)))
-            }
+            PruneStepOutcome::Done => (None, now.plus(self.pause_between_passes_ms(round_ms))),
         };
         if progress == PruneStepOutcome::More {
             return false;
@@ -133,5 +150,28 @@ impl Pruner {
             ctx.out.note(Note::Pruned { below: floor });
         }
         floor != before.height
+    }
+
+    /// Begins a pass, and returns its limit and the floor before it.
+    fn begin_pass(&mut self, db: &dyn Reader, chain: &Chain) -> (PruneLimit, Floor) {
+        self.snapshotted_blocks = None;
+        if self.retention == (Retention { keep: Keep::Auto, room: Room::Exhausted }) {
+            self.passes_while_exhausted = self.passes_while_exhausted.saturating_add(1);
+        }
+        let (newest, anchor) = (chain.sealed().checkpoint.round, chain.oldest_state_index(db));
+        let keep_ms = self.retention.keep_ms().unwrap_or(u64::MAX);
+        let limit = match self.keeps_minimum() {
+            true => PruneLimit::minimal(db, newest, anchor),
+            false => PruneLimit::new(db, chain.network(), newest, anchor, keep_ms),
+        };
+        *self.current_pass.insert((limit, Floor::of(db)))
+    }
+
+    fn pause_between_passes_ms(&self, round_ms: u64) -> u64 {
+        match self.passes_while_exhausted {
+            0 => self.retention.pass_ms(round_ms).unwrap_or(0),
+            1 => MEASUREMENT_DELAY_MS,
+            _ => round_ms,
+        }
     }
 }

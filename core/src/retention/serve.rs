@@ -44,7 +44,7 @@ impl HistoryServer<'_> {
             PastQuestion::Blocks { from, until, size, all } => {
                 let is_here = match all {
                     true => !Floor::of(db).is_above(from),
-                    false => pruned::missing_records(db).is_none(),
+                    false => pruned::has_all_records(db),
                 };
                 (is_here && until.0 <= size && size <= sealed.height.0).then_some(())?;
                 self.read_page(from, until, size, all)?

@@ -69,6 +69,12 @@ impl PruneLimit {
             height: kept.map_or_else(|| Floor::of(db).height, |it| it.checkpoint().height),
         }
     }
+
+    /// Keeps only what a node needs to go on: the blocks from the seal `anchor` on.
+    pub(crate) fn minimal(db: &dyn Reader, newest: Round, anchor: u64) -> PruneLimit {
+        let height = tables::seal(db, anchor).map_or(Height(0), |it| it.checkpoint().height);
+        PruneLimit { round: Round(newest.0.saturating_sub(1)), height }
+    }
 }
 
 /// Prunes the next blocks and seals, within the budget of one step.

@@ -12,7 +12,7 @@
 //! stop us, and no peer can make us sign.
 
 use crate::contract::note::{ClockDistrust, Note};
-use crate::types::clock::{Monotonic, Now, Timestamp};
+use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::network::{ClockSource, Network};
 use crate::types::sign::SignState;
 
@@ -31,12 +31,25 @@ pub struct Timekeeper {
     /// When the wall clock is trusted again after somebody has set it.
     untrusted_until: Option<Monotonic>,
     distrust_reason: Option<ClockDistrust>,
+    /// The sum of the recent steps of the wall clock in milliseconds, and when the last one was.
+    recent_steps: (i64, Monotonic),
 }
 
 impl Timekeeper {
     /// Why the clock is not trusted, so that nothing may be signed; `None` when it is.
     pub fn distrust(&self) -> Option<ClockDistrust> {
         self.distrust_reason
+    }
+
+    /// The wall time as if the clock had not been set forward in the last day. A node that seals
+    /// alone has no other witness against its clock.
+    pub(crate) fn wall_without_recent_steps(&self, now: Now) -> Timestamp {
+        Timestamp(now.wall.0.saturating_sub(self.recent_steps_ms(now).max(0).unsigned_abs()))
+    }
+
+    fn recent_steps_ms(&self, now: Now) -> i64 {
+        let (ms, at) = self.recent_steps;
+        if now.mono.since(at) < DAY_MS { ms } else { 0 }
     }
 
     /// Compares the clocks, and returns what has changed. `built` is the date of this software.
@@ -52,6 +65,7 @@ impl Timekeeper {
         let mut notes = Vec::new();
         if let Some(ms) = self.detect_clock_step(now) {
             self.untrusted_until = Some(now.mono.plus(network.clock.slot_ms));
+            self.recent_steps = (self.recent_steps_ms(now).saturating_add(ms), now.mono);
             notes.push(Note::ClockStepped { ms });
         }
         if self.untrusted_until.is_some_and(|until| now.mono >= until) {
@@ -149,6 +163,17 @@ mod tests {
                 SignState::default(),
             );
         }
+    }
+
+    #[test]
+    fn step_forward_ages_nothing_for_a_day() {
+        let mut timekeeper = Timekeeper::default();
+        let times = [(0, 0), (2, 0), (3, 1)].map(|(wall, mono)| {
+            let now = now(START + wall * DAY_MS, mono * DAY_MS, true);
+            timekeeper.observe(now, &Network::main(), Timestamp(0), &SignState::default(), false);
+            timekeeper.wall_without_recent_steps(now).0
+        });
+        assert_eq!(times, [START, START, START + 3 * DAY_MS]);
     }
 
     #[test]

@@ -70,8 +70,18 @@ pub struct Ticket {
 
 impl Gateway {
     /// Opens the journal, and resumes sending its calls. No member needs to be reachable yet.
-    #[allow(clippy::disallowed_methods, reason = "its disk must not hold up the caller")]
     pub fn open(options: Options) -> Result<Gateway, Error> {
+        Gateway::start(options, false)
+    }
+
+    /// Like [`Gateway::open`], but takes back the numbers that a member has used before the range
+    /// had a key. If the directory is a backup, writes may run twice.
+    pub fn open_and_reclaim_range(options: Options) -> Result<Gateway, Error> {
+        Gateway::start(options, true)
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "its disk must not hold up the caller")]
+    fn start(options: Options, is_journal_trusted: bool) -> Result<Gateway, Error> {
         let Options { dir, nodes, space, coordinator } = options;
         hypernode_runner::topic(<hypernode_kv::Store as hypernode_runner::Program>::NAME, &space)
             .map_err(Error::Stopped)?;
@@ -88,7 +98,7 @@ impl Gateway {
         let (asked, why) = (Arc::clone(&nodes), Arc::clone(&stop_reason));
         let thread = Builder::new().name("gateway".to_owned()).spawn(move || {
             let work = Worker::new(journal, &asked, etcd);
-            if let Err(fault) = smol::block_on(work.run(&queue)) {
+            if let Err(fault) = smol::block_on(work.run(&queue, is_journal_trusted)) {
                 why.get_or_init(|| fault.into());
             }
             queue.close();

@@ -12,6 +12,7 @@ use hypernode_runner::ranges::{
     CallGroup, GROUP_MAX, GatewaySigningKey, Outcome, Signature, decode, digest, encode,
 };
 use hypernode_runner::{CALL_BYTES_MAX, Error, Fault};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// How many calls may be unconfirmed, and for how many past calls idempotency keys are kept.
@@ -20,6 +21,7 @@ const UNCONFIRMED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The longest result that is kept for a client that asks again.
 const STORED_RESULT_BYTES_MAX: usize = 1024;
 const LMDB_MAP_BYTES: usize = 512 * 1024 * 1024;
+const CHECKSUM_BYTES: usize = 8;
 const HEAD_KEY: &[u8] = b"head";
 /// The seed of the gateway's key. A journal of release 0.2.0 has none, and keeps its range without
 /// one.
@@ -53,6 +55,8 @@ pub(crate) type StoredCall = (u64, Option<Outcome>);
 
 pub(crate) struct Journal {
     pub head: Head,
+    /// Whether the journal was created when it was opened, and so cannot be a backup.
+    pub is_new: bool,
     /// The key that signs our groups. Invariant: its `owner()` equals `head.owner`.
     pub key: Option<GatewaySigningKey>,
     env: Env<WithoutTls>,
@@ -74,7 +78,8 @@ impl Journal {
         let calls = env.create_database(&mut txn, Some("calls"))?;
         let call_by_idempotency_key = env.create_database(&mut txn, Some("keys"))?;
         let meta: Database<Bytes, Bytes> = env.create_database(&mut txn, Some("gateway"))?;
-        let head = meta.get(&txn, HEAD_KEY)?.map(decode::<Head>).transpose()?;
+        let head = meta.get(&txn, HEAD_KEY)?.map(decode_row::<Head>).transpose()?;
+        let is_new = head.is_none();
         let head = match head {
             Some(head) => head,
             None => Head {
@@ -83,7 +88,7 @@ impl Journal {
                 ..Head::default()
             },
         };
-        let seed = meta.get(&txn, SIGNING_SEED_ROW_KEY)?.map(decode).transpose()?;
+        let seed = meta.get(&txn, SIGNING_SEED_ROW_KEY)?.map(decode_row).transpose()?;
         // Release 0.2.0 may have drawn another owner since.
         let key = seed.map(GatewaySigningKey::from_seed).filter(|key| key.owner() == head.owner);
         if head.space != space {
@@ -92,10 +97,10 @@ impl Journal {
                 head.space
             )));
         }
-        meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
+        meta.put(&mut txn, HEAD_KEY, &encode_row(&head))?;
         txn.commit()?;
         File::open(dir)?.sync_all()?;
-        Ok(Journal { head, key, env, calls, call_by_idempotency_key, meta, _lock: lock })
+        Ok(Journal { head, is_new, key, env, calls, call_by_idempotency_key, meta, _lock: lock })
     }
 
     /// Stores calls with one flush. A call with a known idempotency key keeps its earlier number.
@@ -135,7 +140,7 @@ impl Journal {
         }
         key.iter()
             .try_for_each(|(key, _)| self.call_by_idempotency_key.put(txn, key, &head.next))?;
-        self.calls.put(txn, &head.next, &encode(&Entry { key, state: Err(call.to_vec()) }))?;
+        self.calls.put(txn, &head.next, &encode_row(&Entry { key, state: Err(call.to_vec()) }))?;
         head.waiting_bytes += call.len() as u64;
         head.next += 1;
         Ok(Ok((head.next - 1, None)))
@@ -148,7 +153,7 @@ impl Journal {
             CallGroup { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
         let (txn, mut bytes) = (self.env.read_txn()?, group.bytes() + size_of::<Signature>());
         for row in self.calls.range(&txn, &(self.head.done..))?.take(GROUP_MAX) {
-            let call = decode::<Entry>(row?.1)?.state.err().unwrap_or_default();
+            let call = decode_row::<Entry>(row?.1)?.state.err().unwrap_or_default();
             bytes += CallGroup::bytes_of(&call);
             if bytes > CALL_BYTES_MAX && !group.calls.is_empty() {
                 break;
@@ -167,7 +172,7 @@ impl Journal {
                 let state = Ok(outcome.clone().unless(outcome.bytes() > STORED_RESULT_BYTES_MAX));
                 match key {
                     Some(_) => {
-                        journal.calls.put(txn, &head.done, &encode(&Entry { key, state }))?
+                        journal.calls.put(txn, &head.done, &encode_row(&Entry { key, state }))?
                     }
                     None => _ = journal.calls.delete(txn, &head.done)?,
                 }
@@ -196,8 +201,12 @@ impl Journal {
     }
 
     fn forget_call(&self, txn: &mut RwTxn<'_>, number: u64) -> Result<(), Fault> {
-        if let Some((key, _)) =
-            self.calls.get(txn, &number)?.map(decode::<Entry>).transpose()?.and_then(|it| it.key)
+        if let Some((key, _)) = self
+            .calls
+            .get(txn, &number)?
+            .map(decode_row::<Entry>)
+            .transpose()?
+            .and_then(|it| it.key)
         {
             self.call_by_idempotency_key.delete(txn, &key)?;
             self.calls.delete(txn, &number)?;
@@ -206,7 +215,7 @@ impl Journal {
     }
 
     fn entry(&self, txn: &RwTxn<'_>, number: u64) -> Result<Entry, Fault> {
-        decode(self.calls.get(txn, &number)?.unwrap_or_default())
+        decode_row(self.calls.get(txn, &number)?.unwrap_or_default())
     }
 
     fn transact<T>(
@@ -215,7 +224,7 @@ impl Journal {
     ) -> Result<T, Fault> {
         let (mut txn, mut head) = (self.env.write_txn()?, self.head.clone());
         let result = work(self, &mut txn, &mut head)?;
-        self.meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
+        self.meta.put(&mut txn, HEAD_KEY, &encode_row(&head))?;
         txn.commit()?;
         self.head = head;
         Ok(result)
@@ -229,6 +238,39 @@ fn create_signing_key(
 ) -> Result<GatewaySigningKey, Fault> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("Linux has random bytes");
-    meta.put(txn, SIGNING_SEED_ROW_KEY, &encode(&seed))?;
+    meta.put(txn, SIGNING_SEED_ROW_KEY, &encode_row(&seed))?;
     Ok(GatewaySigningKey::from_seed(seed))
+}
+
+/// Encodes a row and appends a checksum, since LMDB has none. Older releases ignore it.
+fn encode_row(value: &impl Serialize) -> Vec<u8> {
+    let mut row = encode(value);
+    row.extend(digest::<CHECKSUM_BYTES>(&row));
+    row
+}
+
+/// Decodes a row, and fails if its checksum is wrong. The rows of older releases have none.
+fn decode_row<T: Serialize + DeserializeOwned>(row: &[u8]) -> Result<T, Fault> {
+    let value = decode(row)?;
+    let expected = encode_row(&value);
+    match row == expected || row == &expected[..expected.len() - CHECKSUM_BYTES] {
+        true => Ok(value),
+        false => Err(Fault::Broken(
+            "a row of the gateway's database is damaged; check the disk".to_owned(),
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_call_is_refused_and_a_row_without_checksum_is_read() {
+        let entry = Entry { key: None, state: Err(b"put door open".to_vec()) };
+        let mut row = encode_row(&entry);
+        assert!(decode_row::<Entry>(&row).is_ok() && decode_row::<Entry>(&encode(&entry)).is_ok());
+        row[8] ^= 1;
+        assert!(decode_row::<Entry>(&row).is_err());
+    }
 }

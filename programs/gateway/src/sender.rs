@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use hypernode_kv::messages::{Found, Query};
 use hypernode_kv::{Store, write_timeout};
 use hypernode_runner::ranges::{self, CallGroup, Epoch, GroupResult, Outcome};
 use hypernode_runner::{CALL_BYTES_MAX, Error, Fault, Program};
+use prost::Message;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use smol::Timer;
@@ -16,7 +18,7 @@ use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 
 use crate::coordinator::CoordinatorClient;
-use crate::journal::{IdempotencyKeyHash, Journal};
+use crate::journal::{Head, IdempotencyKeyHash, Journal};
 use crate::servers::FailoverServers;
 
 /// How long a member may take before the next is asked. The time doubles when none answers.
@@ -45,6 +47,23 @@ impl MemberClient {
 
     pub(crate) async fn fetch_epoch(&self) -> Result<Epoch, Error> {
         self.fetch_epoch_document().await
+    }
+
+    /// How many calls of a range have run, counting all that are final at any member.
+    async fn count_calls_run(&self, range: u64) -> Result<u64, Error> {
+        let unavailable = |why: &str| Error::Unavailable(why.to_owned());
+        let fresh = Some(Query { fresh: true, ..Query::default() }.encode_to_vec().into());
+        let (member, found) =
+            self.servers.ask(&self.url_path("query"), fresh, READ_TIMEOUT).await?;
+        if !Found::decode(found).is_ok_and(|it| it.refusal.is_empty()) {
+            self.servers.fail_over_from(member);
+            return Err(unavailable("a member cannot tell whether it is up to date"));
+        }
+        let (other, epoch) = self.servers.ask(&self.url_path("epoch"), None, READ_TIMEOUT).await?;
+        let epoch = serde_json::from_slice::<Epoch>(&epoch).ok().filter(|_| other == member);
+        let epoch =
+            epoch.ok_or_else(|| unavailable("a member has not said which writes have run"))?;
+        Ok(epoch.ranges.get(&range).copied().unwrap_or(0))
     }
 
     /// The longest call that the members take. One of release 0.2.0 does not say.
@@ -99,8 +118,15 @@ impl<'a> Worker<'a> {
     }
 
     /// Runs until the channel of submissions closes, or a fault stops the gateway.
-    pub(crate) async fn run(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
-        self.send_journaled_calls()
+    /// `is_trusted` says that the operator vouches for the journal being the newest.
+    pub(crate) async fn run(
+        &self,
+        submissions: &Receiver<Submission>,
+        is_trusted: bool,
+    ) -> Result<(), Fault> {
+        let may_be_old = !is_trusted && !self.journal.borrow().is_new;
+        let unchecked = may_be_old.then(|| self.journal.borrow().head.clone());
+        self.send_journaled_calls(unchecked)
             .or(self.publish_epochs())
             .or(self.journal_submissions(submissions))
             .await
@@ -134,7 +160,8 @@ impl<'a> Worker<'a> {
         clients.push(result);
     }
 
-    async fn send_journaled_calls(&self) -> Result<(), Fault> {
+    /// `unchecked` is the journal's head at the start, if it may be that of a backup.
+    async fn send_journaled_calls(&self, mut unchecked: Option<Head>) -> Result<(), Fault> {
         loop {
             let head = self.journal.borrow().head.clone();
             let Some(range) = head.range else {
@@ -150,7 +177,10 @@ impl<'a> Worker<'a> {
                 continue;
             }
             let group = self.journal.borrow().next_unconfirmed_group(range)?;
-            match self.send_group(&group).await {
+            if let Some(at_start) = unchecked.take() {
+                self.check_not_restored(range, &at_start).await?;
+            }
+            match self.send_group(&group, true).await {
                 GroupResult::All(outcomes) => self.confirm(group.first, outcomes)?,
                 // Two coordinators have given out the same number.
                 GroupResult::Taken if group.first == 0 => {
@@ -162,19 +192,37 @@ impl<'a> Worker<'a> {
                     ));
                 }
                 GroupResult::Taken | GroupResult::Gap | GroupResult::Used => {
-                    return Err(Fault::Broken(format!(
-                        "the members do not expect call {} of range {range}: this directory is a copy, a backup, or of another network",
-                        group.first
-                    )));
+                    return Err(unexpected_call(range, group.first));
                 }
             }
         }
     }
 
+    /// Fails if the members have run calls that the journal did not know at the start.
+    ///
+    /// The members do not always notice that themselves. They take a new call that equals the last
+    /// one for a repeat, and the first signature that a range sees moves it back. The groups sent
+    /// here are empty, and change nothing.
+    async fn check_not_restored(&self, range: u64, head: &Head) -> Result<(), Fault> {
+        let report = |why| self.nodes.set_stall_reason(why);
+        let count = async || self.nodes.count_calls_run(range).await;
+        let calls_run = retry("no member takes writes", report, count).await;
+        let probe = |first| CallGroup { range, owner: head.owner, first, calls: Vec::new() };
+        let is_restored = if calls_run > head.next {
+            // Before our first write, the range may turn out to be another gateway's.
+            head.done > 0 || self.send_group(&probe(u64::MAX), true).await != GroupResult::Taken
+        } else {
+            // After a crash, only the last group can have run without our knowledge.
+            calls_run > head.done
+                && self.send_group(&probe(head.done), false).await == GroupResult::Used
+        };
+        if is_restored { Err(unexpected_call(range, head.done)) } else { Ok(()) }
+    }
+
     /// Asks until the group has run, or each member that answers has said that it cannot.
-    async fn send_group(&self, group: &CallGroup) -> GroupResult {
+    async fn send_group(&self, group: &CallGroup, should_sign: bool) -> GroupResult {
         let mut body = ranges::encode(group);
-        if let Some(key) = &self.journal.borrow().key {
+        if let Some(key) = self.journal.borrow().key.as_ref().filter(|_| should_sign) {
             let topic = format!("{}:{}", Store::NAME, self.nodes.space);
             body.extend(ranges::encode(&key.sign(&topic, group)));
         }
@@ -231,6 +279,12 @@ impl<'a> Worker<'a> {
         };
         CoordinatorClient { servers, path, space: &self.nodes.space }
     }
+}
+
+fn unexpected_call(range: u64, number: u64) -> Fault {
+    Fault::Broken(format!(
+        "the members do not expect call {number} of range {range}: this directory is a copy, a backup, or of another network"
+    ))
 }
 
 /// Retries until `attempt` succeeds. Each new failure is logged and passed to `report`.

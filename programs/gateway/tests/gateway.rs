@@ -50,7 +50,11 @@ struct Network {
 
 impl Network {
     fn start(loss: Loss) -> Network {
-        let members = network::start(network::Rules::AfterSwitch);
+        Network::start_with(network::Rules::AfterSwitch, loss)
+    }
+
+    fn start_with(rules: network::Rules, loss: Loss) -> Network {
+        let members = network::start(rules);
         let lines = Arc::new(Mutex::new(Lines { loss, answers: 0, lost_answers: 0 }));
         let proxies = members.each_ref().map(|it| start_proxy(it.address, lines.clone()));
         Network { members, proxies, lines, directory: tempfile::tempdir().unwrap() }
@@ -66,6 +70,14 @@ impl Network {
 
     fn open(&self, name: &str) -> Gateway {
         open(&self.directory.path().join(name), &self.proxies)
+    }
+
+    fn copy_directory(&self, from: &str, to: &str) {
+        let [from, to] = [from, to].map(|name| self.directory.path().join(name));
+        fs::create_dir(&to).unwrap();
+        for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
+            fs::copy(file.path(), to.join(file.file_name())).unwrap();
+        }
     }
 
     /// What was appended to a prefix, in the order of its revisions. Both members must have the
@@ -89,9 +101,13 @@ impl Network {
 }
 
 fn open(dir: &Path, members: &[SocketAddr]) -> Gateway {
+    Gateway::open(options(dir, members)).unwrap()
+}
+
+fn options(dir: &Path, members: &[SocketAddr]) -> Options {
     let nodes = members.iter().map(|it| Server::Tcp(it.to_string(), None)).collect();
     let space = "default".to_owned();
-    Gateway::open(Options { dir: dir.to_owned(), nodes, space, coordinator: Vec::new() }).unwrap()
+    Options { dir: dir.to_owned(), nodes, space, coordinator: Vec::new() }
 }
 
 fn start_proxy(member: SocketAddr, lines: Arc<Mutex<Lines>>) -> SocketAddr {
@@ -265,11 +281,7 @@ fn refused_write_does_not_hold_up_the_next() {
 fn copied_directory_stops_at_its_first_write_and_the_original_goes_on() {
     let network = Network::start(Loss::Nothing);
     revision(append(&network.open("original"), "a", 0, None));
-    let [from, to] = ["original", "copy"].map(|name| network.directory.path().join(name));
-    fs::create_dir(&to).unwrap();
-    for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
-    }
+    network.copy_directory("original", "copy");
     let (original, copy) = (network.open("original"), network.open("copy"));
     revision(append(&original, "a", 1, None));
 
@@ -279,6 +291,45 @@ fn copied_directory_stops_at_its_first_write_and_the_original_goes_on() {
     assert!(finish(ticket.result()).is_err());
     revision(append(&original, "a", 2, None));
     assert_eq!(network.appended("a"), texts(0..3));
+}
+
+#[test]
+fn restored_directory_does_not_pass_an_old_result_off_as_that_of_a_new_write() {
+    for writes_before in 0..2 {
+        let network = Network::start(Loss::Nothing);
+        let original = network.open("original");
+        (0..writes_before).for_each(|n| _ = revision(append(&original, "a", n, None)));
+        drop(original);
+        network.copy_directory("original", "backup");
+        revision(append(&network.open("original"), "a", 7, Some("monday")));
+
+        let restored = network.open("backup");
+        assert!(finish(append(&restored, "a", 7, Some("tuesday")).unwrap().result()).is_err());
+        assert!(finish(restored.stopped()).to_string().contains("a copy, a backup"));
+    }
+}
+
+#[test]
+fn backup_from_before_the_switch_moves_its_range_back_only_with_consent() {
+    let network = Network::start_with(network::Rules::BeforeSwitch, Loss::Requests);
+    let original = network.open("original");
+    // These calls need two groups, and the members remember only the last.
+    append(&original, "a", 0, None).unwrap();
+    let fill = |gateway: &Gateway, key| finish(gateway.put(b"k", &[0; 30_000], Some(key)));
+    fill(&original, "one").and(fill(&original, "two")).unwrap();
+    drop(original);
+    network.copy_directory("original", "backup");
+    network.lose(Loss::Nothing);
+    revision(fill(&network.open("original"), "two"));
+    network.members[0].switch();
+    revision(append(&network.open("another"), "b", 0, None));
+    assert_eq!(network.appended("a"), ["0"]);
+
+    assert!(finish(network.open("backup").stopped()).to_string().contains("a copy, a backup"));
+    assert_eq!(network.appended("a"), ["0"]);
+    let backup = options(&network.directory.path().join("backup"), &network.proxies);
+    revision(fill(&Gateway::open_and_reclaim_range(backup).unwrap(), "two"));
+    assert_eq!(network.appended("a"), ["0", "0"]);
 }
 
 #[test]

@@ -32,7 +32,15 @@ impl Program for Store {
         let now_ms = if state.is_before_rules_switch() { call.time_ms } else { call.block_time_ms };
         run(state, &command, now_ms)
     }
+
+    fn is_urgent(call: &[u8]) -> bool {
+        call.len() <= KEEP_ALIVE_BYTES_MAX
+            && Command::decode(call).is_ok_and(|it| it.keep_alive.is_some())
+    }
 }
+
+/// No encoded keep-alive is longer than this.
+const KEEP_ALIVE_BYTES_MAX: usize = 16;
 
 /// Runs a command at a time, and returns its response in protobuf.
 fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {

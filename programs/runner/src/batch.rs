@@ -61,6 +61,17 @@ impl Entry {
         matches!(self, Entry::Signed(..) | Entry::Part(_))
     }
 
+    /// Whether the entry has calls, and all of them pass this test.
+    pub(crate) fn has_only_calls(&self, test: fn(&[u8]) -> bool) -> bool {
+        match self {
+            Entry::Call(call) => test(call),
+            Entry::Numbered(group) | Entry::Signed(group, _) => {
+                !group.calls.is_empty() && group.calls.iter().all(|call| test(call))
+            }
+            Entry::Barrier | Entry::Mark | Entry::Root(..) | Entry::Part(_) => false,
+        }
+    }
+
     /// Whether the entry can be written without parts.
     pub(crate) fn fits_record(&self) -> bool {
         match self {

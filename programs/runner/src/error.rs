@@ -28,6 +28,8 @@ impl Error {
     /// How the reason of [`Error::Unavailable`] begins if the node has refused to write the call.
     /// Such a call never runs.
     pub const NOT_WRITTEN: &str = "nothing was written: ";
+    /// The reason of [`Error::Unavailable`] for expiring calls that must not be written again.
+    pub(crate) const GIVEN_UP: &str = "the write was not sealed in time";
 }
 
 impl fmt::Display for Error {

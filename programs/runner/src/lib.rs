@@ -85,6 +85,7 @@ mod position;
 mod program;
 mod progress;
 mod quorum;
+mod quota;
 pub mod ranges;
 #[doc(hidden)]
 pub mod simulation;
@@ -116,3 +117,6 @@ pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
 pub const LONG_CALL_BYTES_MAX: usize = 1536 * 1024;
 /// The maximum length of a record's topic. A test in the node ties it to the core's limit.
 pub const TOPIC_BYTES_MAX: usize = 32;
+/// How the idempotency key of a write with urgent calls begins. The node then keeps the end of its
+/// quota free for the next ones.
+pub const URGENT_KEY_PREFIX: &str = "hypernode-urgent-";

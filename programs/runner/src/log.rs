@@ -108,7 +108,7 @@ pub enum FinalBlockLookup {
 #[non_exhaustive]
 pub struct Quota {
     pub bytes: u64,
-    /// How much of it no block has used yet.
+    /// How much of it is neither used by a block nor needed for records that wait.
     pub bytes_left: u64,
 }
 

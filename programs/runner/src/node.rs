@@ -7,7 +7,7 @@ use std::time::Duration;
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::request::Builder;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -33,6 +33,7 @@ pub struct Node {
     server: Server,
     /// The network id that the node gave in its first answer. Later answers must give the same.
     network_id: Arc<OnceLock<String>>,
+    has_expiring_calls: bool,
 }
 
 #[derive(Deserialize)]
@@ -96,7 +97,40 @@ impl Node {
 
     /// A client of the node with this socket. The node need not be running yet.
     pub fn at(socket: &Path) -> Node {
-        Node { server: Server::Socket(socket.to_owned()), network_id: Arc::default() }
+        Node {
+            server: Server::Socket(socket.to_owned()),
+            network_id: Arc::default(),
+            has_expiring_calls: false,
+        }
+    }
+
+    /// Has the node give up a call after half a minute, so that it cannot run long after its caller
+    /// has turned to another member. Such a call fails with [`Error::Unavailable`].
+    #[must_use]
+    pub fn with_expiring_calls(self) -> Node {
+        Node { has_expiring_calls: true, ..self }
+    }
+
+    /// Writes records and waits for their seal. Returns false if the node does not know `expires`,
+    /// as in release 0.3.0.
+    async fn post_records(
+        &self,
+        list: &[NewRecord<'_>],
+        key: &str,
+        expires: bool,
+    ) -> Result<bool, Error> {
+        // Calls that come during the wait share the next record.
+        let path =
+            if expires { "/v1/records?wait=sealed&expires=1" } else { "/v1/records?wait=sealed" };
+        let (request, body) = build_post_request(path, &list);
+        let read = async |response: Response<Incoming>| match response.status() {
+            StatusCode::BAD_REQUEST if expires => Ok(false),
+            StatusCode::ACCEPTED | StatusCode::GONE if expires => Err(unavailable(Error::GIVEN_UP)),
+            _ => http::whole(error_with_prefix(response, Error::NOT_WRITTEN).await?)
+                .await
+                .map(|_| true),
+        };
+        self.server.ask((request.header("idempotency-key", key), body), read).await
     }
 
     /// The directory for the key space of a topic, from which this node serves its snapshots.
@@ -169,12 +203,10 @@ impl Node {
 impl Log for Node {
     async fn write(&self, topic: &str, key: &str, texts: &[String]) -> Result<(), Error> {
         let list: Vec<_> = texts.iter().map(|content| NewRecord { topic, content }).collect();
-        // Calls that come during the wait share the next record.
-        let (request, body) = build_post_request("/v1/records?wait=sealed", &list);
-        let read = async |response| {
-            http::whole(error_with_prefix(response, Error::NOT_WRITTEN).await?).await
-        };
-        self.server.ask((request.header("idempotency-key", key), body), read).await.map(drop)
+        if !self.post_records(&list, key, self.has_expiring_calls).await? {
+            self.post_records(&list, key, false).await?;
+        }
+        Ok(())
     }
 
     async fn follow(

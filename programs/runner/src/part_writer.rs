@@ -1,9 +1,9 @@
 //! Writes the entries that do not fit a record, one after another and a few parts at a time.
 //!
 //! The chain takes a member's records in order. If all parts were queued at once, short calls would
-//! wait behind them, and for a whole round once the parts have used up the member's quota. Leases
-//! would end meanwhile. So the next parts are queued only when the earlier ones have run, and only
-//! while they leave some of the round's quota to other calls.
+//! wait behind them, and for a whole round once the parts have used up the member's quota. So the
+//! next parts are queued only when the earlier ones have run, and only while they leave some of the
+//! round's quota to other calls.
 
 use std::time::Duration;
 
@@ -17,14 +17,14 @@ use crate::executor::ReplySender;
 use crate::http::unavailable;
 use crate::log::{Log, Quota};
 use crate::machine::Reply;
+use crate::quota::QUOTA_POLL_INTERVAL;
 
 /// The most parts that are queued together. They leave one record of a request to other calls.
 const PARTS_IN_FLIGHT_MAX: usize = 7;
 /// The most that the record of one part takes of the quota: 60 KiB of text, and its envelope.
 const PART_RECORD_BYTES: u64 = 60 * 1024 + 256;
-/// Parts leave the quota divided by this to other calls.
-const QUOTA_RESERVE_DIVISOR: u64 = 16;
-const QUOTA_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Parts leave the quota divided by this to other calls. Half of that is for urgent ones.
+const QUOTA_RESERVE_DIVISOR: u64 = 8;
 
 /// Feeds the parts of long entries into the queue of the short ones.
 pub(crate) struct PartWriter<'a, L> {
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn parts_leave_a_reserve_and_advance_with_any_quota() {
         let parts = |bytes, bytes_left| parts_within(Quota::new(bytes, bytes_left));
-        assert_eq!([1 << 20, 200_000, 120_000].map(|left| parts(1 << 20, left)), [7, 2, 0]);
+        assert_eq!([1 << 20, 200_000, 120_000].map(|left| parts(1 << 20, left)), [7, 1, 0]);
         assert_eq!([parts(65_536, 65_000), parts(4_096, 0), parts(0, 0)], [1; 3]);
     }
 }

@@ -27,6 +27,13 @@ pub trait Program: Send + 'static {
 
     /// Runs a call and returns its result. On a fault, the runner rolls back the call's changes.
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault>;
+
+    /// Whether a call is short, and useless if it is late, like the renewal of a lease. Such a call
+    /// overtakes the member's other calls, may use the end of its quota, and fails at once if the
+    /// node cannot write. This changes no result.
+    fn is_urgent(_call: &[u8]) -> bool {
+        false
+    }
 }
 
 /// A sealed call. Its bytes can be anything, since any member can write any record.

@@ -25,7 +25,8 @@ use crate::progress::SharedProgress;
 use crate::quorum::{self, Quorum, QuorumChecker};
 use crate::ranges::{self, CallGroup, Epoch, GroupResult, Signature};
 use crate::state::{State, open_database};
-use crate::{CALL_BYTES_MAX, TOPIC_BYTES_MAX, writer};
+use crate::writer::{self, Lane};
+use crate::{CALL_BYTES_MAX, TOPIC_BYTES_MAX};
 
 /// How many calls may be queued for the next record. Further callers wait.
 const QUEUED_CALLS_MAX: usize = 1_024;
@@ -43,6 +44,9 @@ type ReadHeightSender = Sender<Result<Option<u64>, Error>>;
 pub struct Space {
     dir: PathBuf,
     calls: Sender<QueuedEntry>,
+    urgent_calls: Sender<QueuedEntry>,
+    /// The program's [`Program::is_urgent`].
+    is_urgent: fn(&[u8]) -> bool,
     /// Entries that need several records. It holds one, so the others go when their callers do.
     long_calls: Sender<QueuedEntry>,
     /// The program's [`Program::CALL_BYTES_MAX`].
@@ -62,6 +66,7 @@ struct NodeThread<L> {
     log: L,
     dir: PathBuf,
     calls: (Sender<QueuedEntry>, Receiver<QueuedEntry>),
+    urgent_calls: Receiver<QueuedEntry>,
     long_calls: Receiver<QueuedEntry>,
     read_height_requests: Receiver<ReadHeightSender>,
     quorum_checker: QuorumChecker,
@@ -85,18 +90,14 @@ impl Space {
             .map_err(|error| unavailable(format_args!("{}: {error}", dir.display())))?;
         let opened = open_database(dir, &topic, P::BYTES_MAX, SimulationSettings::default());
         let shared = SharedProgress::default();
-        shared.with(|it| {
-            it.report = Report {
-                topic,
-                recovered_at: database::last_divergence_height(dir),
-                ..Report::default()
-            }
-        });
+        let recovered_at = database::last_divergence_height(dir);
+        shared.with(|it| it.report = Report { topic, recovered_at, ..Report::default() });
         let (database, head) = opened.inspect_err(|fault| {
             set_stopped(&shared, fault.clone().into_message());
             send_last_report(&log, &shared);
         })?;
         let calls = channel::bounded(QUEUED_CALLS_MAX);
+        let (urgent_calls, urgent_call_queue) = channel::bounded(QUEUED_CALLS_MAX);
         let (long_calls, long_call_queue) = channel::bounded(1);
         let (reads, read_queue) = channel::bounded(PENDING_READS_MAX);
         let (inputs, input_queue) = channel::bounded(QUEUED_INPUTS_MAX);
@@ -107,6 +108,8 @@ impl Space {
         let mut space = Space {
             dir: dir.to_owned(),
             calls: calls.0.clone(),
+            urgent_calls,
+            is_urgent: P::is_urgent,
             long_calls,
             long_call_bytes_max: P::CALL_BYTES_MAX,
             executor_inputs: inputs.clone(),
@@ -135,6 +138,7 @@ impl Space {
             log,
             dir: dir.to_owned(),
             calls,
+            urgent_calls: urgent_call_queue,
             long_calls: long_call_queue,
             read_height_requests: read_queue,
             quorum_checker,
@@ -340,9 +344,11 @@ impl Space {
             let reply = self.write(&self.long_calls, entry).await?;
             return reply.map_err(|_| unavailable("this member has no fuel"))?;
         }
+        let queue =
+            if entry.has_only_calls(self.is_urgent) { &self.urgent_calls } else { &self.calls };
         let mut permit = None;
         loop {
-            let wait = match self.write(&self.calls, entry.clone()).await? {
+            let wait = match self.write(queue, entry.clone()).await? {
                 Ok(result) => return result,
                 Err(wait) => wait,
             };
@@ -419,11 +425,13 @@ impl<L: Log> NodeThread<L> {
             shared,
             network_info: Default::default(),
         };
+        let write = |lane, queue| writer::run(log, &topic, lane, queue, executor_inputs);
         // Separate tasks, so that a wake-up polls only the future that it is for.
         let executor = smol::LocalExecutor::new();
         let tasks = [
             executor.spawn(follower.run(&topic)),
-            executor.spawn(writer::run(log, &topic, &calls.1, executor_inputs)),
+            executor.spawn(write(Lane::Ordinary, &calls.1)),
+            executor.spawn(write(Lane::Urgent, &self.urgent_calls)),
             executor.spawn(PartWriter { log, calls: &calls.0 }.run(long_calls)),
             executor.spawn(self.serve_read_heights()),
             executor.spawn(self.quorum_checker.run(log)),
@@ -431,7 +439,7 @@ impl<L: Log> NodeThread<L> {
         ];
         smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
         drop((tasks, executor));
-        for queue in [&calls.1, long_calls] {
+        for queue in [&calls.1, &self.urgent_calls, long_calls] {
             queue.close();
             while queue.try_recv().is_ok() {}
         }

@@ -2,17 +2,20 @@
 //!
 //! One request is in flight at a time. A block costs far more than a call, and clients that just
 //! got their results will call again. So each request briefly waits for as many calls as the last.
+//!
+//! Urgent calls have a queue and a writer of their own, so they never wait behind other calls.
 
 use std::time::{Duration, Instant};
 
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
-use crate::CALL_BYTES_MAX;
 use crate::batch::{Batch, Entry};
 use crate::error::Error;
 use crate::executor::{ExecutorInput, ReplySender};
 use crate::log::Log;
+use crate::quota::{QUOTA_POLL_INTERVAL, QuotaBudget};
+use crate::{CALL_BYTES_MAX, URGENT_KEY_PREFIX};
 
 /// The most records in one request. The node accepts requests of up to 512 KiB.
 const RECORDS_PER_REQUEST_MAX: usize = 8;
@@ -24,30 +27,43 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const LINGER_MAX: Duration = Duration::from_millis(20);
 const LINGER_STEP: Duration = Duration::from_micros(500);
 
+/// The kind of entries that a writer takes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lane {
+    Ordinary,
+    /// The calls for which [`Program::is_urgent`](crate::Program::is_urgent) holds.
+    Urgent,
+}
+
 /// Writes queued entries in batches until the key space stops.
 #[allow(clippy::disallowed_methods, reason = "the time decides only how calls are packed")]
 pub(crate) async fn run(
     log: &impl Log,
     topic: &str,
+    lane: Lane,
     calls: &Receiver<(Entry, ReplySender)>,
     inputs: &Sender<ExecutorInput>,
 ) {
-    let (mut left_over, mut expected, mut until) = (None, 0, Instant::now());
+    let mut left_over: Option<(Entry, ReplySender)> = None;
+    let (mut expected, mut until) = (0, Instant::now());
+    let mut budget = QuotaBudget::default();
     loop {
         if left_over.is_none() {
             let Ok(first) = calls.recv().await else { return };
-            // A read that has given up needs no record.
-            if matches!(first.0, Entry::Barrier) && first.1.is_closed() {
-                continue;
-            }
             left_over = Some(first);
             while 1 + calls.len() < expected && !calls.is_full() && Instant::now() < until {
                 Timer::after(LINGER_STEP).await;
             }
         }
+        if lane == Lane::Ordinary {
+            budget.refresh(log).await;
+        }
+        left_over = left_over.filter(|it| !it.1.is_closed()).or_else(|| next_awaited(calls));
         let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
-        while texts.len() < RECORDS_PER_REQUEST_MAX && left_over.is_some() {
-            let (entries, answers) = fill_batch(&mut left_over, calls);
+        while texts.len() < RECORDS_PER_REQUEST_MAX
+            && left_over.as_ref().is_some_and(|it| budget.may_begin_record(it.0.bytes()))
+        {
+            let (entries, answers) = fill_batch(&mut left_over, calls, &mut budget);
             let batch = Batch::new(entries);
             key = batch.idempotency_key();
             texts.push(batch.to_text());
@@ -61,8 +77,18 @@ pub(crate) async fn run(
                 return;
             }
         }
+        if texts.is_empty() {
+            if left_over.is_some() {
+                Timer::after(QUOTA_POLL_INTERVAL).await;
+            }
+            continue;
+        }
         let begun = Instant::now();
-        if let Err(error) = write_with_retries(log, topic, &key, &texts).await {
+        let written = match lane {
+            Lane::Ordinary => write_with_retries(log, topic, &key, &texts).await,
+            Lane::Urgent => write_urgently(log, topic, &key, &texts).await,
+        };
+        if let Err(error) = written {
             for answer in waiting.iter().filter_map(|it| it.upgrade()) {
                 let _ = answer.try_send(Ok(Err(error.clone())));
             }
@@ -74,20 +100,40 @@ pub(crate) async fn run(
     }
 }
 
-/// Takes as many queued entries as fit into a record, and leaves the following one in `next`.
+/// Writes urgent calls. A refusal is not retried, so that their clients still have the time to ask
+/// another member.
+async fn write_urgently(
+    log: &impl Log,
+    topic: &str,
+    key: &str,
+    texts: &[String],
+) -> Result<(), Error> {
+    let key = format!("{URGENT_KEY_PREFIX}{key}");
+    match log.write(topic, &key, texts).await {
+        Err(Error::Unavailable(why)) if !why.starts_with(Error::NOT_WRITTEN) => {
+            // The first attempt may have been written, whatever the node says of later ones.
+            write_with_retries(log, topic, &key, texts).await.map_err(|_| Error::Unavailable(why))
+        }
+        result => result,
+    }
+}
+
+/// Takes as many queued entries as fit a record and the budget, and leaves the next one in `next`.
 fn fill_batch(
     next: &mut Option<(Entry, ReplySender)>,
     calls: &Receiver<(Entry, ReplySender)>,
+    budget: &mut QuotaBudget,
 ) -> (Vec<Entry>, Vec<ReplySender>) {
     let (mut entries, mut answers, mut bytes) = (Vec::new(), Vec::new(), 0);
-    while let Some((entry, answer)) =
-        next.take_if(|(it, _)| bytes == 0 || bytes + it.bytes() <= CALL_BYTES_MAX)
+    let fits = |bytes| bytes <= CALL_BYTES_MAX && budget.fits(bytes);
+    while let Some((entry, answer)) = next.take_if(|(it, _)| bytes == 0 || fits(bytes + it.bytes()))
     {
         bytes += entry.bytes();
         entries.push(entry);
         answers.push(answer);
         *next = next_awaited(calls);
     }
+    budget.spend(bytes);
     (entries, answers)
 }
 
@@ -110,6 +156,9 @@ pub(crate) async fn write_with_retries(
         match log.write(topic, key, texts).await {
             Ok(()) => return Ok(()),
             Err(Error::Unavailable(why)) if why.starts_with(Error::NOT_WRITTEN) => {}
+            Err(Error::Unavailable(why)) if why == Error::GIVEN_UP => {
+                return Err(Error::Unavailable(why));
+            }
             Err(_) => may_be_written = true,
         }
         Timer::after(RETRY_PAUSE).await;

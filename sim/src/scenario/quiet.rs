@@ -147,6 +147,21 @@ fn voters_that_only_seem_away_are_no_reason_to_go_on_without_them() {
 }
 
 #[test]
+fn idle_member_misses_its_quorum_within_seconds() {
+    let outages: [fn(&mut World, usize); 3] = [World::stop, World::switch_off, World::freeze];
+    for begin in outages {
+        let mut world = quiet_network("no quorum");
+        for (host, is_missed) in [(3, false), (4, true)] {
+            begin(&mut world, host);
+            // A ping goes out at least every 20 s.
+            world.run_until(world.now + 26_000);
+            let reasons = judge(&world.status(0).unwrap()).reasons;
+            assert_eq!(reasons.iter().any(|it| it.code == "votes_missing"), is_missed);
+        }
+    }
+}
+
+#[test]
 fn node_that_may_have_a_twin_listens_through_a_beat() {
     let mut world = quiet_network("twin");
     world.switch_off(1);

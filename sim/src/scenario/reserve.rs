@@ -7,7 +7,9 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::step::{DiskReserve, Input};
 use hypernode_core::contract::event::{PeerId, Request, WriteOrder};
+use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::monitor::health::judge;
+use hypernode_core::retention::policy::{Keep, Retention, Room};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::cold_key::{self, ColdOrder, Role};
 use hypernode_core::types::decision::Decision;
@@ -183,6 +185,61 @@ fn half_of_the_reserve_is_kept_from_all_writers_for_ballots() {
         run_rounds(&mut world, 4);
         assert_eq!((sealed_record_count(&world, 2), is_member(&world, &hog)), (0, false));
     }
+}
+
+fn restart_with(world: &mut World, host: usize, keep: Keep, room: Room) {
+    world.hosts[host].retention = Retention { keep, room };
+    world.switch_off(host);
+    world.start_at(host, world.now + 1_000);
+    run_rounds(world, 1);
+}
+
+/// Tells these hosts at the same moment that their disks are outgrown, and lets the hog write on.
+fn outgrow_disks(world: &mut World, hosts: &[usize]) {
+    hosts.iter().for_each(|host| restart_with(world, *host, Keep::Auto, Room::Exhausted));
+    hosts.iter().for_each(|host| world.deliver(*host, Input::DiskOutgrown(true), 0));
+    flood(world, 8);
+}
+
+fn has_evicted(world: &World, host: usize) -> bool {
+    pruned::records_evicted_below(&world.hosts[host].disk).is_some()
+}
+
+#[test]
+fn node_without_room_prunes_blocks_of_today_and_keeps_all_records() {
+    let mut world = switched_network("prunes", 10, 30, 1_000);
+    (0..NODES).for_each(|host| restart_with(&mut world, host, Keep::Auto, Room::Exhausted));
+    let height = world.hosts[0].node().unwrap().sealed_height();
+    flood(&mut world, 6);
+    assert!(Floor::of(&world.hosts[0].disk).height > height);
+    restart_with(&mut world, 0, Keep::Auto, Room::Exhausted);
+    assert!(time_write_seconds(&mut world) <= 3);
+    assert_no_violations(world);
+}
+
+#[test]
+fn one_small_disk_evicts_old_records_goes_on_and_can_fetch_them_back() {
+    let mut world = switched_network("small", 10, 30, 1_000);
+    outgrow_disks(&mut world, &[0]);
+    restart_with(&mut world, 0, Keep::Auto, Room::Short);
+    assert!(time_write_seconds(&mut world) <= 3);
+    assert_eq!(health_reason_codes(&world, 0), ["records_evicted"]);
+    // Of five voters, four must have all records.
+    outgrow_disks(&mut world, &[1]);
+    assert!(!has_evicted(&world, 1));
+    world.deliver(1, Input::DiskOutgrown(false), 0);
+    restart_with(&mut world, 0, Keep::All, Room::Ample);
+    run_rounds(&mut world, 3);
+    assert!(!has_evicted(&world, 0));
+    assert_no_violations(world);
+}
+
+#[test]
+fn two_small_disks_do_not_rely_on_each_other() {
+    let mut world = switched_network("two small", 10, 30, 1_000);
+    outgrow_disks(&mut world, &[0, 1]);
+    assert!(!has_evicted(&world, 0) && !has_evicted(&world, 1));
+    assert_no_violations(world);
 }
 
 #[test]

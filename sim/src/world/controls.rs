@@ -11,7 +11,7 @@ use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
 use super::World;
-use super::injection::{FAULT_GRACE_MS, paths_across};
+use super::injection::paths_across;
 use crate::host::ScheduledCrash;
 use crate::network::other_end;
 
@@ -39,7 +39,6 @@ impl World {
         if self.hosts[host].supervisor.is_some() {
             self.kill(host, true);
         }
-        self.excuse_all_lateness();
     }
 
     /// Cuts the power of all running hosts at once. Each starts again within `BLACKOUT_MS_MAX`.
@@ -60,7 +59,6 @@ impl World {
             self.kill(host, false);
         }
         self.start_at(host, self.now + after_ms);
-        self.excuse_all_lateness();
     }
 
     /// The operator stops a node, which says goodbye to its peers. It stays off until it is started
@@ -77,7 +75,24 @@ impl World {
         self.send(host, &self.net.connections(host), Rc::new(Message::Bye(ByeReason::Stopping)));
         self.net.connections(host).into_iter().for_each(|peer| self.close(peer, Fault::None));
         self.kill(host, false);
-        self.excuse_all_lateness();
+    }
+
+    /// Freezes a host's process, as SIGSTOP or a stalled disk does. Its connections stay open.
+    pub(crate) fn freeze(&mut self, host: usize) {
+        self.trace.record_world_action(self.now, host, "freeze");
+        self.hosts[host].frozen_inputs.get_or_insert_default();
+    }
+
+    /// Lets a frozen process go on. It reads one connection after the other, so it does not see
+    /// their frames in the order in which they came.
+    pub(crate) fn thaw(&mut self, host: usize) {
+        self.trace.record_world_action(self.now, host, "thaw");
+        let mut waiting = self.hosts[host].frozen_inputs.take().unwrap_or_default();
+        let shuffle = self.rng.next_u64();
+        waiting.sort_by_key(|(input, _)| connection_of(input).map(|peer| peer.0 ^ shuffle));
+        for (input, frame) in waiting {
+            self.deliver(host, input, frame);
+        }
     }
 
     /// Takes a host's internet connection down or up. The host keeps running, and no node is
@@ -111,7 +126,6 @@ impl World {
             self.net.drop_frames(other_end(peer));
         }
         self.net.relayed_by(host).into_iter().for_each(|peer| self.net.drop_frames(peer));
-        self.excuse_all_lateness();
     }
 
     pub(crate) fn deliver_ledger_news(&mut self, host: usize, news: LedgerNews) {
@@ -120,7 +134,6 @@ impl World {
 
     pub(crate) fn schedule_crash(&mut self, host: usize, crash: ScheduledCrash) {
         self.hosts[host].crash = Some(crash);
-        self.excuse_all_lateness();
     }
 
     /// Partitions the network. `sides` has the side of each host. If `resets` is set, connections
@@ -132,22 +145,12 @@ impl World {
         if resets {
             self.reset_paths(&paths);
         }
-        self.excuse_all_lateness();
     }
 
     /// Heals a partition that `partition` has made.
     pub(crate) fn heal_partition(&mut self, sides: &[usize]) {
         self.trace.record_world_action(self.now, 0, "rejoin");
         self.heal_paths(&paths_across(sides));
-        self.excuse_all_lateness();
-    }
-
-    /// Excuses late answers of all hosts for the next `FAULT_GRACE_MS`.
-    fn excuse_all_lateness(&mut self) {
-        let until = self.now + FAULT_GRACE_MS;
-        for host in &mut self.hosts {
-            host.lateness_excused_until = host.lateness_excused_until.max(until);
-        }
     }
 
     /// Whether a scenario drops this message on the connection `peer`.
@@ -170,6 +173,16 @@ impl World {
         self.votes_lost += lost;
         lost > 0
     }
+}
+
+/// The connection from which an input was read.
+fn connection_of(input: &Input) -> Option<PeerId> {
+    let (Input::Received { peer, .. }
+    | Input::Event(Event::Received { peer, .. } | Event::Disconnected { peer, .. })) = input
+    else {
+        return None;
+    };
+    Some(*peer)
 }
 
 /// Counts the votes in a message that match `loss`, including those in a prepare quorum.

@@ -90,7 +90,6 @@ impl World {
         let until = (self.now + cut.length_ms).min(fault.until);
         self.vote_partitions[at].until = Some(until);
         self.trace.record_world_action(self.now, fault.host, "cut");
-        self.excuse_lateness_until(&fault, until);
         self.cut_paths(&self.paths_cut_by(&fault));
         if cut.resets_connections {
             self.reset_paths(&self.paths_cut_by(&fault));

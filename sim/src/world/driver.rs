@@ -36,7 +36,7 @@ const JOURNAL_FLUSHES: u64 = 1;
 
 impl World {
     /// Starts a host's process on its disk, or opens a node again in one whose node has failed.
-    pub(super) fn start_node(&mut self, index: usize, incarnation: u32) {
+    pub(crate) fn start_node(&mut self, index: usize, incarnation: u32) {
         let host = &mut self.hosts[index];
         if host.incarnation != incarnation || host.node().is_some() || !host.should_run {
             return;
@@ -89,6 +89,9 @@ impl World {
     /// Passes one input to a host's node, carries out the outputs, and sets the node's timer.
     pub(crate) fn deliver(&mut self, index: usize, input: impl Into<Input>, frame: u64) {
         let (time, input) = (self.now, input.into());
+        if let Some(waiting) = &mut self.hosts[index].frozen_inputs {
+            return waiting.push((input, frame));
+        }
         if self.kill_if_spinning(index) {
             return;
         }

@@ -12,8 +12,6 @@ use crate::host::{CrashTrigger, ScheduledCrash};
 use crate::network::{CUT_TIMEOUT_MS, other_end};
 use crate::queue::NEVER;
 
-/// How long after a fault a host may still be late because of it.
-pub(super) const FAULT_GRACE_MS: u64 = 180_000;
 /// How long after healing the operators first look at the network.
 const OPERATOR_DELAY_MS: u64 = 10_000;
 /// A host that holds a better chain must switch to it within this time.
@@ -36,10 +34,6 @@ impl World {
     pub(super) fn start_fault(&mut self, index: usize) {
         let fault = self.plan[index];
         self.trace.record_world_action(self.now, fault.host, fault.kind.name());
-        // A `VoteCut` delays nobody until it is triggered.
-        if fault.kind != FaultKind::VoteCut {
-            self.excuse_lateness_until(&fault, fault.until);
-        }
         let amount = fault.amount.unsigned_abs();
         let host = &mut self.hosts[fault.host];
         match fault.kind {
@@ -111,16 +105,6 @@ impl World {
         }
     }
 
-    pub(super) fn excuse_lateness_until(&mut self, fault: &Fault, until: u64) {
-        let until = until + FAULT_GRACE_MS;
-        let all = matches!(fault.kind, FaultKind::Partition | FaultKind::VoteCut);
-        for (index, host) in self.hosts.iter_mut().enumerate() {
-            if all || index == fault.host {
-                host.lateness_excused_until = host.lateness_excused_until.max(until);
-            }
-        }
-    }
-
     pub(super) fn cut_paths(&mut self, paths: &[(usize, usize)]) {
         for (from, to) in paths.iter().copied() {
             self.net.cut(from, to);
@@ -176,7 +160,6 @@ impl World {
         for index in 0..self.hosts.len() {
             self.correct_clock(index);
             self.hosts[index].crash = None;
-            self.hosts[index].lateness_excused_until = self.now + FAULT_GRACE_MS;
             self.start_at(index, self.now);
         }
         self.queue.add(self.now + OPERATOR_DELAY_MS, Task::RecoverByOperators);
@@ -184,7 +167,7 @@ impl World {
 
     /// Ends a host's process and all its connections. `power` says whether the cause is a power
     /// cut.
-    pub(super) fn kill(&mut self, index: usize, power: bool) {
+    pub(crate) fn kill(&mut self, index: usize, power: bool) {
         self.record_member_down(index, false);
         self.hosts[index].supervisor = None;
         self.queue.set_timer(index, NEVER);

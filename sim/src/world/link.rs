@@ -13,7 +13,7 @@ use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};
 
 use super::{Task, World};
 use crate::host::Host;
-use crate::network::{Content, DIAL_TIMEOUT_MS, Delivery, Frame, Process, other_end};
+use crate::network::{Content, Delivery, Frame, Process, other_end};
 use crate::router::Router;
 
 /// One in this many frames is decoded again, to check that a peer could read it.
@@ -65,16 +65,20 @@ impl World {
         if punches && !self.hosts[index].is_internet_down {
             self.nat_holes.punch(own, endpoint, incarnation, now);
             let task = Task::PunchFailed { process, endpoint };
-            return self.queue.add(now + DIAL_TIMEOUT_MS, task);
+            return self.queue.add(now + self.net.dial_timeout_ms(), task);
         }
-        self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
+        self.queue.add(now + self.net.dial_timeout_ms(), failed(DialFailure::Silent));
     }
 
     /// A dial from the listening port has timed out, unless the other side's dial has ended it
     /// before.
     pub(super) fn on_hole_punch_timeout(&mut self, process: Process, endpoint: Endpoint) {
         if self.current_process(process.host) == process {
-            self.fail_pending_hole_punch(process.host, endpoint, self.now - DIAL_TIMEOUT_MS);
+            self.fail_pending_hole_punch(
+                process.host,
+                endpoint,
+                self.now - self.net.dial_timeout_ms(),
+            );
         }
     }
 
@@ -203,6 +207,18 @@ impl World {
         if self.net.end(peer).open {
             let at = self.net.close(peer, self.now, false);
             self.queue.add(at, Task::ConnectionLost { peer: other_end(peer), fault });
+        }
+    }
+
+    /// Does what TCP's timers ask for. Call it often in a world that has them.
+    pub(crate) fn run_tcp_timers(&mut self) {
+        for host in 0..self.hosts.len() {
+            for peer in self.net.connections(host) {
+                match self.net.retransmit(peer, self.now) {
+                    Some(frames) => frames.iter().for_each(|frame| self.transmit(peer, frame)),
+                    None => self.on_connection_lost(peer, Fault::None),
+                }
+            }
         }
     }
 

@@ -374,7 +374,7 @@ fn export_failure(error: ExportError) -> Failure {
         ExportError::Incomplete => (
             Exit::Later,
             "not_ready",
-            "let it run until it has all records and another seal, and try again",
+            "let it run until it has all records and another seal, and try again; if `status` says records_evicted, use another member",
         ),
         ExportError::Behind => (Exit::Later, "not_ready", "try again when the node has caught up"),
         ExportError::Unconnected => {

@@ -47,6 +47,11 @@ pub(crate) struct Gateway {
     /// separated by commas
     #[argh(option)]
     coordinator: Option<String>,
+
+    /// take back the numbers that a member has used in this gateway's name. With a directory from a
+    /// backup, writes may then happen twice
+    #[argh(switch)]
+    reclaim_range: bool,
 }
 
 impl Gateway {
@@ -85,7 +90,11 @@ impl Gateway {
             )
             .action("give each gateway a directory of its own, with --dir")
         };
-        let gateway = hypernode_gateway::Gateway::open(options).map_err(stopped)?;
+        let gateway = match self.reclaim_range {
+            true => hypernode_gateway::Gateway::open_and_reclaim_range(options),
+            false => hypernode_gateway::Gateway::open(options),
+        };
+        let gateway = gateway.map_err(stopped)?;
         match smol::block_on(gateway.check()) {
             Err(Error::Stopped(message)) => {
                 return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(

@@ -42,6 +42,16 @@ pub(crate) struct Sim {
     #[argh(switch)]
     pub switch: bool,
 
+    /// simulate 1, 2 or 4 members whose clients retry, while databases are lost or restored and
+    /// clocks are set, and check that each write happens once
+    #[argh(switch)]
+    pub retries: bool,
+
+    /// kill, freeze and cut off members of a small, busy network, and check that all serve reads
+    /// and writes soon after each repair. The seed decides everything
+    #[argh(switch)]
+    pub recovery: bool,
+
     /// number of members; 10 otherwise
     #[argh(option, from_str_fn(parse_positive))]
     pub nodes: Option<u64>,
@@ -91,6 +101,8 @@ struct Summary<'a> {
 enum Details<'a> {
     ClosedPorts(ClosedPortsSummary),
     Switch(SwitchSummary<'a>),
+    Retries(&'a BTreeMap<&'static str, u64>),
+    Recovery { recovery_ms: Vec<u64> },
 }
 
 #[derive(Serialize)]
@@ -121,10 +133,17 @@ impl Sim {
             |name: &str, most: u32| Failure::usage(format!("--{name}: 1 to {most} are possible"));
         let within =
             |number: u64, most: u32| u32::try_from(number).ok().filter(|number| *number <= most);
+        if self.recovery {
+            return self.run_recovery(out);
+        }
         if self.switch && self.closed_ports {
             return Err(Failure::usage("--switch draws its own routers; leave --closed-ports out"));
         }
+        if self.retries && (self.switch || self.closed_ports || self.faults.is_some()) {
+            return Err(Failure::usage("--retries goes only with --seed, --nodes and --rounds"));
+        }
         let mut options = match self.drawn {
+            _ if self.retries => Options::drawn_for_retries(self.seed),
             _ if self.switch => Options::drawn_for_switch(self.seed),
             true => Options::drawn(self.seed),
             false => Options { seed: self.seed, ..Options::default() },
@@ -135,6 +154,9 @@ impl Sim {
         if let Some(rounds) = self.rounds {
             options.rounds =
                 within(rounds, ROUNDS_MAX).ok_or_else(|| usage("rounds", ROUNDS_MAX))?;
+        }
+        if self.retries {
+            return run_retries(&options, self.json, out);
         }
         if self.closed_ports {
             if self.faults.is_some() {
@@ -167,6 +189,28 @@ impl Sim {
             if self.json { 0 } else { (SHRINK_BUDGET_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
         print_minimal_faults(&report, u32::try_from(runs).unwrap_or(0));
         Ok(Exit::Failed)
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
+    fn run_recovery(&self, out: &mut Output) -> CommandResult {
+        let is_shaped = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
+        if is_shaped || self.switch || self.retries || self.closed_ports {
+            return Err(Failure::usage("--recovery draws its own network; give only --seed"));
+        }
+        let start = Instant::now();
+        let run = hypernode_sim::run_recovery(&self.seed);
+        let elapsed = start.elapsed().as_millis();
+        if self.json {
+            let recovery_ms = run.recoveries.iter().map(|it| it.took_ms).collect();
+            print_json(&run.report, Some(Details::Recovery { recovery_ms }), elapsed, out)?;
+        } else {
+            let routers: Vec<&str> = run.routers.iter().map(|router| router.name()).collect();
+            let (profile, routers) = (run.profile.name(), routers.join(", "));
+            out.line(format_args!("a network for {profile}, behind these routers: {routers}"))?;
+            run.recoveries.iter().try_for_each(|it| out.line(format_args!("  {it}")))?;
+            print_report(&run.report, elapsed, out)?;
+        }
+        finish(&run.report, &run.command(), out)
     }
 }
 
@@ -220,6 +264,20 @@ fn run_switch(options: &Options, json: bool, out: &mut Output) -> CommandResult 
         ))?;
         let made = attacks.iter().map(|(name, count)| (*name, *count)).filter(|it| it.1 > 0);
         out.line(format_args!("attacks of proposers: {}", list(made.collect())))?;
+        print_report(&run.report, elapsed, out)?;
+    }
+    finish(&run.report, &run.command(), out)
+}
+
+#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
+fn run_retries(options: &Options, json: bool, out: &mut Output) -> CommandResult {
+    let start = Instant::now();
+    let run = hypernode_sim::run_retries(options);
+    let elapsed = start.elapsed().as_millis();
+    if json {
+        print_json(&run.report, Some(Details::Retries(&run.counts)), elapsed, out)?;
+    } else {
+        out.line(list(run.counts.clone().into_iter().collect()))?;
         print_report(&run.report, elapsed, out)?;
     }
     finish(&run.report, &run.command(), out)

@@ -269,7 +269,12 @@ impl PollFindings {
         self.is_starting_or_syncing = matches!(health, Health::Starting | Health::Syncing);
         let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
+        // Health shows a missing quorum at once. The owner is alerted only if a member is away or a
+        // seal is late, since the others may just be restarting.
+        let open_seal = status.status.as_ref().and_then(|it| it.seal.open.as_ref());
+        let may_be_restart = watch.away.is_empty() && !open_seal.is_some_and(|it| it.late);
         let told = reasons.iter().filter(|it| it.raises_alert(self.is_public));
+        let told = told.filter(|it| !(may_be_restart && it.code == "votes_missing"));
         self.conditions.extend(told.filter_map(|reason| health_condition(reason, is_cut_off)));
         if let Some(Status { duties, disk, uptime_ms, .. }) = status.status {
             self.is_settled = uptime_ms >= SETTLED_AFTER_MS

@@ -193,6 +193,10 @@ impl SignStateFile {
         self.content.state
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Writes down a signature that is about to be sent, or a correction. It is on disk when this
     /// returns.
     ///

@@ -32,6 +32,7 @@ use hypernode_core::types::hash::Hash;
 use self::changes::Changes;
 pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
+use self::journal::damage::JournalDamage;
 use self::journal::{JOURNAL_BYTES, Journal, JournalId};
 pub use self::reader::StoreReader;
 use self::reader::TreeView;
@@ -108,6 +109,10 @@ pub struct Store {
     /// The journal, once this store has begun one. Entries that it found when it was opened are
     /// never continued, because a power cut may have left others behind them.
     journal: Option<Journal>,
+    /// Whether the journal is written twice.
+    has_second_journal_copy: bool,
+    /// The damage that this store has found in a journal since it was opened.
+    journal_damage: Option<JournalDamage>,
     /// Whether the journal's file could not be made, so that all batches go to LMDB directly.
     is_journal_unavailable: bool,
     /// Whether the disk or the map is nearly full, so that all batches go to LMDB directly.
@@ -144,6 +149,8 @@ impl Store {
             pending_sign_state_mirror: None,
             journaled: Changes::default(),
             journal: None,
+            has_second_journal_copy: false,
+            journal_damage: None,
             is_journal_unavailable: false,
             is_short_of_space: false,
             open: None,
@@ -179,6 +186,19 @@ impl Store {
     /// has room for, and nothing can be pruned until all of that is taken in.
     pub(crate) fn set_short_of_space(&mut self, is_short: bool) {
         self.is_short_of_space = is_short;
+    }
+
+    /// Sets whether the journal is written twice, so that damage in one copy loses nothing.
+    pub(crate) fn set_second_journal_copy(&mut self, is_wanted: bool) {
+        if self.has_second_journal_copy != is_wanted {
+            // The next write takes the present journal in, and begins a new one.
+            (self.has_second_journal_copy, self.journal) = (is_wanted, None);
+        }
+    }
+
+    /// The damage that this store has found in a journal since it was opened.
+    pub(crate) fn journal_damage(&self) -> Option<JournalDamage> {
+        self.journal_damage
     }
 
     /// Whether another process reads the database. Also frees the pages of readers that died.
@@ -316,7 +336,7 @@ impl Store {
 
     /// Commits `changes` together with the salt of a new journal, which later batches then use.
     fn begin_journal(&mut self, changes: Changes) -> Result<(), StoreError> {
-        match Journal::open(&self.dir) {
+        match Journal::open(&self.dir, self.has_second_journal_copy) {
             Ok(journal) => self.journal = Some(journal),
             Err(error) => {
                 let dir = self.dir.display();
@@ -336,7 +356,8 @@ impl Store {
     fn replay_journal(&mut self) -> Result<(), StoreError> {
         let open = self.require_open()?;
         let journaled = open.replay_journal(&self.dir, &open.begin_read(&self.dir)?)?;
-        self.journaled = journaled;
+        let damage = open.find_journal_damage(&self.dir)?.inspect(|it| it.report(&self.dir));
+        (self.journaled, self.journal_damage) = (journaled, damage.or(self.journal_damage));
         Ok(())
     }
 
@@ -405,15 +426,26 @@ impl OpenStore {
         dir: &Path,
         txn: &RoTxn<'_, WithoutTls>,
     ) -> Result<Changes, StoreError> {
-        let salt = self.tree.get(txn, &layout::metadata_key(JOURNAL_SALT_KEY));
-        let Some(salt) = salt.map_err(|error| StoreError::from_lmdb(dir, "read", error))? else {
-            return Ok(Changes::default());
-        };
-        if !journal::is_file_whole(dir) {
-            log::warn!("the journal in {}: {}", dir.display(), journal::FILE_NOT_WHOLE);
-        }
-        journal::replay(dir, JournalId::new(salt, txn.id()))
+        let Some(id) = self.journal_id(dir, txn)? else { return Ok(Changes::default()) };
+        journal::replay(dir, id).map_err(|error| StoreError::io(dir, "read the journal of", error))
+    }
+
+    /// Checks the journal in `dir`. The result holds only if no commit happens meanwhile.
+    fn find_journal_damage(&self, dir: &Path) -> Result<Option<JournalDamage>, StoreError> {
+        let Some(id) = self.journal_id(dir, &self.begin_read(dir)?)? else { return Ok(None) };
+        JournalDamage::find(dir, id)
             .map_err(|error| StoreError::io(dir, "read the journal of", error))
+    }
+
+    /// The id of the journal that belongs to the database as `txn` sees it, if one does.
+    fn journal_id(
+        &self,
+        dir: &Path,
+        txn: &RoTxn<'_, WithoutTls>,
+    ) -> Result<Option<JournalId>, StoreError> {
+        let salt = self.tree.get(txn, &layout::metadata_key(JOURNAL_SALT_KEY));
+        let salt = salt.map_err(|error| StoreError::from_lmdb(dir, "read", error))?;
+        Ok(salt.map(|salt| JournalId::new(salt, txn.id())))
     }
 
     /// Bytes of the file that LMDB may have pages in.

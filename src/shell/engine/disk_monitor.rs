@@ -1,15 +1,17 @@
 //! Measures the space that the database has left, and reports the disk pressure to the core.
 
-use hypernode_core::contract::event::step::DiskReserve;
+use hypernode_core::contract::event::step::{DiskReserve, Input};
 use hypernode_core::contract::status::DiskStatus;
 use hypernode_core::node::Node;
-use hypernode_core::retention::policy::{Keep, Retention};
+use hypernode_core::retention::policy::{Keep, Retention, Room};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 
 use super::growth::{GrowthEstimator, SizeSample};
 use crate::shell::disk::store::{DiskUsage, Store};
 
 const MEASURE_INTERVAL_MS: u64 = 5_000;
+/// The interval while space is short. The core then needs to know soon what pruning has freed.
+const SHORT_MEASURE_INTERVAL_MS: u64 = 500;
 /// No forecast is shown if the disk would take more than this many days to fill.
 const FORECAST_DAYS_MAX: u64 = 100 * 365;
 
@@ -25,6 +27,8 @@ pub(crate) struct DiskMonitor {
     reserve: DiskReserve,
     /// The state of the disk reserve that was last reported to the core.
     reported_reserve: DiskReserve,
+    /// Whether the core was last told that the database has outgrown its disk.
+    is_reported_outgrown: bool,
     next_measurement: Monotonic,
 }
 
@@ -39,12 +43,17 @@ impl DiskMonitor {
     pub(crate) fn reset_reported(&mut self) {
         self.next_measurement = Monotonic(0);
         self.reported_reserve = DiskReserve::Untouched;
+        self.is_reported_outgrown = false;
     }
 
-    /// The state of the reserve, if the core does not know it yet.
-    pub(crate) fn take_reserve_change(&mut self) -> Option<DiskReserve> {
+    /// A change of the free space that the core does not know yet.
+    pub(crate) fn take_change(&mut self) -> Option<Input> {
+        let is_outgrown = self.usage.is_some_and(|it| it.is_outgrown());
+        if std::mem::replace(&mut self.is_reported_outgrown, is_outgrown) != is_outgrown {
+            return Some(Input::DiskOutgrown(is_outgrown));
+        }
         let told = std::mem::replace(&mut self.reported_reserve, self.reserve);
-        (told != self.reserve).then_some(self.reserve)
+        (told != self.reserve).then_some(Input::DiskReserve(self.reserve))
     }
 
     /// If a measurement is due, measures the disk and updates the core. Returns the retention that
@@ -59,13 +68,16 @@ impl DiskMonitor {
         if now.mono < self.next_measurement {
             return None;
         }
-        self.next_measurement = now.mono.plus(MEASURE_INTERVAL_MS);
         // Ignore the error: the next read or write reports a failing disk.
         self.usage = store.usage().ok();
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve_state(self.reserve));
         let retention = self.retention();
+        let is_short = retention.room >= Room::Short;
+        let interval_ms = if is_short { SHORT_MEASURE_INTERVAL_MS } else { MEASURE_INTERVAL_MS };
+        self.next_measurement = now.mono.plus(interval_ms);
         store.allow_pruning_headroom(retention.keep_ms().is_some());
         store.set_short_of_space(self.reserve >= DiskReserve::HalfUsed);
+        store.set_second_journal_copy(node.has_quorum_alone());
         let is_paused = store.has_other_reader();
         node.set_retention(retention, is_paused);
         let Some(usage) =

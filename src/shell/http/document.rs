@@ -239,6 +239,7 @@ pub(crate) fn judge_health(engine: &Engine, status: &Result<Status, &Failure>) -
         (Ok(status), Ok(node)) => {
             let mut verdict =
                 health::judge(status).with_admission(status, node.own_admission().as_ref());
+            node.explain_missing_quorum(status, &mut verdict);
             if let Some(holder) = node.holder_status(status) {
                 holder.explain_health(&mut verdict);
             }

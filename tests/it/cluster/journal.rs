@@ -39,6 +39,33 @@ fn export_and_check_see_the_newest_write() {
     text(&net.on("anna", &["write", "--wait", "after the import"]));
 }
 
+#[test]
+fn lone_node_reports_a_damaged_journal_and_keeps_its_writes_and_its_vote() {
+    let mut net = node_with_journal();
+    let path = net.path("anna/data/chain/journal");
+    let mut count = 0;
+    // If the database has just taken the journal in, the changed byte is in no entry that counts.
+    wait_for("a crash with entries in the journal", || {
+        for _ in 0..3 {
+            count += 1;
+            text(&net.on("anna", &["write", "--wait", &format!("final {count}")]));
+        }
+        net.kill("anna");
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[30] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        let is_found = !net.on("anna", &["db", "check"]).status.success();
+        net.start("anna");
+        net.wait_until_healthy("anna");
+        is_found.then_some(())
+    });
+    text(&net.on("anna", &["write", "--wait", "after the damage"]));
+    assert_eq!(text(&net.on("anna", &["read", "--last", "1000"])).matches("final ").count(), count);
+    wait_for("the warning", || {
+        net.ask("anna", &["status"]).to_string().contains("journal_damaged").then_some(())
+    });
+}
+
 /// Asks anna's node once to write a record. Returns whether it has acknowledged that.
 #[cfg(debug_assertions)]
 fn try_write(net: &Village, content: &str) -> bool {

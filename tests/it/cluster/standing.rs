@@ -106,6 +106,9 @@ fn survivors_go_on_with_one_command_each() {
     net.kill("cleo");
     net.kill("dora");
     net.wait_for_reason("anna", "votes_missing");
+    wait_for("a late seal", || {
+        (net.ask("anna", &["status"])["seal"]["open"]["late"] == true).then_some(())
+    });
     assert!(
         text(&net.on("anna", &["members", "drop", "dora"])).contains("none can come at present")
     );

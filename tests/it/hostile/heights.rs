@@ -109,9 +109,10 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
         for number in 0..TIMES {
             let (mut stranger, request, _) = claim_long_chain(attack, &key(1_000 + number));
             stranger.send(&Message::Headers { request, headers: Vec::new() });
-            assert_eq!(stranger.wait_for_bye(), Some(ByeReason::Promise));
+            // An honest peer may have lost its chain to a seal, so the connection stays.
+            stranger.send(&Message::Ping { nonce: 1 });
+            assert!(stranger.wait_for_message(|it| matches!(it, Message::Pong { .. })).is_some());
         }
-        attack.wait_for_ends("promise", u64::from(TIMES));
     });
     target.attack("a million heights, and headers of another chain", |attack| {
         let previous = BlockHash(any_hash("elsewhere"));

@@ -16,6 +16,9 @@
 //! 3. A peer that owes us as many answers as it may, and is late, will not be asked for anything
 //!    soon. Its announcements are dropped, and new ones are not stored, until it answers.
 //!
+//! A relayed connection carries few bytes (§18), and its relay usually gets the same messages. So a
+//! peer behind a relay is asked only if no other has announced the message after a short wait.
+//!
 //! This module does not look into messages. The node checks them when they come, and then calls
 //! [`TxFetcher::forget`].
 
@@ -41,6 +44,8 @@ pub(crate) struct TxFetcher {
     announcement_count: usize,
     /// Messages for which the next `tick` asks a peer.
     to_retry: Vec<TxId>,
+    /// The messages that wait for their `ask_relayed_at`. Invariant: all are in `messages`.
+    awaiting_direct_peer: BTreeSet<TxId>,
     /// When `tick` has something to do.
     due: Option<Monotonic>,
 }
@@ -53,6 +58,8 @@ struct MissingMessage {
     asked: Option<PeerId>,
     /// Peers that were asked and did not deliver.
     failed: Vec<PeerId>,
+    /// From when on a peer behind a relay may be asked, once there has been no other to ask.
+    ask_relayed_at: Option<Monotonic>,
 }
 
 /// A peer that has announced something.
@@ -168,6 +175,7 @@ impl TxFetcher {
 
     /// Stops tracking a message that has arrived or is no longer wanted.
     pub(crate) fn forget(&mut self, id: &TxId) {
+        self.awaiting_direct_peer.remove(id);
         for peer in self.messages.remove(id).into_iter().flat_map(|missing| missing.announcers) {
             if self
                 .announcing_peers
@@ -217,7 +225,8 @@ impl TxFetcher {
         }
         let requests = self.announcing_peers.values().flat_map(|source| &source.requests);
         self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
-        let to_retry = std::mem::take(&mut self.to_retry);
+        let mut to_retry = std::mem::take(&mut self.to_retry);
+        to_retry.extend(std::mem::take(&mut self.awaiting_direct_peer));
         self.request_txs(ctx, &to_retry, peers);
     }
 
@@ -262,6 +271,7 @@ impl TxFetcher {
             missing.announcers.retain(|announcer| *announcer != peer);
             if missing.announcers.is_empty() {
                 self.messages.remove(id);
+                self.awaiting_direct_peer.remove(id);
             }
         }
     }
@@ -276,16 +286,28 @@ impl TxFetcher {
             };
             let sources = &self.announcing_peers;
             let candidates = missing.announcers.iter().filter_map(|peer| {
-                let source = sources.get(peer).filter(|_| peers.get(*peer).is_some())?;
+                let (source, is_direct) = (sources.get(peer)?, peers.get(*peer)?.relayed.is_none());
                 let with_this = requests.get(peer).map_or(0, Vec::len) + 1;
                 let owed = source.requests.len() + with_this.div_ceil(TX_IDS_PER_REQUEST_MAX);
-                (owed <= OPEN_REQUESTS_PER_PEER_MAX)
-                    .then_some((source.delivered_since_failure, Reverse(*peer)))
+                (owed <= OPEN_REQUESTS_PER_PEER_MAX).then_some((
+                    is_direct,
+                    source.delivered_since_failure,
+                    Reverse(*peer),
+                ))
             });
-            if let Some((_, Reverse(peer))) = candidates.max() {
-                missing.asked = Some(peer);
-                requests.entry(peer).or_default().push(*id);
+            let Some((is_direct, _, Reverse(peer))) = candidates.max() else { continue };
+            if !is_direct {
+                let at = *missing
+                    .ask_relayed_at
+                    .get_or_insert(ctx.now.mono.plus(self.answer_timeout_ms / 2));
+                if ctx.now.mono < at {
+                    self.awaiting_direct_peer.insert(*id);
+                    self.due = Some(self.due.map_or(at, |due| due.min(at)));
+                    continue;
+                }
             }
+            missing.asked = Some(peer);
+            requests.entry(peer).or_default().push(*id);
         }
         let late_at = ctx.now.mono.plus(self.answer_timeout_ms);
         for (peer, ids) in requests {

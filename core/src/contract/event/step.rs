@@ -51,6 +51,14 @@ pub enum Input {
     Readers(Vec<LedgerReader>),
     /// The operator hands in a restart. It is ignored unless enough restart keys have signed it.
     Restart(Box<Restart>),
+    /// Whether the disk is nearly full because the database is too large for it.
+    DiskOutgrown(bool),
+    /// A program writes calls that must not wait, such as the renewals of leases. For two rounds,
+    /// other records leave the end of the quota to them.
+    UrgentCalls,
+    /// The last value of `Node::last_record_number` before the start, which the driver has kept
+    /// outside the database. It reveals a restored database, and must be the first input.
+    LastRecordNumber(u64),
 }
 
 /// What the operator has said that the registration should contain.

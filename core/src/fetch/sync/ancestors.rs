@@ -50,6 +50,13 @@ pub(crate) struct AncestorSearch {
 }
 
 impl AncestorSearch {
+    /// Lets another member be asked at once if this peer owed the answer.
+    pub(crate) fn on_disconnected(&mut self, peer: PeerId) {
+        if self.request.take_if(|(asked, _)| *asked == peer).is_some() {
+            self.ask_at = Monotonic(0);
+        }
+    }
+
     /// Ends the open request if this answer belongs to it, and returns whether it does.
     pub(crate) fn end_request(&mut self, from: PeerId, number: u32) -> bool {
         self.request.take_if(|request| *request == (from, number)).is_some()
@@ -126,8 +133,14 @@ impl Sync {
         let search = &mut self.ancestors;
         let parent = headers.first().and_then(|first| previous_of(&first.header));
         let points = parent.and_then(|parent| linked_points(&parent, headers)).unwrap_or_default();
-        if headers.len() > ANCESTORS_MAX || points.last() != search.missing_blocks.last() {
+        let (sent, asked) = (points.last(), search.missing_blocks.last());
+        if headers.len() > ANCESTORS_MAX || sent.map(|it| it.hash) != asked.map(|it| it.hash) {
             return Err(ByeReason::Invalid);
+        }
+        if sent != asked {
+            // A hostile proposer has named a real block with a false height. Older releases find
+            // the block by its hash alone.
+            return Ok(());
         }
         let highest_known = points.iter().rposition(|point| chain.knows(point, &ctx.db));
         if highest_known.is_none() && !parent.is_some_and(|it| chain.knows(&it, &ctx.db)) {

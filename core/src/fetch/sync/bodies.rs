@@ -132,6 +132,13 @@ impl Sync {
             .filter_map(|peer| Some((peer, peer.tip?.point.height.0)))
             .filter(|(_, height)| *height >= lowest.height.0)
             .collect();
+        let has_direct_source = peers.masternodes().any(|peer| {
+            peers.is_reliable_and_direct(peer)
+                && !self.backoff.contains(peer.id)
+                && self.target_lacked_by_peer.get(&peer.id) != Some(&self.target)
+                && peer.tip.is_some_and(|tip| tip.point.height >= lowest.height)
+        });
+        idle.retain(|(peer, _)| peer.relayed.is_none() || !has_direct_source);
         idle.sort_unstable_by_key(|(peer, height)| {
             (!peer.masternode, peers.failure_score(peer), Reverse(*height), peer.id)
         });
@@ -217,7 +224,7 @@ impl Sync {
                 _ = self.target_lacked_by_peer.insert(peer, target)
             }
             BodyRequestPurpose::OtherChain => {
-                self.backoff.back_off(peer, now, self.answer_timeout_ms)
+                self.backoff.on_useless_answer(peer, now, self.answer_timeout_ms)
             }
         }
     }

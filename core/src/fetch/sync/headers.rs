@@ -40,7 +40,7 @@ pub(crate) struct HeaderRequest {
     pub took_ms: u64,
     pub number: u32,
     pub stage: HeaderRequestStage,
-    /// The tip that made us ask: the peer has promised this chain.
+    /// The tip that made us ask.
     pub announced_tip: Tip,
     /// Only for headers up to a certified block: the last header of each answer that has come and
     /// is not proven yet.
@@ -289,18 +289,15 @@ impl Sync {
         } else {
             self.headers = None;
         }
-        if empty {
+        if empty || !delivered {
             // Otherwise a peer that shows a new tip each time, and never a header, would keep us
             // from asking the others.
-            self.backoff.back_off(from, ctx.now.mono, self.answer_timeout_ms);
+            self.backoff.on_useless_answer(from, ctx.now.mono, self.answer_timeout_ms);
         }
-        let latest = peers.get(from).and_then(|peer| peer.tip);
-        let moved = latest.is_none_or(|tip| tip.point != promised.point);
-        (!delivered && !moved).then_some((from, ByeReason::Promise))
+        None
     }
 
-    /// The peer answers that the point we asked about is not on its chain, or not any more. That
-    /// breaks no promise.
+    /// The peer answers that the point we asked about is not on its chain, or not any more.
     pub(super) fn on_headers_not_found(&mut self, now: Now, from: PeerId, number: u32) {
         if self.request_of(from, number).is_some() {
             self.abandon_headers(from, now.mono);
@@ -333,7 +330,7 @@ impl Sync {
     pub(super) fn abandon_headers(&mut self, peer: PeerId, now: Monotonic) {
         self.headers = None;
         self.asked_tips.remove(&peer);
-        self.backoff.back_off(peer, now, self.answer_timeout_ms);
+        self.backoff.on_useless_answer(peer, now, self.answer_timeout_ms);
     }
 
     fn request_of(&self, from: PeerId, number: u32) -> Option<&HeaderRequest> {

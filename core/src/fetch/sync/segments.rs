@@ -119,17 +119,10 @@ impl Sync {
                 self.ask_more_headers_or_pause(ctx, end, chain.ahead(&end));
             }
             BatchProof::Unproven | BatchProof::Conflict => {
+                // This proves no lie. The peer may have the certificate without its block, and may
+                // have dropped the tip that we know of it.
                 peers.failed(from);
-                self.backoff.back_off(from, ctx.now.mono, self.answer_timeout_ms);
-                // The peer has shown the seal, and a tip above the sealed block. If it still does,
-                // it has promised a chain that it does not have. If its tip has changed since, it
-                // broke no promise.
-                let latest = peers.get(from).and_then(|peer| peer.tip);
-                let is_unchanged =
-                    latest.is_some_and(|it| (it.point, it.seal) == (promised.point, promised.seal));
-                let next = chain.unproven(&ctx.db).map(|(_, next)| next.index);
-                let showed_seal = next.is_some_and(|index| promised.seal.index >= index);
-                return (is_unchanged && showed_seal).then_some((from, ByeReason::Promise));
+                self.backoff.on_useless_answer(from, ctx.now.mono, self.answer_timeout_ms);
             }
         }
         None

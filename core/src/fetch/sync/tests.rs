@@ -352,7 +352,7 @@ fn peer_without_the_blocks_is_passed_over_and_not_blamed() {
 }
 
 #[test]
-fn peer_breaks_a_promise_only_if_its_tip_has_not_moved() {
+fn peer_that_does_not_deliver_its_tip_is_passed_over_and_not_blamed() {
     for moves in [false, true] {
         let mut test = Fixture::new();
         let blocks = test.line(0, 1, 30);
@@ -363,7 +363,7 @@ fn peer_breaks_a_promise_only_if_its_tip_has_not_moved() {
         }
         test.join(3, 3, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
         assert!(test.run(&blocks, 20_000).is_some());
-        assert_eq!(test.blamed, if moves { vec![] } else { vec![(2, ByeReason::Promise)] });
+        assert_eq!(test.blamed, []);
     }
 }
 

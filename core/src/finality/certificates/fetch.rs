@@ -18,7 +18,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{AddSealResult, Certificates, Conflict, SealRelation};
+use super::{AddSealResult, Certificates, Conflict, SealError, SealRelation};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::pruned;
@@ -135,11 +135,6 @@ impl SealFetcher {
     /// Counts a failure against a peer, and stops asking it for a while.
     fn penalize_and_back_off(&mut self, peers: &mut Peers, peer: PeerId, now: Monotonic) {
         peers.failed(peer);
-        self.back_off(peer, now);
-    }
-
-    /// Stops asking a peer for a while, without counting a failure.
-    fn back_off(&mut self, peer: PeerId, now: Monotonic) {
         self.backoff.back_off(peer, now, self.answer_timeout_ms);
         self.wake();
     }
@@ -178,7 +173,7 @@ impl Certificates {
         }
         let answer_ms = self.fetch.answer_timeout_ms;
         self.fetch.due = now.plus(60_000);
-        self.fetch.backoff.expire(now);
+        self.fetch.backoff.expire(now, self.last.index);
         if let Some(late) = self.fetch.request.take_if(|it| now.since(it.sent) >= answer_ms) {
             self.fetch.penalize_and_back_off(peers, late.peer, now);
         }
@@ -250,11 +245,19 @@ impl Certificates {
     ) -> Result<bool, ByeReason> {
         // An answer may come after we have given up waiting for it: that is no fault.
         let asked = |it: &mut SealRequest| it.peer == from && it.number == number;
-        let Some(request) = self.fetch.request.take_if(asked) else { return Ok(false) };
         self.fetch.wake();
-        let indices = seals.iter().map(|seal| seal.certificate.checkpoint.index);
-        if !indices.eq((1..=seals.len() as u64).map(|it| request.after_index.saturating_add(it))) {
+        let Some(request) = self.fetch.request.take_if(asked) else {
+            self.fetch.backoff.on_late_answer(from, ctx.now.mono, self.fetch.answer_timeout_ms);
+            return Ok(false);
+        };
+        let indices = || seals.iter().map(|seal| seal.certificate.checkpoint.index);
+        if !indices().is_sorted_by(|one, next| one.checked_add(1) == Some(*next)) {
             return Err(ByeReason::Invalid);
+        }
+        if indices().next().is_some_and(|first| first != request.after_index.saturating_add(1)) {
+            // Request numbers begin anew after a jump, so this may answer an earlier request.
+            self.fetch.penalize_and_back_off(peers, from, ctx.now.mono);
+            return Ok(false);
         }
         if seals.is_empty() {
             // No reason to blame it: its newest seal may be a listed checkpoint, for which there is
@@ -314,9 +317,15 @@ impl Certificates {
                 self.end_page(ctx, peers, &page);
                 break;
             };
-            let Ok(class) = self.classify(&seal, &ctx.db) else {
-                checked.blamed = self.on_invalid_seal(ctx, peers, &page);
-                break;
+            let class = match self.classify(&seal, &ctx.db) {
+                Ok(class) => class,
+                Err(why) => {
+                    // An honest peer may have another history, or may not know which lists have
+                    // changed at the seal to which it has jumped.
+                    let is_forged = matches!(why, SealError::Quorum(_));
+                    checked.blamed = self.on_invalid_seal(ctx, peers, &page).filter(|_| is_forged);
+                    break;
+                }
             };
             let electorate = match &class {
                 SealRelation::Next => self.electorate.clone(),
@@ -388,7 +397,8 @@ impl Certificates {
         if !page.has_new_seal {
             // Otherwise we might ask the same again and again. It is no fault: others may have sent
             // these seals meanwhile.
-            self.fetch.back_off(page.from, ctx.now.mono);
+            let answer_ms = self.fetch.answer_timeout_ms;
+            self.fetch.backoff.on_useless_answer(page.from, ctx.now.mono, answer_ms);
         }
         self.fetch.wake();
     }

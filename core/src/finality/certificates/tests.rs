@@ -324,7 +324,7 @@ fn late_peer_is_passed_over_and_another_one_is_asked() {
 }
 
 #[test]
-fn peer_with_empty_answer_is_passed_over_and_with_missing_seals_is_blamed() {
+fn peer_with_no_or_other_seals_is_passed_over_and_with_unordered_ones_is_blamed() {
     let mut test = Fixture::new(network());
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 2, "a");
@@ -332,7 +332,10 @@ fn peer_with_empty_answer_is_passed_over_and_with_missing_seals_is_blamed() {
     assert_eq!(test.answer(peer, number, &[]).1, Checked::default());
     assert_eq!(test.later(1), None, "nobody else");
     let (peer, number, _) = test.join(3, 2).expect("somebody else");
-    let (_, checked) = test.answer(peer, number, &line.seals[1..]);
+    assert_eq!(test.answer(peer, number, &line.seals[1..]).1, Checked::default());
+    let (peer, number, _) = test.join(4, 2).expect("a third one");
+    line.seals.reverse();
+    let (_, checked) = test.answer(peer, number, &line.seals);
     assert_eq!(checked.blamed, Some((peer, ByeReason::Invalid)));
 }
 

@@ -394,6 +394,12 @@ const REASONS: &[ReasonKind] = &[
         "a member that has not updated yet still needs [old \
              blocks](../operate/storage.md#pruning)",
     ),
+    warning("records_evicted", "The disk of this board is too small for all records")
+        .when("the node has [deleted its oldest records](../operate/storage.md#one-small-disk)")
+        .advice("The other members still have the oldest records. Move to a larger card or disk.")
+        .link("See the disk", "#/node")
+        .alerts()
+        .local(),
     task("fetching_records", "Older records are on their way")
         .when("the node has jumped ahead, and lacks older records")
         .advice("Older records are still being fetched. This ends by itself.")
@@ -432,6 +438,11 @@ const REASONS: &[ReasonKind] = &[
     warning("space_nearly_full", "A key space is nearly full")
         .when("a key space has nine tenths of its largest size")
         .link("See the keys", "#/keys")
+        .alerts()
+        .local(),
+    warning("journal_damaged", "The disk of this board has damaged some data")
+        .when("the node has found [damage in its journal](../operate/storage.md#a-damaged-journal)")
+        .advice("If this happens again, replace the card or the disk.")
         .alerts()
         .local(),
     warning("archive_failing", "The backup of this board fails")

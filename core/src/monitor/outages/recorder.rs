@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::retention_start;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::extension::outage::{
@@ -149,7 +148,14 @@ impl OutageRecorder {
     }
 
     /// Brings the log up to date. `is_connected` says that some member is connected.
-    pub(crate) fn update(&mut self, now: Now, sights: &Observations, is_connected: bool) {
+    /// Entries that ended before `horizon` may be deleted.
+    pub(crate) fn update(
+        &mut self,
+        now: Now,
+        sights: &Observations,
+        is_connected: bool,
+        horizon: Timestamp,
+    ) {
         let updated_at = match self.phase {
             RecorderPhase::Opened { at, ran_until } => {
                 let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(at)));
@@ -179,7 +185,7 @@ impl OutageRecorder {
         }
         // Old entries go only when one is added, so that their age alone causes no write.
         if self.log.entries.len() != before {
-            self.prune(retention_start(now.wall), sights);
+            self.prune(horizon, sights);
         }
         self.compact();
     }

@@ -165,7 +165,7 @@ impl Homes {
         let changes = board.changes;
         self.run_event(member, |outages, ctx| {
             if outages.is_update_due(ctx.now.mono, changes) {
-                outages.update(ctx, changes, &connected, &sights);
+                outages.update(ctx, changes, &connected, &sights, ctx.now.wall);
             }
         });
     }

@@ -40,3 +40,22 @@ fn members_known_only_by_life_signs_stay_there_even_if_their_clocks_are_ahead() 
         }
     }
 }
+
+#[test]
+fn connected_member_can_be_a_watcher_whatever_its_clock_shows() {
+    for (first_ms, second_ms) in [(0, 3_600_000), (50_000, 0), (0, 1)] {
+        let builder = ChainBuilder::new(fixture::network(4, &[]));
+        let (network, state) = (&*builder.network, &builder.anchor.state);
+        let (mut peers, disk, own, other) = (builder.peers(), Disk::default(), key(1), key(2));
+        let mut ctx = fixture::event_context(network, 0, &disk);
+        builder.connect(&mut peers, &mut ctx, 2, 2, false);
+        let mut presence = Presence::default();
+        for (ahead_ms, can_tell) in [(first_ms, false), (second_ms, true)] {
+            let identity = (&other, network, &builder.verifier);
+            let sign = LifeSign::sign(identity, ctx.now.wall.plus(ahead_ms), false, can_tell);
+            let known = (&peers, (&own, network, &builder.verifier));
+            assert!(presence.heard_of(&mut ctx, PeerId(2), &sign, state, known));
+            assert_eq!(presence.can_tell(&other.public()), can_tell, "{ahead_ms} ms ahead");
+        }
+    }
+}

@@ -76,7 +76,8 @@ impl Blocks {
     }
 
     /// Sends our new records to the voters unasked, which saves two hops. A peer of release 0.2.0
-    /// gets only the announcement, as does any member that is no voter.
+    /// gets only the announcement, as does any member that is no voter. So does a member behind a
+    /// relay, unless the records are few and small.
     pub(in crate::node) fn push_records(
         &mut self,
         ctx: &mut EventContext,
@@ -88,8 +89,12 @@ impl Blocks {
         }
         let (state, voters) = (&self.chain.sealed().state, self.certificates.electorate());
         let is_voter = |key| voters.position(&key).is_some() && state.may_read(&key, &self.network);
+        let may_use_relays = peers.masternodes().any(|it| it.relayed.is_some())
+            && self.relay.spend_relayed_push_budget(ctx.now.mono, codec::encode(&records).len());
         let (to, others): (Vec<&Peer>, Vec<&Peer>) = peers.masternodes().partition(|it| {
-            it.version >= Some(FIRST_WITH_EXTENSIONS) && it.key.is_some_and(is_voter)
+            it.version >= Some(FIRST_WITH_EXTENSIONS)
+                && it.key.is_some_and(is_voter)
+                && (may_use_relays || it.relayed.is_none())
         });
         if !others.is_empty() {
             self.relay.announce_now(ctx.now.mono);

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::fetch::serve;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::{Now, Round};
 use crate::types::header::SignedHeader;
@@ -33,7 +34,9 @@ impl Blocks {
         }
         let round = best.at.map_or(Round(0), |(round, _)| round);
         let recent = self.round.is_some_and(|now| round.next() >= now);
-        if !recent && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
+        // After a standstill our tip is old, too, but then peers need each new seal at once.
+        let is_catching_up = !recent && (self.sync.is_running() || self.chain.awaits_seal());
+        if is_catching_up && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
             return;
         }
         let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
@@ -58,6 +61,26 @@ impl Blocks {
         self.tip_announced_at = ctx.now.mono;
         let tip = self.own_tip(ctx.now);
         ctx.out.broadcast(to, Message::Tip(tip));
+    }
+
+    /// Answers a peer's request for headers. Releases up to 0.3.0 ban us if the answer falls short
+    /// of the tip or the seal that they last heard from us. So they hear our tip first, and get no
+    /// headers while we lack a sealed block.
+    pub(in crate::node) fn serve_headers(
+        &self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        to: PeerId,
+        request: u32,
+        above: &Point,
+    ) {
+        if peers.get(to).is_some_and(Peer::bans_for_missing_headers) {
+            if self.chain.awaits_seal() {
+                return ctx.out.send(to, Message::Gone { request });
+            }
+            ctx.out.send(to, Message::Tip(self.own_tip(ctx.now)));
+        }
+        serve::send_headers(ctx, to, request, above, &self.chain);
     }
 
     /// Our tip in the form in which we announce it to peers.

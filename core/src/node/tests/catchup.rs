@@ -96,8 +96,7 @@ impl Server {
             serve::send_common_point(&mut ctx, peer, *request, locator, &from.chain);
         }
         if let Message::WantHeaders { request, above } = message {
-            let announced = from.chain.tip().point;
-            serve::send_headers(&mut ctx, peer, *request, above, &announced, &from.chain);
+            serve::send_headers(&mut ctx, peer, *request, above, &from.chain);
         }
         if let Message::WantBodies { request, points } = message {
             serve::send_bodies(&mut ctx, peer, *request, points);

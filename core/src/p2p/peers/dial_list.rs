@@ -112,6 +112,7 @@ impl Peers {
         let connections = Connections {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
             is_split: self.is_partitioned,
+            is_small_network: self.is_small_network(),
             is_unwanted: &|key| {
                 let peer = self.ids_by_key.get(key).and_then(|id| self.peers.get(id));
                 peer.is_some_and(|it| !it.is_detour && it.relayed.is_none())

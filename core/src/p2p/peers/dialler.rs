@@ -26,6 +26,9 @@
 //! member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has
 //! answered there.
 //!
+//! Most outages are over within seconds. So in a small network, where each member may be needed, a
+//! trusted endpoint is dialled every second during the first minute in which it fails.
+//!
 //! The network is *split* if nobody whom we can ask reaches a third of the members. Having few
 //! connections does not show that: behind a closed port it is normal.
 //!
@@ -92,6 +95,8 @@ pub(crate) struct Connections<'a> {
     pub members: usize,
     /// Whether a third of the members cannot be reached, not even through others.
     pub is_split: bool,
+    /// Whether we are a member of a network in which every two members connect.
+    pub is_small_network: bool,
     /// Whether we want no new connection with a key: it is connected without a detour or relay,
     /// banned, or our own.
     pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
@@ -496,7 +501,9 @@ impl Dialler {
             self.attempts.get(endpoint).is_some_and(|it| it.answered_by == Some(target.key));
         let is_trusted =
             has_answered || target.trusted.contains(endpoint) || self.readers.contains(target);
+        let has_just_failed = self.attempts.get(endpoint).is_some_and(DialHistory::has_just_failed);
         match is_trusted {
+            true if connections.is_small_network && has_just_failed => DialPace::Prompt,
             true if connections.members == 0 => DialPace::Eager,
             true if self.is_in_minority_partition(connections) => DialPace::Urgent,
             true => DialPace::Backoff,

@@ -7,7 +7,7 @@
 //!
 //! The dialler does most of the work: it dials members from the listening port, and two closed
 //! nodes that do so at the same time get through most routers. This file handles the pairs for
-//! which that has not worked after a few seconds:
+//! which that has not worked after a second:
 //!
 //! 1. One of the two asks a member with an open port, the *relay*, to connect them.
 //! 2. The relay sends both a ticket. Both dial the relay and show it, and the relay's driver passes
@@ -41,7 +41,7 @@ use crate::types::message::ByeReason;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one
 /// waits twice as long, so that they seldom ask at once.
-const RELAY_REQUEST_DELAY_MS: u64 = 3_000;
+const RELAY_REQUEST_DELAY_MS: u64 = 1_000;
 /// The wait between two requests doubles up to this. A member that returns after a long time asks
 /// at once itself.
 const RELAY_REQUEST_BACKOFF_MAX_MS: u64 = 5 * 60_000;
@@ -121,6 +121,11 @@ impl Peers {
     /// small enough for every pair to be connected.
     pub(crate) fn set_member_count(&mut self, count: Option<usize>) -> bool {
         self.mesh.is_small_network = count.is_some_and(|count| count <= FULL_MESH_MEMBERS_MAX);
+        self.mesh.is_small_network
+    }
+
+    /// Whether we are a member of a network in which every two members connect.
+    pub(crate) fn is_small_network(&self) -> bool {
         self.mesh.is_small_network
     }
 

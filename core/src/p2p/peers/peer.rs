@@ -20,6 +20,10 @@ use super::{HELLO_TIMEOUT_MS, PONG_TIMEOUT_MS};
 
 /// How many of the blocks that a peer is known to hold we remember.
 const KNOWN_BLOCKS_MAX: usize = 8;
+/// A peer that owes us a pong counts as silent after this long. Its connection is kept for longer.
+const SILENT_AFTER_MS: u64 = 5_000;
+/// A pong that took longer than this was held up, probably in one direction only.
+const USUAL_ROUND_TRIP_MS_MAX: u64 = 1_000;
 
 /// One connection, and what we know of the node at its other end.
 #[derive(Debug, Clone)]
@@ -168,6 +172,17 @@ impl Peer {
         self.version >= Some(version::FIRST_WITH_READERS)
     }
 
+    /// Whether the peer's version bans us if our headers do not reach the tip that we have shown.
+    pub(crate) fn bans_for_missing_headers(&self) -> bool {
+        self.version < Some(version::FIRST_WITHOUT_PROMISE_BANS)
+    }
+
+    /// Whether the peer's pong is overdue, and nothing else has come from it lately.
+    pub(crate) fn is_silent(&self, now: Monotonic) -> bool {
+        let since = self.activity.pinged_at.max(self.activity.heard_at);
+        self.waits() && now.since(since) >= SILENT_AFTER_MS
+    }
+
     /// Whether we dialled the peer's endpoint ourselves, without a relay.
     pub(super) fn is_direct_dial(&self) -> bool {
         self.dialled && self.relayed.is_none()
@@ -242,8 +257,14 @@ impl Peer {
         let round_trip = now.mono.since(self.activity.pinged_at);
         self.activity.ping_nonce = None;
         self.activity.round_trip_ms = Some(round_trip);
-        let theirs = i128::from(clock) + i128::from(round_trip / 2);
-        self.activity.clock_offset = Some(theirs - i128::from(now.mono.0));
+        // The peer has read its clock at some moment of the round trip. After a freeze, the middle
+        // can be so far off that we would distrust our own clock, and stop signing.
+        let least = i128::from(clock) - i128::from(now.mono.0);
+        let margin = i128::from(USUAL_ROUND_TRIP_MS_MAX / 2);
+        let possible = least - margin..=least + i128::from(round_trip) + margin;
+        let is_better = |old: &i128| round_trip > USUAL_ROUND_TRIP_MS_MAX && possible.contains(old);
+        let middle = least + i128::from(round_trip / 2);
+        self.activity.clock_offset = self.activity.clock_offset.filter(is_better).or(Some(middle));
     }
 
     /// The peer's wall clock minus our monotonic clock, in milliseconds. `None` until the first

@@ -116,6 +116,12 @@ impl Peers {
         self.reliability.failure_score(peer)
     }
 
+    /// Whether a peer is connected without a relay and has failed nothing lately. While such a peer
+    /// has the blocks that we need, none are fetched through a relay, which carries few bytes.
+    pub(crate) fn is_reliable_and_direct(&self, peer: &Peer) -> bool {
+        peer.relayed.is_none() && self.failure_score(peer) == 0
+    }
+
     /// Updates a peer's score after an answer. `whole` says whether the answer was as complete as
     /// it could be, and `most_ms` is the request's timeout.
     pub fn rate(&mut self, id: PeerId, whole: bool, took_ms: u64, most_ms: u64) {

@@ -16,7 +16,7 @@ use crate::types::key::SecretKey;
 use crate::types::message::{ByeReason, Hello, Message};
 use crate::types::rng::Rng;
 
-use super::{BAN_MS, Peers, Target};
+use super::{BAN_MS, Peer, Peers, Target};
 
 const HELLO_TIMEOUT_MS: u64 = 10_000;
 
@@ -514,4 +514,25 @@ fn member_that_answers_at_the_endpoint_of_another_is_still_dialled_at_its_own() 
     assert_eq!(test.dialled(1), [fixture::endpoint(2)]);
     assert_eq!(test.connect(2, 2, 2, true), [(1, ByeReason::Duplicate)]);
     assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(2)));
+}
+
+#[test]
+fn peer_that_dials_much_later_replaces_its_dead_connection() {
+    for number in 2..=6 {
+        let mut test = Fixture::new(&[]);
+        test.connect(0, 1, number, true);
+        assert_eq!(test.connect(HELLO_TIMEOUT_MS, 2, number, false), [(1, ByeReason::Duplicate)]);
+    }
+}
+
+#[test]
+fn pong_that_is_read_after_a_freeze_does_not_move_the_clock_of_its_peer() {
+    let test = Fixture::new(&[]);
+    let at = |ms| fixture::event_context(&test.builder.network, ms, &test.disk).now;
+    let mut peer = Peer::new(PeerId(1), fixture::endpoint(2), true, Hash([1; 32]), at(0).mono);
+    for (sent_ms, read_ms) in [(0, 20), (5_000, 12_000)] {
+        peer.pinged(at(sent_ms).mono, 1);
+        peer.ponged(at(read_ms), 1, at(sent_ms + 10).wall.0);
+        assert_eq!(peer.clock_offset_ms(at(read_ms)), Some(0));
+    }
 }

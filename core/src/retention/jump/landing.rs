@@ -58,6 +58,7 @@ impl VerifiedJump {
             pruned::put(db, RowKind::Link, &link.index().to_be_bytes(), link);
         }
         self.base.store(db);
+        pruned::end_eviction(db);
         let floor = Floor { height: seal.height, seal: seal.index, is_weight_borrowed: true };
         pruned::put(db, RowKind::Floor, &[], &floor);
         if gap.writers.iter().any(|it| it.have < it.all) {

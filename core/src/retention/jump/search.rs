@@ -135,6 +135,10 @@ impl SealChainSearch {
         verifier: &Verifier,
     ) -> Result<bool, SearchFailure> {
         let Some((link, mut done)) = self.link_being_verified.take() else { return Ok(true) };
+        if link.certificate.signatures.is_empty() {
+            // Nobody has signed a checkpoint that the peer has from its network file or a restart.
+            return Err(SearchFailure::Unconnected);
+        }
         let electorate = link
             .checked_electorate(&self.trusted, network)
             .map_err(|_| SearchFailure::Unconnected)?;

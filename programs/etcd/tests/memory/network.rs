@@ -25,6 +25,8 @@ struct Chain {
     followers: Vec<Sender<()>>,
     /// While this is set, no write or fresh read is answered.
     lacks_quorum: bool,
+    /// The height of a switch that was made while the network ran.
+    switch_height: Option<u64>,
 }
 
 /// By which rules a network runs its calls.
@@ -101,7 +103,15 @@ impl Log for MemoryLog {
         if self.rules == Rules::AfterSwitch {
             take(ChainStreamItem::Switch(0)).await;
         }
-        self.follow(topic, after, async |news| take(ChainStreamItem::News(news)).await).await
+        let mut is_told = false;
+        let deliver = async |news| {
+            let switch_height = self.chain.lock().unwrap().switch_height;
+            if let Some(height) = switch_height.filter(|_| !std::mem::replace(&mut is_told, true)) {
+                take(ChainStreamItem::Switch(height)).await;
+            }
+            take(ChainStreamItem::News(news)).await;
+        };
+        self.follow(topic, after, deliver).await
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
@@ -151,6 +161,13 @@ pub fn start<const COUNT: usize>(rules: Rules) -> [Member; COUNT] {
 }
 
 impl Member {
+    /// Makes the network switch. The members learn of it with the next record.
+    #[allow(dead_code, reason = "not every test needs it")]
+    pub fn switch(&self) {
+        let mut chain = self.chain.lock().unwrap();
+        chain.switch_height = Some(chain.records.len() as u64);
+    }
+
     /// Gives the whole network a quorum, or takes it away.
     #[allow(dead_code, reason = "not every test needs it")]
     pub fn set_quorum(&self, has_quorum: bool) {

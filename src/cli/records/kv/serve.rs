@@ -86,16 +86,15 @@ impl Serve {
         let failed = |why: &dyn std::fmt::Display, action| {
             Failure::new(Exit::Failed, "space", why.to_string()).action(action)
         };
-        let space = Space::open(&dir, &self.space, Store, Node::at(&config.api_socket)).map_err(
-            |error| match error {
-                Error::Unavailable(why) => {
-                    failed(&why, "run this once for each key space, as the node's user")
-                }
-                error => {
-                    failed(&error, "if its data.mdb is damaged, delete that; it is then made again")
-                }
-            },
-        )?;
+        let node = Node::at(&config.api_socket).with_expiring_calls();
+        let space = Space::open(&dir, &self.space, Store, node).map_err(|error| match error {
+            Error::Unavailable(why) => {
+                failed(&why, "run this once for each key space, as the node's user")
+            }
+            error => {
+                failed(&error, "if its data.mdb is damaged, delete that; it is then made again")
+            }
+        })?;
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
         let tokens = TokenFile::in_dir(&config.data_dir);

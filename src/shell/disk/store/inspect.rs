@@ -13,6 +13,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
 
 use super::changes::Changes;
+use super::journal::damage::JournalDamage;
 use super::pages::{self, PageError};
 use super::review::RecordChecker;
 use super::walk::{Flaws, PageWalk, RecordVisitor};
@@ -82,8 +83,8 @@ pub fn inspect(
     let journaled = id.map(|id| journal::replay(&dir, id)).transpose().map_err(failed)?;
     let mut found = inspect_file(&file, &journaled.unwrap_or_default(), network, depth, progress)
         .map_err(failed)?;
-    if id.is_some() && !journal::is_file_whole(&dir) {
-        found.flaws.add(journal::JOURNAL_FILE, None, journal::FILE_NOT_WHOLE);
+    if let Some(damage) = id.map_or(Ok(None), |id| JournalDamage::find(&dir, id)).map_err(failed)? {
+        found.flaws.add(journal::JOURNAL_FILE, None, damage.describe());
     }
     Ok(found)
 }

@@ -4,7 +4,7 @@
 //! A commit of LMDB takes two flushes, and rewrites every page from the changed leaves up to the
 //! root. So batches are appended here, and LMDB takes many of them in with one commit. After each
 //! commit the file is written from its start again, and nothing in it is ever erased. That leaves
-//! three dangers:
+//! four dangers:
 //!
 //! - **Entries of another time or another database.** The checksum of the first entry covers the
 //!   [`JournalId`], which names one state of one database.
@@ -12,6 +12,12 @@
 //!   other entry covers that of the entry before it, and the replay ends at the first bad one.
 //! - **A torn page.** A page that was flushed is not written again, so the entry after a flush
 //!   begins a new page.
+//! - **Damage.** A bad entry looks like the end of the journal. So a *flush mark* follows the last
+//!   entry, and says how much was flushed before the mark was written. No power cut can end the
+//!   replay before that point (`journal/damage.rs`).
+//!
+//! A node that seals alone cannot fetch lost entries from anybody. It writes all bytes a second
+//! time, `JOURNAL_BYTES` further on, and the replay takes each entry from either copy.
 //!
 //! An entry is `length (4) ‖ checksum (16) ‖ rows`, and a row is `key length (4) ‖ tree key ‖ value
 //! length (4) ‖ stored value`. Lengths are big-endian.
@@ -23,14 +29,19 @@ use std::path::Path;
 
 use hypernode_core::types::hash::hash;
 
+use self::damage::FlushMark;
 use super::ZEROS;
 use super::changes::Changes;
 use crate::shell::disk::{directory, file_permissions};
 use crate::shell::host::{crash, random};
 
-/// The size of the file, and the most memory that its changes may take.
+pub(super) mod damage;
+
+/// The size of one copy in the file, and the most memory that its changes may take.
 pub(super) const JOURNAL_BYTES: usize = 2 * 1024 * 1024;
 pub(super) const JOURNAL_FILE: &str = "journal";
+/// Where in the file the two copies begin.
+const COPY_OFFSETS: [usize; 2] = [0, JOURNAL_BYTES];
 /// The unit in which file systems write.
 const PAGE_BYTES: usize = 4096;
 const LENGTH_BYTES: usize = 4;
@@ -61,20 +72,26 @@ pub(super) struct Journal {
     salt: [u8; 16],
     /// Where the next entry begins. Invariant: at most `JOURNAL_BYTES`.
     end: usize,
+    /// Where the last entry ends. After a flush this can be less than `end`.
+    last_entry_end: usize,
     /// The checksum of the last entry, or the id if there is none.
     previous: Checksum,
+    /// Where the copies begin that are written.
+    copies: &'static [usize],
+    flush_mark: FlushMark,
 }
 
 impl Journal {
     /// Opens or makes the file in `dir`, with a new salt. What it holds stays until the first entry
     /// is appended, and [`Journal::restart`] must be called before that.
-    pub(super) fn open(dir: &Path) -> io::Result<Journal> {
+    pub(super) fn open(dir: &Path, has_second_copy: bool) -> io::Result<Journal> {
+        let copies: &[usize] = if has_second_copy { &COPY_OFFSETS } else { &[0] };
         let salt = random::bytes().map_err(|error| io::Error::other(error.to_string()))?;
         let path = dir.join(JOURNAL_FILE);
         let file = file_permissions::open_or_make(&path)?;
         let length = file.metadata()?.len();
         // With real zeros in every page, a flush need not write the file system's own journal.
-        let mut missing = (length..JOURNAL_BYTES as u64).step_by(ZEROS.len());
+        let mut missing = (length..(copies.len() * JOURNAL_BYTES) as u64).step_by(ZEROS.len());
         if let Err(error) = missing.try_for_each(|at| file.write_all_at(&ZEROS, at)) {
             // The database needs the last free space more than an unfinished journal does.
             let _ = if length == 0 { fs::remove_file(path) } else { file.set_len(length) };
@@ -82,7 +99,16 @@ impl Journal {
         }
         file.sync_all()?;
         directory::sync(dir)?;
-        Ok(Journal { file, salt, end: JOURNAL_BYTES, previous: Checksum::default() })
+        let (previous, flush_mark) = Default::default();
+        Ok(Journal {
+            file,
+            salt,
+            end: JOURNAL_BYTES,
+            last_entry_end: 0,
+            previous,
+            copies,
+            flush_mark,
+        })
     }
 
     pub(super) fn salt(&self) -> &[u8] {
@@ -91,7 +117,9 @@ impl Journal {
 
     /// Begins again at the start of the file, after LMDB has committed all entries.
     pub(super) fn restart(&mut self, transaction: usize) {
-        (self.end, self.previous) = (0, JournalId::new(&self.salt, transaction).0);
+        let id = JournalId::new(&self.salt, transaction);
+        (self.end, self.last_entry_end) = (0, 0);
+        (self.previous, self.flush_mark) = (id.0, FlushMark::new(id));
     }
 
     /// How much of the file is used.
@@ -116,8 +144,9 @@ impl Journal {
         header[LENGTH_BYTES..].copy_from_slice(&sum);
         debug_assert!(self.end + entry.len() <= JOURNAL_BYTES);
         crash::point();
-        self.file.write_all_at(&entry, self.end as u64)?;
-        (self.end, self.previous) = (self.end + entry.len(), sum);
+        let end = self.end + entry.len();
+        self.write_with_flush_mark(entry)?;
+        (self.end, self.last_entry_end, self.previous) = (end, end, sum);
         Ok(())
     }
 
@@ -125,67 +154,94 @@ impl Journal {
     pub(super) fn flush(&mut self) -> io::Result<()> {
         crash::point();
         self.file.sync_data()?;
+        self.flush_mark.flushed_bytes = self.last_entry_end;
         self.end = self.end.next_multiple_of(PAGE_BYTES);
-        Ok(())
+        // The next entry goes to the same page, so this seldom costs the disk a write.
+        self.write_with_flush_mark(Vec::new())
+    }
+
+    /// Writes `bytes` and the flush mark at `end` in each copy. The next entry overwrites the mark.
+    fn write_with_flush_mark(&self, mut bytes: Vec<u8>) -> io::Result<()> {
+        bytes.extend(self.flush_mark.encode());
+        bytes.truncate(JOURNAL_BYTES - self.end);
+        let write = |copy: &usize| self.file.write_all_at(&bytes, (copy + self.end) as u64);
+        self.copies.iter().try_for_each(write)
     }
 }
 
 /// Reads the changes that the journal in `dir` holds for the database with this id. A missing file
 /// holds none.
 pub(super) fn replay(dir: &Path, id: JournalId) -> io::Result<Changes> {
-    let mut changes = Changes::default();
-    let file = match File::open(dir.join(JOURNAL_FILE)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(changes),
-        file => file?,
-    };
-    let (mut end, mut previous) = (0_usize, id.0);
-    loop {
-        // The next entry follows directly, or on a new page if there was a flush in between.
-        let entry = match read_entry(&file, end, &previous)? {
-            None => read_entry(&file, end.next_multiple_of(PAGE_BYTES), &previous)?,
-            found => found,
-        };
-        let Some(entry) = entry else { return Ok(changes) };
-        changes.extend(entry.changes);
-        (end, previous) = (entry.end, entry.checksum);
+    match File::open(dir.join(JOURNAL_FILE)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Changes::default()),
+        file => Ok(replay_copies(&file?, &COPY_OFFSETS, id)?.0),
     }
 }
 
-/// What is lost if [`is_file_whole`] is false.
-pub(super) const FILE_NOT_WHOLE: &str =
-    "its file is missing or too short, so up to 30 seconds of writes may be lost";
-
-/// Whether the file has its full length. It always has while a database holds its salt.
-pub(super) fn is_file_whole(dir: &Path) -> bool {
-    fs::metadata(dir.join(JOURNAL_FILE)).is_ok_and(|it| it.len() >= JOURNAL_BYTES as u64)
+/// Returns the changes that these copies hold together, and where their last entry ends.
+fn replay_copies(file: &File, copies: &[usize], id: JournalId) -> io::Result<(Changes, usize)> {
+    let (mut changes, mut end, mut previous) = (Changes::default(), 0_usize, id.0);
+    loop {
+        // The next entry follows directly, or on a new page if there was a flush in between.
+        let entry = match read_entry_from_any(file, copies, end, &previous)? {
+            None => read_entry_from_any(file, copies, end.next_multiple_of(PAGE_BYTES), &previous)?,
+            found => found,
+        };
+        let Some(entry) = entry else { return Ok((changes, end)) };
+        changes.extend(entry.changes);
+        (end, previous) = (entry.end, entry.checksum);
+    }
 }
 
 /// An entry whose checksum is right.
 struct Entry {
     changes: Changes,
     checksum: Checksum,
-    /// The position in the file after this entry.
+    /// The position in its copy after this entry.
     end: usize,
 }
 
+/// Reads an entry from the first copy that has it. A read error counts only if no copy has it.
+fn read_entry_from_any(
+    file: &File,
+    copies: &[usize],
+    at: usize,
+    previous: &Checksum,
+) -> io::Result<Option<Entry>> {
+    let mut result = Ok(None);
+    for copy in copies {
+        match read_entry(file, *copy, at, previous) {
+            Ok(None) => {}
+            Ok(found) => return Ok(found),
+            Err(error) => result = Err(error),
+        }
+    }
+    result
+}
+
 /// Reads the entry at `at`, if it is whole and follows the one with the checksum `previous`.
-fn read_entry(file: &File, at: usize, previous: &Checksum) -> io::Result<Option<Entry>> {
-    let Some(header) = read_bytes(file, at, HEADER_BYTES)? else { return Ok(None) };
+fn read_entry(
+    file: &File,
+    copy: usize,
+    at: usize,
+    previous: &Checksum,
+) -> io::Result<Option<Entry>> {
+    let Some(header) = read_bytes(file, copy, at, HEADER_BYTES)? else { return Ok(None) };
     let (length, stored_checksum) = header.split_first_chunk().expect("a header has a length");
     let (start, length) = (at + HEADER_BYTES, decode_length(*length));
-    let Some(rows) = read_bytes(file, start, length)? else { return Ok(None) };
+    let Some(rows) = read_bytes(file, copy, start, length)? else { return Ok(None) };
     let checksum = entry_checksum(previous, &rows);
     let changes = (checksum == stored_checksum).then(|| decode_rows(&rows)).flatten();
     Ok(changes.map(|changes| Entry { changes, checksum, end: start + length }))
 }
 
 /// Reads `length` bytes at `at`. `None` if they reach beyond the journal or the end of its file.
-fn read_bytes(file: &File, at: usize, length: usize) -> io::Result<Option<Vec<u8>>> {
+fn read_bytes(file: &File, copy: usize, at: usize, length: usize) -> io::Result<Option<Vec<u8>>> {
     if at.saturating_add(length) > JOURNAL_BYTES {
         return Ok(None);
     }
     let mut bytes = vec![0; length];
-    match file.read_exact_at(&mut bytes, at as u64) {
+    match file.read_exact_at(&mut bytes, (copy + at) as u64) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(None),
         read => read.map(|()| Some(bytes)),
     }

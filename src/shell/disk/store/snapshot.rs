@@ -68,7 +68,14 @@ impl ReadOnlyStore {
         }
         let txn = open.env.read_txn().map_err(heed)?;
         open.check_metadata(&dir, &txn, network_id)?;
+        let transaction = txn.id();
         drop(txn);
+        let damage = open.find_journal_damage(&dir)?;
+        // After a commit the node overwrites the journal, which would look like damage.
+        let has_committed = open.begin_read(&dir)?.id() != transaction;
+        if let Some(damage) = damage.filter(|_| !has_committed) {
+            log::warn!("the journal in {}: {}", dir.display(), damage.describe());
+        }
         Ok(ReadOnlyStore { dir, open, _lock: lock })
     }
 

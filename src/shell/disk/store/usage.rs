@@ -12,8 +12,6 @@ use super::{Store, StoreError};
 
 /// A disk with this much free space never counts as short of space, however large it is.
 const AMPLE_FREE_BYTES: u64 = 8 << 30;
-/// Free space counts as exhausted below this, unless the database is smaller than what is left.
-const CRITICAL_FREE_BYTES: u64 = 128 << 20;
 /// The reserve is an eighth of the disk or of the map, and at most this.
 const RESERVE_BYTES_MAX: u64 = 512 << 20;
 
@@ -62,7 +60,8 @@ impl DiskUsage {
     /// How scarce space is, which decides how much is pruned.
     pub(crate) fn disk_pressure(&self) -> Room {
         let (map, disk) = (self.available_map_bytes(), self.available_disk_bytes());
-        if map.min(disk) < CRITICAL_FREE_BYTES.min(self.map_max_bytes / 8).min(self.used_bytes) {
+        // Pruning is at its hardest before the reserve refuses any record.
+        if self.has_less_than_reserve(12) {
             Room::Exhausted
         } else if map < self.map_max_bytes / 4 || disk < (self.disk_bytes / 4).min(AMPLE_FREE_BYTES)
         {
@@ -78,14 +77,25 @@ impl DiskUsage {
     /// room, so that it does not flap.
     pub(crate) fn reserve_state(&self, before: DiskReserve) -> DiskReserve {
         let is_below = |level: DiskReserve, eighths: u64| {
-            let eighths = eighths + u64::from(before >= level);
-            let limit = |size: u64| (size / 8).min(RESERVE_BYTES_MAX) / 8 * eighths;
-            self.available_map_bytes() < limit(self.map_max_bytes)
-                || self.available_disk_bytes() < limit(self.disk_bytes)
+            self.has_less_than_reserve(eighths + u64::from(before >= level))
         };
         let levels = [(DiskReserve::HalfUsed, 4), (DiskReserve::InUse, 8)];
         let found = levels.into_iter().find(|(level, eighths)| is_below(*level, *eighths));
         found.map_or(DiskReserve::Untouched, |(level, _)| level)
+    }
+
+    /// Whether space is exhausted, and the database is large enough to be a cause of that.
+    pub(crate) fn is_outgrown(&self) -> bool {
+        let least = reserve_bytes(self.disk_bytes.min(self.map_max_bytes)) / 4;
+        self.disk_pressure() == Room::Exhausted
+            && self.used_bytes > self.available_bytes().0.max(least)
+    }
+
+    /// Whether the disk or the map has less room than this many eighths of its reserve.
+    fn has_less_than_reserve(&self, eighths: u64) -> bool {
+        let limit = |size: u64| reserve_bytes(size) / 8 * eighths;
+        self.available_map_bytes() < limit(self.map_max_bytes)
+            || self.available_disk_bytes() < limit(self.disk_bytes)
     }
 
     /// How much more the map can take.
@@ -98,6 +108,11 @@ impl DiskUsage {
         let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
         free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
     }
+}
+
+/// The reserve of a disk or a map of this size.
+fn reserve_bytes(size: u64) -> u64 {
+    (size / 8).min(RESERVE_BYTES_MAX)
 }
 
 /// What the files in the directories of all key spaces take. Files that cannot be read are left
@@ -141,6 +156,26 @@ mod tests {
     }
 
     #[test]
+    fn room_is_exhausted_before_the_reserve_is_touched_on_any_disk() {
+        for disk_bytes in [64 << 20, 1_536 << 20, 32 << 30, 2 << 40] {
+            let usage = DiskUsage {
+                used_bytes: 1 << 20,
+                file_bytes: 1 << 20,
+                program_data_bytes: 0,
+                map_max_bytes: 1 << 40,
+                disk_bytes,
+                disk_free_bytes: reserve_bytes(disk_bytes) / 4 * 5,
+            };
+            assert_eq!(usage.disk_pressure(), Room::Exhausted);
+            assert_eq!(usage.reserve_state(DiskReserve::InUse), DiskReserve::Untouched);
+            assert!(
+                !DiskUsage { disk_free_bytes: 0, ..usage }.is_outgrown(),
+                "other files fill it"
+            );
+        }
+    }
+
+    #[test]
     fn room_follows_the_map_and_the_disk() {
         let room = |used: u64, (disk, free): (u64, u64)| {
             let usage = DiskUsage {
@@ -159,8 +194,8 @@ mod tests {
         assert_eq!(room(780, card), (Room::Short, DiskLimit::Map));
         assert_eq!(room(1_030, card), (Room::Exhausted, DiskLimit::Map));
         assert_eq!(room(10, (32_000, 7_900)), (Room::Short, DiskLimit::Map));
-        assert_eq!(room(10, (32_000, 100)), (Room::Short, DiskLimit::Disk));
-        assert_eq!(room(200, (32_000, 100)), (Room::Exhausted, DiskLimit::Disk));
+        assert_eq!(room(10, (32_000, 800)), (Room::Short, DiskLimit::Disk));
+        assert_eq!(room(10, (32_000, 700)), (Room::Exhausted, DiskLimit::Disk));
         assert_eq!(room(10, (2_000_000, 100_000)).0, Room::Ample, "a large disk");
         assert_eq!(room(10, (0, 0)).0, Room::Ample, "a disk that tells no size");
     }

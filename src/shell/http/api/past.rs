@@ -6,6 +6,7 @@ use hyper::StatusCode;
 use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::status::Fetching;
 use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::records::filter::Filter;
 use hypernode_core::types::clock::{Height, Round};
 
 use super::error::ApiError;
@@ -56,6 +57,23 @@ pub(crate) fn require_fetched_records(engine: &Engine, from: Height) -> Result<(
     Err(ApiError { retry_after: Some(5), ..error })
 }
 
+/// Fails if this node has evicted records from this height on that may match the filter.
+pub(crate) fn require_unevicted_records(
+    engine: &Engine,
+    filter: &Filter,
+    from: Height,
+) -> Result<(), ApiError> {
+    let index = engine.node()?.record_index();
+    let Some(below) = engine.read(|db| index.evicted_below(db, filter, from))? else {
+        return Ok(());
+    };
+    let message = format!(
+        "this node has deleted the records below block {below}, because its disk is too small"
+    );
+    let action = format!("ask another member, or read from block {below} on");
+    Err(ApiError::new(StatusCode::GONE, "pruned", message, action))
+}
+
 /// The error which says that `what` is pruned. It names members that have all blocks from `height`
 /// on.
 pub(crate) fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiError {
@@ -65,8 +83,10 @@ pub(crate) fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiEr
         (_, Err(error)) => return error.into(),
     };
     let Floor { height: first, seal, .. } = floor;
+    let evicted_below = engine.read(pruned::records_evicted_below).ok().flatten();
+    let since = evicted_below.map(|it| format!(" from block {it} on")).unwrap_or_default();
     let message = format!(
-        "{what} is pruned: this node has everything from block {first} and seal {seal} on, and of older blocks those with records"
+        "{what} is pruned: this node has everything from block {first} and seal {seal} on, and of older blocks those with records{since}"
     );
     let holders: Vec<String> = node.holders(height).take(NAMED_BLOCK_HOLDERS_MAX).collect();
     let archive = "an archive that was pushed in time has it (`hypernode archive restore`)";

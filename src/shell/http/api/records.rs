@@ -2,6 +2,7 @@
 
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
+use hypernode_core::records::own_records;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::network::Network;
@@ -49,6 +50,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         }
     })?;
     past::require_fetched_records(&engine, page.document.searched.from)?;
+    past::require_unevicted_records(&engine, &filter, page.document.searched.from)?;
     ok("hypernode.records/1", page)
 }
 
@@ -89,6 +91,9 @@ pub(crate) fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocu
     let found = engine.read(|db| RecordDocument::own(db, node, number))?;
     if found.is_none() {
         past::require_fetched_records(&engine, Height(1))?;
+        if let Some(height) = engine.read(|db| own_records::height_of(db, number))? {
+            past::require_unevicted_records(&engine, &Filter::default(), height)?;
+        }
     }
     found.ok_or_else(|| ApiError::not_found(format!("this node has written no record {number}")))
 }

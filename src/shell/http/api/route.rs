@@ -28,6 +28,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     vec![
         post("/v1/records", WriteData, WriteRecords)
             .summary("Write a record, or a list of them")
+            .numeric_options(&["expires"])
             .text_options(&["wait"]),
         get("/v1/records", Read, Sync(records::list))
             .summary("The records of all members, in the order of the chain")

@@ -101,6 +101,7 @@ impl RecordStream {
             }
         };
         engine.read(|db| require_unpruned_calls(db, &filter, at.height))??;
+        past::require_unevicted_records(&engine, &filter, at.height)?;
         let last_sent_sealed_height = (query.number("progress") > Some(0)).then_some(None);
         let last_sent_heights = (query.number("chain") > Some(0)).then(SentHeights::default);
         // The first event gives the client an id to resume from, in case it loses the connection

@@ -1,4 +1,4 @@
-//! Finds what is wrong beside the core: with key spaces, and with pushes to an archive. The
+//! Finds what is wrong beside the core: with key spaces, the journal and pushes to an archive. The
 //! findings become reasons of the node's health, so that `/health`, `status`, `check`, `watch`, the
 //! page, the metrics and the log all show the same.
 
@@ -18,7 +18,7 @@ const EVM_SERVICE_ENABLED_LINK: &str =
 /// How long after the node's start the EVM's service may take to send its first report.
 const EVM_START_GRACE_MS: u64 = 180_000;
 
-/// Checks the key spaces and the archive, and passes the problems to the engine.
+/// Checks the key spaces, the journal and the archive, and passes the problems to the engine.
 pub(crate) fn update_health_problems(service: &ApiState) {
     let now = service.context.clock.now();
     let mut reasons = check_spaces(service);
@@ -27,6 +27,7 @@ pub(crate) fn update_health_problems(service: &ApiState) {
         let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
         reasons.push(Reason::new("space_down", text.to_owned()));
     }
+    reasons.extend(service.context.engine.borrow().journal_problem());
     reasons.extend(archive_state(service).and_then(|state| archive_push_problem(&state, now)));
     service.context.engine.borrow_mut().set_shell_health_problems(reasons);
 }

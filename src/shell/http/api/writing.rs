@@ -10,6 +10,7 @@ use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Slot;
 use hypernode_core::types::clock::words;
 use hypernode_core::types::hash::{Hash, hash};
+use hypernode_runner::URGENT_KEY_PREFIX;
 use serde_json::Value;
 use smol::Timer;
 use smol::future::FutureExt;
@@ -30,6 +31,8 @@ const SEAL_WAIT_MS_MIN: u64 = 30_000;
 /// The records of one request, which the core has accepted and saved. They may not be sealed yet.
 pub(crate) struct AcceptedRecords {
     record_numbers: Vec<u64>,
+    /// The idempotency key of each record.
+    keys: Vec<Option<Hash>>,
     is_list_request: bool,
 }
 
@@ -62,12 +65,22 @@ pub(crate) async fn write(
     };
     list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
     check_records(context, &list, is_list)?;
+    if key.is_some_and(|key| key.starts_with(URGENT_KEY_PREFIX.as_bytes())) {
+        context.engine.borrow_mut().note_urgent_calls();
+    }
+    let expires = match (request.query.number("expires"), key) {
+        (None | Some(0), _) => false,
+        (Some(1), Some(_)) => true,
+        (Some(1), None) => return Err(ApiError::bad_query("expires needs an Idempotency-Key")),
+        (Some(_), _) => return Err(ApiError::bad_query("expires is 0 or 1")),
+    };
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         let key = key.map(|key| match at {
             0 => idempotency_key(key),
             _ => hash("order of a list", &[&at.to_be_bytes(), key]),
         });
-        WriteOrder { topic, content, number, key }
+        let order = WriteOrder { topic, content, number, key };
+        if expires { order.expiring() } else { order }
     };
     submit(context, (0..).zip(list).map(order).collect(), is_list).await
 }
@@ -83,9 +96,10 @@ pub(crate) async fn submit(
     orders: Vec<WriteOrder>,
     is_list_request: bool,
 ) -> Result<AcceptedRecords, ApiError> {
+    let keys = orders.iter().map(|order| order.key).collect();
     match ask_core(context, Request::WriteAll(orders)).await? {
         Answer::WrittenAll(Ok(record_numbers)) => {
-            Ok(AcceptedRecords { record_numbers, is_list_request })
+            Ok(AcceptedRecords { record_numbers, keys, is_list_request })
         }
         Answer::WrittenAll(Err(why)) => Err(explain_refusal(context, why)),
         _ => Err(no_storage_error()),
@@ -167,8 +181,8 @@ impl AcceptedRecords {
     }
 
     /// Answers at once, and says whether the records are sealed.
-    pub(crate) fn answer(self, context: &ApiContext) -> ApiResult {
-        match (self.is_list_request, self.is_sealed(context)?) {
+    pub(crate) fn answer(mut self, context: &ApiContext) -> ApiResult {
+        match (self.is_list_request, self.check_sealed(context)?) {
             (true, sealed) => {
                 ok("hypernode.written/1", WrittenDocument { numbers: self.record_numbers, sealed })
             }
@@ -180,9 +194,13 @@ impl AcceptedRecords {
 
     /// Answers when all records are sealed. After `wait_ms` it answers with 202: the records are
     /// saved, and will be sealed later.
-    pub(crate) async fn answer_when_sealed(self, service: &ApiState, wait_ms: u64) -> ApiResult {
+    pub(crate) async fn answer_when_sealed(
+        mut self,
+        service: &ApiState,
+        wait_ms: u64,
+    ) -> ApiResult {
         let mut late = Timer::after(Duration::from_millis(wait_ms));
-        while !self.is_sealed(&service.context)? {
+        while !self.check_sealed(&service.context)? {
             let sealed = async {
                 service.next_seal().await;
                 false
@@ -198,13 +216,23 @@ impl AcceptedRecords {
         service.throttle(|| self.answer(&service.context)).await
     }
 
-    /// Whether all records are sealed. Checking the last is enough, since the chain takes them in
-    /// order.
-    fn is_sealed(&self, context: &ApiContext) -> Result<bool, ApiError> {
-        let (engine, last) =
-            (context.engine.borrow(), self.record_numbers.iter().max().unwrap_or(&0));
+    /// Whether all records are sealed. Follows those that got another number, and fails if one has
+    /// expired.
+    fn check_sealed(&mut self, context: &ApiContext) -> Result<bool, ApiError> {
+        let engine = context.engine.borrow();
         let node = engine.node()?;
-        Ok(engine.read(|db| node.is_sealed_record(db, *last))?)
+        for (number, key) in self.record_numbers.iter_mut().zip(&self.keys) {
+            *number = key.and_then(|key| node.record_number_of(&key)).unwrap_or(*number);
+        }
+        let numbers = || self.record_numbers.iter().copied();
+        let (expired, is_sealed) = engine.read(|db| {
+            let expired = numbers().find(|it| node.is_expired_record(db, *it));
+            (expired, numbers().rev().all(|it| node.is_sealed_record(db, it)))
+        })?;
+        expired.map_or(Ok(is_sealed), |number| {
+            let message = format!("record {number} has expired before a block took it");
+            Err(ApiError::new(StatusCode::GONE, "expired", message, "write it with a new key"))
+        })
     }
 }
 
@@ -225,6 +253,17 @@ fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
         }
         (WriteRefusal::NotReady | WriteRefusal::NoMember, _, Some(reason)) => {
             error.message = format!("this node cannot write at present: {}", reason.text);
+        }
+        (WriteRefusal::NotReady, ..)
+            if engine.node().is_ok_and(|it| it.last_record_number().is_none()) =>
+        {
+            "this node has a new or restored database, and must first learn which of its earlier writes get sealed"
+                .clone_into(&mut error.message);
+            error.action = format!(
+                "try again: that takes about {} from its start",
+                words(2 * clock.round_ms())
+            );
+            error.retry_after = Some(wait_ms.div_ceil(1000));
         }
         (WriteRefusal::Share, ..) if engine.node().is_ok_and(Node::are_own_records_refused) => {
             "the members take no records of this node, because disk space is short"

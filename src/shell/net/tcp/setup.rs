@@ -23,6 +23,9 @@ use crate::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 
 /// The timeout of a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The kernel ends a connection whose bytes stay unacknowledged for this long. TCP doubles its wait
+/// after each loss, so after a longer cut a new connection is faster than the next retransmission.
+const UNACKNOWLEDGED_TIMEOUT_MS: u32 = 8_000;
 
 /// What the tasks that make connections share.
 pub(crate) struct HandshakeContext {
@@ -219,6 +222,8 @@ async fn run_handshake(
     mut pending: Option<&PendingHandshake>,
 ) -> Result<HandshakeOutcome, SetupError> {
     stream.set_nodelay(true).map_err(SetupError::Io)?;
+    // If the system lacks this option, our pings still find a dead connection.
+    let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, UNACKNOWLEDGED_TIMEOUT_MS);
     let exchange = async move {
         let mut bytes = [0; 512];
         let mut length = 0;

@@ -1,9 +1,10 @@
 //! Tests sync with peers whose answers do not match the tips that they have announced.
 
 use super::*;
+use crate::types::version::FIRST_WITH_SWITCH;
 
 #[test]
-fn peer_that_serves_another_chain_than_its_tip_is_banned() {
+fn peer_that_serves_another_chain_than_its_tip_is_passed_over() {
     for moves in [false, true] {
         let mut world = World::new(Disk::default());
         let forger = Server { forged: Some(fork()), ..Server::honest(single_node(30, 0)) };
@@ -19,8 +20,7 @@ fn peer_that_serves_another_chain_than_its_tip_is_banned() {
         }
         world.run(5_000, |_| false);
         assert_eq!(world.node.replica.chain().sealed().seal.index, 0, "nothing of it is taken");
-        let blamed = if moves { vec![] } else { vec![(forger, ByeReason::Promise)] };
-        assert_eq!(world.blamed(), blamed);
+        assert_eq!(world.blamed(), []);
         world.join(2, Server::honest(single_node(30, 0)));
         assert!(world.run(30_000, |world| world.is_at(&tip)));
     }
@@ -70,7 +70,25 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     world.join(2, honest);
     assert!(world.run(60_000, |world| world.is_at(&goal)));
     assert_eq!(world.node.replica.blocks.certificates().last().index, 4);
-    // The liar is blamed only if the node happens to ask it for the blocks of the fourth seal.
-    let lies = [(PeerId(1), ByeReason::Promise)];
-    assert!(world.blamed().iter().all(|blamed| lies.contains(blamed)), "{:?}", world.blamed());
+    assert_eq!(world.blamed(), []);
+}
+
+#[test]
+fn old_release_gets_no_headers_that_it_could_take_for_a_lie() {
+    for lacks_blocks in [false, true] {
+        let mut world = World::new(Disk::default());
+        let peer =
+            world.join(1, Server { gone: lacks_blocks, ..Server::honest(single_node(3, 0)) });
+        world.run(20_000, |_| false);
+        let replica = &mut world.node.replica;
+        replica.peers.peer_mut(peer).unwrap().version = Some(FIRST_WITH_SWITCH);
+        let mut ctx = fixture::event_context(&world.builder.network, 0, &world.disk);
+        let above = replica.chain().tip().point;
+        replica.blocks.serve_headers(&mut ctx, &replica.peers, peer, 1, &above);
+        match &fixture::sent(&mut ctx)[..] {
+            [(_, Message::Gone { .. })] => assert!(lacks_blocks),
+            [(_, Message::Tip(_)), (_, Message::Headers { .. })] => assert!(!lacks_blocks),
+            other => panic!("{other:?}"),
+        }
+    }
 }

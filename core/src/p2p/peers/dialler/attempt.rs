@@ -12,6 +12,13 @@ pub(crate) const BACKOFF_MAX_MS: u64 = 30_000;
 /// The longest wait between dials while no member is connected. It also limits how precisely we
 /// know when our internet connection came back.
 const ISOLATED_BACKOFF_MAX_MS: u64 = 10_000;
+/// The longest wait between prompt dials, and for how long after the first failure they go on.
+const PROMPT_BACKOFF_MAX_MS: u64 = 1_000;
+const PROMPT_DIALS_MS: u64 = 60_000;
+/// A node that closes a connection within this time has turned us away.
+const REJECTION_MS: u64 = 2_000;
+/// After so many rejections in a row, a node is no longer dialled promptly.
+const REJECTIONS_MAX: u32 = 3;
 /// A connection that lasted this long resets the backoff. One that ends sooner, as with a peer that
 /// has banned us, counts as a failure.
 const STABLE_CONNECTION_MS: u64 = 60_000;
@@ -28,6 +35,8 @@ const WRONG_NODE_FIRST_BACKOFF_MS: u64 = 60_000;
 /// How often an endpoint is dialled. The table in `dialler.rs` says when each pace applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DialPace {
+    /// The endpoint is dialled about every second.
+    Prompt,
     /// The endpoint is dialled about every 10 s.
     Eager,
     /// The endpoint is dialled about every 30 s.
@@ -55,6 +64,8 @@ pub(crate) struct DialHistory {
     pub answered_by: Option<PublicKey>,
     /// How many more times in a row the key in `answered_by` has answered.
     same_key_streak: u32,
+    /// How many connections in a row were closed at once.
+    rejections: u32,
     /// How often we have dialled since the endpoint was last announced to us.
     pub dial_count: u32,
     /// Whether the next dial comes at once, since the member dials us at the same time (`mesh.rs`).
@@ -95,11 +106,22 @@ impl DialHistory {
         if ready.is_some_and(|since| now.since(since) >= STABLE_CONNECTION_MS) {
             self.backoff_ms = 0;
         }
+        if let DialOutcome::Closed(reason) = outcome {
+            let is_rejected = ready.is_none_or(|since| now.since(since) < REJECTION_MS)
+                && !matches!(reason, Some(ByeReason::Timeout | ByeReason::Duplicate));
+            self.rejections = if is_rejected { self.rejections.saturating_add(1) } else { 0 };
+        }
         self.dialled_at = None;
         self.failing_since.get_or_insert(now);
         (self.outcome, self.ended_at) = (Some(outcome), now);
         self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
         self.jittered_backoff_ms = self.backoff_ms * 3 / 4 + rng.below(self.backoff_ms / 2);
+    }
+
+    /// Whether the endpoint began to fail so recently that it may well be back in a moment.
+    pub(crate) fn has_just_failed(&self) -> bool {
+        self.rejections < REJECTIONS_MAX
+            && self.failing_since.is_none_or(|since| self.ended_at.since(since) < PROMPT_DIALS_MS)
     }
 
     /// Lets the next dial come at once.
@@ -151,11 +173,11 @@ impl DialHistory {
         }
         let backoff_ms =
             self.failing_since.map_or(0, |since| long_backoff_ms(self.ended_at.since(since)));
+        let capped =
+            |most_ms: u64| self.jittered_backoff_ms * most_ms / self.backoff_ms.max(most_ms);
         self.ended_at.plus(match pace {
-            DialPace::Eager => {
-                self.jittered_backoff_ms * ISOLATED_BACKOFF_MAX_MS
-                    / self.backoff_ms.max(ISOLATED_BACKOFF_MAX_MS)
-            }
+            DialPace::Prompt => capped(PROMPT_BACKOFF_MAX_MS),
+            DialPace::Eager => capped(ISOLATED_BACKOFF_MAX_MS),
             DialPace::Urgent => self.jittered_backoff_ms,
             DialPace::Backoff => backoff_ms.max(self.jittered_backoff_ms),
             // Spread the few dials of a quota, so that they are not all gone after four seconds.

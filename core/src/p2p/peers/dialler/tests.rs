@@ -15,6 +15,7 @@ struct Fixture {
     connected: Vec<PublicKey>,
     now: Monotonic,
     lookups: usize,
+    is_small_network: bool,
     rng: Rng,
 }
 
@@ -24,7 +25,14 @@ impl Fixture {
         let list = (2..=5).map(|it| Target::at(key(it).public(), Some(endpoint(it))));
         dialler.set_targets(list.collect(), Vec::new(), Monotonic(0));
         let connected = connected.iter().map(|it| key(*it).public()).collect();
-        Fixture { dialler, connected, now: Monotonic(1), lookups: 0, rng: Rng::from_text("dial") }
+        Fixture {
+            dialler,
+            connected,
+            now: Monotonic(1),
+            lookups: 0,
+            is_small_network: false,
+            rng: Rng::from_text("dial"),
+        }
     }
 
     /// Makes member 2 announce a new host.
@@ -40,6 +48,7 @@ impl Fixture {
         let connections = Connections {
             members: self.connected.len(),
             is_split: false,
+            is_small_network: self.is_small_network,
             is_unwanted,
             is_in_use: &|_| false,
         };
@@ -219,4 +228,22 @@ fn false_announcements_do_not_keep_us_from_a_neighbour() {
         test.dialler.add_lan_neighbour(endpoint(number), test.now);
         assert!(test.pass(MINUTE).contains(&endpoint(number)));
     }
+}
+
+#[test]
+fn member_of_a_small_network_is_dialled_every_second_for_a_minute() {
+    let mut test = Fixture { is_small_network: true, ..Fixture::new(&[3, 4, 5]) };
+    assert!((50..70).contains(&test.pass(MINUTE + 2_000).len()));
+    assert!(test.pass(MINUTE).len() <= 3);
+}
+
+#[test]
+fn member_that_keeps_hanging_up_is_not_dialled_every_second() {
+    let mut test = Fixture { is_small_network: true, ..Fixture::new(&[3, 4, 5]) };
+    for _ in 0..8 {
+        test.dialler.on_member_lost(&key(2).public(), test.now);
+        let closed = DialOutcome::Closed(None);
+        test.dialler.on_dial_ended(endpoint(2), closed, test.now, Some(test.now), &mut test.rng);
+    }
+    assert_eq!(test.pass(10_000), []);
 }

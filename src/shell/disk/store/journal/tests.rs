@@ -8,6 +8,7 @@ use hypernode_core::contract::tables::{self, Batch, Reader, Table};
 use hypernode_core::types::hash::Hash;
 
 use super::super::{DATA_FILE, Depth, ReadOnlyStore, Store, StoreError, inspect};
+use super::damage::JournalDamage;
 use super::*;
 
 const NETWORK: Hash = Hash([1; 32]);
@@ -144,6 +145,51 @@ fn replay_ends_at_the_first_bad_entry_and_later_ones_never_come_back() {
     store.append(&put(2, 10)).unwrap();
     drop(store);
     assert_eq!(stored(dir.path()), [0, 1, 2]);
+}
+
+/// Writes rows 1 to 3, each flushed on a page of its own, and rows 4 and 5 without a flush.
+fn write_and_crash(dir: &Path, has_second_copy: bool) {
+    let mut store = open(dir);
+    store.set_second_journal_copy(has_second_copy);
+    for number in 0..=3 {
+        store.append(&put(number, 10)).unwrap();
+        store.flush().unwrap();
+    }
+    (4..=5).for_each(|number| store.append(&put(number, 5_000)).unwrap());
+}
+
+/// What a start finds after these bytes have changed. `db check` must agree with it.
+fn after_damage(has_second_copy: bool, places: &[usize]) -> (Option<JournalDamage>, Vec<u64>) {
+    let dir = in_memory();
+    write_and_crash(dir.path(), has_second_copy);
+    edit_journal(dir.path(), |bytes| places.iter().for_each(|at| bytes[*at] ^= 1));
+    let flaws = inspect(dir.path(), None, Depth::Pages, &mut |_, _| ()).unwrap().flaws.count;
+    let damage = open(dir.path()).journal_damage();
+    assert_eq!(flaws > 0, damage.is_some());
+    assert_eq!(file(dir.path(), "journal.damaged").exists(), damage.is_some());
+    (damage, stored(dir.path()))
+}
+
+#[test]
+fn damage_in_a_flushed_entry_is_reported_and_a_torn_end_is_not() {
+    // A byte of the length, of the checksum and of the rows.
+    for at in [1, LENGTH_BYTES, HEADER_BYTES + 9] {
+        let lost = Some(JournalDamage::EntriesLost);
+        assert_eq!(after_damage(false, &[at]), (lost, vec![0]));
+        assert_eq!(after_damage(false, &[2 * PAGE_BYTES + at]), (lost, vec![0, 1, 2]));
+        assert_eq!(after_damage(false, &[3 * PAGE_BYTES + at]), (None, vec![0, 1, 2, 3]));
+    }
+}
+
+#[test]
+fn journal_with_two_copies_loses_an_entry_only_if_both_are_damaged() {
+    let (first, second, all) = (PAGE_BYTES + 30, JOURNAL_BYTES + 30, vec![0, 1, 2, 3, 4, 5]);
+    assert_eq!(after_damage(true, &[]), (None, all.clone()));
+    for places in [&[first][..], &[second], &[first, second]] {
+        assert_eq!(after_damage(true, places), (Some(JournalDamage::OneCopy), all.clone()));
+    }
+    let both = [first, JOURNAL_BYTES + first];
+    assert_eq!(after_damage(true, &both), (Some(JournalDamage::EntriesLost), vec![0, 1]));
 }
 
 #[test]

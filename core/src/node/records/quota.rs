@@ -1,0 +1,57 @@
+//! Keeps the end of this node's quota free while a program writes urgent calls.
+//!
+//! The chain takes our records in order, so one that waits for the next round's quota holds up the
+//! renewals of leases behind it. Programs ask what is left, and wait by themselves. The records of
+//! other clients are refused instead of being queued.
+
+use super::Records;
+use crate::contract::event::WriteOrder;
+use crate::node::replica::Replica;
+use crate::records::filter::is_program_topic;
+use crate::records::own_records::size;
+use crate::types::clock::{Monotonic, Now};
+
+/// The reserve is the quota divided by this.
+const RESERVE_DIVISOR: u64 = 16;
+/// For how many rounds after an urgent call the reserve is kept.
+const RESERVE_ROUNDS: u64 = 2;
+
+impl Records {
+    /// Keeps the reserve for the next rounds.
+    pub(in crate::node) fn reserve_quota(&mut self, replica: &Replica, now: Monotonic) {
+        self.quota_reserved_until = now.plus(RESERVE_ROUNDS * replica.network.clock.round_ms());
+    }
+
+    /// Our quota in bytes, and what this round's blocks and our waiting records leave of it.
+    pub(in crate::node) fn quota(&self, replica: &Replica, now: Now) -> (u64, u64) {
+        let quota = replica.sealed_state().record_share(&replica.own_address);
+        let round = replica.voting_round(replica.time_for_records(now));
+        let used = replica.chain().state().record_bytes_used_in(round, &replica.key.public());
+        let numbers = self.own_records.numbers_after(self.last_own_record_number(replica));
+        let texts = numbers.filter_map(|number| self.own_records.text_of(number));
+        let waiting: u64 = texts.map(|(topic, content)| size(topic, content)).sum();
+        (quota, quota.saturating_sub(used + waiting))
+    }
+
+    /// Whether these writes must be refused for now, because they would hold up urgent calls.
+    pub(super) fn would_use_reserved_quota(
+        &self,
+        replica: &Replica,
+        now: Now,
+        orders: &[WriteOrder],
+    ) -> bool {
+        if now.mono >= self.quota_reserved_until {
+            return false;
+        }
+        let last = self.last_own_record_number(replica);
+        let is_free = |number| number > last && self.own_records.text_of(number).is_none();
+        let new = orders
+            .iter()
+            .filter(|it| it.number.is_none_or(is_free) && !is_program_topic(&it.topic));
+        let bytes: u64 = new.map(|it| size(&it.topic, &it.content)).sum();
+        let (quota, left) = self.quota(replica, now);
+        let reserve = quota / RESERVE_DIVISOR;
+        // A list that would fit no round beside the urgent calls must not be refused for ever.
+        (1..=quota - 2 * reserve).contains(&bytes) && bytes + reserve > left
+    }
+}

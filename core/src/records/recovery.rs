@@ -1,0 +1,39 @@
+//! Remembers that the database may lack records that our key has signed (`docs/protocol.md` §7).
+//!
+//! A lost or restored database does not know the newest idempotency keys. Catching up brings back
+//! those in the chain, but that is not enough: a peer that we cannot reach may still hold a record
+//! of ours. If we gave the client's retry another number, both could be sealed.
+//!
+//! A record is valid only in the round of its signature and in the next. So the node waits until
+//! the round after its start is sealed. Each earlier record is then in the chain, or never will be.
+
+use crate::contract::pruned;
+use crate::contract::tables::{Overlay, Reader, RowKind, Table};
+
+/// Whether the node waits to learn what has become of the records that it signed before its start.
+pub(crate) struct Recovery {
+    /// Mirrors a row of the database. Without that row, a node that restarts after it has caught up
+    /// would find nothing wrong.
+    is_running: bool,
+}
+
+impl Recovery {
+    pub(crate) fn open(db: &dyn Reader) -> Recovery {
+        Recovery { is_running: pruned::get::<u64>(db, RowKind::LostRecords, &[]).is_some() }
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    pub(crate) fn begin(&mut self, db: &mut Overlay) {
+        if !std::mem::replace(&mut self.is_running, true) {
+            pruned::put(db, RowKind::LostRecords, &[], &0_u64);
+        }
+    }
+
+    pub(crate) fn finish(&mut self, db: &mut Overlay) {
+        self.is_running = false;
+        db.delete(Table::OwnRecords, RowKind::LostRecords.key(&[]));
+    }
+}

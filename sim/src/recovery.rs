@@ -1,0 +1,247 @@
+//! Runs that check how soon a small, busy network works again after seconds of trouble.
+//!
+//! The other runs give a network minutes or hours to recover, which hides a ban or a long backoff.
+//! Here one, two or all members are killed, frozen or cut off for 1 to 30 s, while clients write.
+//! Soon after the last repair, every member must have served a write and a fresh read. Meanwhile no
+//! member may call itself healthy without a quorum. Slots and profiles are those that users get.
+
+mod clients;
+
+use std::fmt;
+
+use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::types::network::Profile;
+use hypernode_core::types::rng::Rng;
+
+use super::faults::Mix;
+use super::honest_network::honest_network;
+use super::participants::NetworkSpec;
+use super::report::{Options, Report, build_report};
+use super::router::{Router, draw_routers};
+use super::village::default_spec;
+use super::world::World;
+use clients::Clients;
+
+/// All members must serve within this time of the last repair.
+const RECOVERY_MS_MAX: u64 = 10_000;
+/// How long a run waits for a recovery that is late already, to report its time.
+const PATIENCE_MS: u64 = 60_000;
+/// A member must know within this time that it has lost its quorum.
+const NOTICE_MS_MAX: u64 = 12_000;
+const FAULTS_PER_RUN: usize = 6;
+const NODE_COUNT_CHOICES: [u32; 8] = [2, 3, 4, 4, 4, 4, 4, 5];
+/// Rounds before the first fault, in which the members go over to the rules of their profile.
+const SET_UP_ROUNDS: u64 = 12;
+/// How often clients and TCP's timers act.
+const STEP_MS: u64 = 50;
+/// On average, some client writes once in this many steps.
+const STEPS_PER_WRITE: u64 = 8;
+
+/// The result of a run that checks recovery.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct RecoveryReport {
+    /// The general report of the run. Its fault plan is empty.
+    pub report: Report,
+    pub profile: Profile,
+    /// The router of each host.
+    pub routers: Vec<Router>,
+    pub recoveries: Vec<Recovery>,
+}
+
+/// One fault, and how long the network took to recover from it.
+#[derive(Debug, Clone)]
+pub struct Recovery {
+    outages: Vec<Outage>,
+    /// The time from the last repair until all members had served a write and a read.
+    pub took_ms: u64,
+}
+
+/// What a fault does to one member. All outages of a fault begin together.
+#[derive(Debug, Clone, Copy)]
+struct Outage {
+    host: usize,
+    kind: OutageKind,
+    length_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum OutageKind {
+    Kill,
+    Freeze,
+    Cut,
+}
+
+/// A network whose clients write steadily.
+struct BusyNetwork {
+    world: World,
+    rng: Rng,
+}
+
+impl RecoveryReport {
+    /// The command line that repeats this run.
+    pub fn command(&self) -> String {
+        let seed = self.report.options.seed.replace('\'', r"'\''");
+        format!("hypernode sim --seed '{seed}' --recovery")
+    }
+}
+
+impl fmt::Display for Recovery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Outage { host, kind, length_ms } in &self.outages {
+            let kind = match kind {
+                OutageKind::Kill => "killed",
+                OutageKind::Freeze => "frozen",
+                OutageKind::Cut => "cut off",
+            };
+            write!(f, "host {host} {kind} for {length_ms} ms, ")?;
+        }
+        write!(f, "then waited {} ms for all to serve", self.took_ms)
+    }
+}
+
+/// Runs a network through several short faults. The seed decides everything.
+pub fn run_recovery(seed: &str) -> RecoveryReport {
+    let mut rng = Rng::from_text(&format!("recovery {seed}"));
+    let nodes = NODE_COUNT_CHOICES[rng.index(NODE_COUNT_CHOICES.len())];
+    let profile = if rng.one_in(3) { Profile::Friends } else { Profile::Programs };
+    let routers = match profile == Profile::Friends && rng.one_in(2) {
+        true => draw_routers(nodes as usize, 0, &mut rng),
+        false => vec![Router::Open; nodes as usize],
+    };
+    let mut faults = rng.fork("faults");
+    let mut network = BusyNetwork::start(seed, profile, &routers, rng);
+    let mut recoveries = Vec::new();
+    while recoveries.len() < FAULTS_PER_RUN && network.world.checks.violations.is_empty() {
+        let outages = draw_outages(routers.len(), &mut faults);
+        network.run_until(network.world.now + 1_000 + faults.below(4_000));
+        network.suffer(&outages);
+        recoveries.push(Recovery { outages, took_ms: network.time_recovery_ms() });
+    }
+    let mut world = network.world;
+    let round = world.round().unwrap_or_default();
+    world.check_acked_writes(round);
+    let rounds = u32::try_from(round.0).expect("a run takes minutes");
+    let options = Options { seed: seed.to_owned(), nodes, rounds, faults: Mix::None };
+    let report = build_report(&options, Vec::new(), &world);
+    RecoveryReport { report, profile, routers, recoveries }
+}
+
+/// Draws the outages of one fault, the shortest first. In half of the faults all are alike.
+fn draw_outages(hosts: usize, rng: &mut Rng) -> Vec<Outage> {
+    let (count, first) = ([1, 2, 2, hosts][rng.index(4)], rng.index(hosts));
+    let draw = |rng: &mut Rng| {
+        let kinds = [OutageKind::Kill, OutageKind::Freeze, OutageKind::Cut];
+        (kinds[rng.index(kinds.len())], 1_000 + rng.below(29_001))
+    };
+    let common = rng.one_in(2).then(|| draw(rng));
+    let outages = (first..first + count).map(|host| {
+        let (kind, length_ms) = common.unwrap_or_else(|| draw(rng));
+        Outage { host: host % hosts, kind, length_ms }
+    });
+    let mut outages: Vec<Outage> = outages.collect();
+    outages.sort_by_key(|it| it.length_ms);
+    outages
+}
+
+impl BusyNetwork {
+    fn start(seed: &str, profile: Profile, routers: &[Router], mut rng: Rng) -> BusyNetwork {
+        let spec = default_spec(routers.len(), Some(profile));
+        let (spec, latency_ms) = match profile {
+            Profile::Programs => (NetworkSpec { slot_seconds: 1, ..spec }, 1 + rng.below(5)),
+            _ => (spec, 10 + rng.below(30)),
+        };
+        let mut world = honest_network(seed, &spec);
+        world.net.set_latency(latency_ms);
+        world.net.has_tcp_timers = true;
+        for (host, router) in world.hosts.iter_mut().zip(routers) {
+            (host.router, host.flush_ms) = (*router, rng.below(2 * latency_ms).min(15));
+        }
+        world.run_until(world.round_start_time(SET_UP_ROUNDS));
+        BusyNetwork { world, rng }
+    }
+
+    fn run_until(&mut self, time: u64) {
+        let world = &mut self.world;
+        while world.now < time {
+            if self.rng.one_in(STEPS_PER_WRITE) {
+                let host = self.rng.index(world.hosts.len());
+                world.write_texts(host, world.round().unwrap_or_default(), 1);
+            }
+            world.run_until(time.min(world.now + STEP_MS));
+            world.run_tcp_timers();
+        }
+    }
+
+    /// Begins the outages while a vote is under way, and returns when the last one is repaired.
+    fn suffer(&mut self, outages: &[Outage]) {
+        self.world.write_texts(outages[0].host, self.world.round().unwrap_or_default(), 1);
+        let began = self.world.now + self.rng.below(STEP_MS);
+        self.run_until(began);
+        for &Outage { host, kind, .. } in outages {
+            match kind {
+                OutageKind::Kill => self.world.kill(host, false),
+                OutageKind::Freeze => self.world.freeze(host),
+                OutageKind::Cut => self.world.set_internet_down(host, true),
+            }
+        }
+        self.run_until(began + outages[0].length_ms);
+        if outages[0].length_ms >= NOTICE_MS_MAX && 3 * outages.len() >= self.world.hosts.len() {
+            self.check_nobody_is_healthy();
+        }
+        for &Outage { host, kind, length_ms } in outages {
+            self.run_until(began + length_ms);
+            match kind {
+                OutageKind::Kill => self.world.start_at(host, self.world.now),
+                OutageKind::Freeze => self.world.thaw(host),
+                OutageKind::Cut => self.world.set_internet_down(host, false),
+            }
+        }
+    }
+
+    fn check_nobody_is_healthy(&mut self) {
+        let world = &mut self.world;
+        for host in 0..world.hosts.len() {
+            let status = world.status(host).filter(|_| world.hosts[host].frozen_inputs.is_none());
+            if status.is_some_and(|it| judge(&it).health == Health::Healthy) {
+                world.checks.report_violation(world.now, Some(host), "is healthy without a quorum");
+            }
+        }
+    }
+
+    /// Runs until all members have served, and reports a violation if that takes too long.
+    fn time_recovery_ms(&mut self) -> u64 {
+        let (repaired, clients) = (self.world.now, Clients::new(&mut self.world));
+        let mut story = String::new();
+        while !clients.advance(&mut self.world) && self.world.now < repaired + PATIENCE_MS {
+            let waited_ms = self.world.now - repaired;
+            if waited_ms % 2_000 == 0 && waited_ms <= RECOVERY_MS_MAX {
+                for host in 0..self.world.hosts.len() {
+                    let (progress, state) = (clients.progress(host), self.describe(host));
+                    story +=
+                        &format!("\n    at {waited_ms} ms, host {host}: {progress:?}, {state}");
+                }
+            }
+            self.run_until(self.world.now + STEP_MS);
+        }
+        let took_ms = self.world.now - repaired;
+        if took_ms > RECOVERY_MS_MAX {
+            let what = format!("not all serve within {RECOVERY_MS_MAX} ms of the repair{story}");
+            self.world.checks.report_violation(self.world.now, None, what);
+        }
+        took_ms
+    }
+
+    /// What a host may be waiting for.
+    fn describe(&self, host: usize) -> String {
+        let Some(status) = self.world.status(host) else { return "not running".to_owned() };
+        let reasons: Vec<String> = judge(&status).reasons.into_iter().map(|it| it.code).collect();
+        let voting = status.seal.open.as_ref().map(|it| (it.view, it.step));
+        let newest = status.seal.quick.map(|it| (it.index, it.height));
+        let (seal, sealed) = newest.unwrap_or((status.seal.index, status.seal.height));
+        format!(
+            "{} peers, seal {seal} at {sealed} of {}, {} messages, voting {voting:?}, {reasons:?}",
+            status.peers.masternodes, status.tip.point.height, status.mempool.messages
+        )
+    }
+}

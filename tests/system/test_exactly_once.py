@@ -1,0 +1,61 @@
+"""A write happens once although the database is restored, and a failed one has an end."""
+
+import shutil
+import time
+
+from lib import records
+from lib.cluster import Cluster
+from lib.waiting import wait
+
+EXPIRY_SECONDS = 30
+
+
+def post(node, key, query=""):
+    """Writes a record whose text is its idempotency key."""
+    answer = node.connection().ask(f"/v1/records{query}", {"topic": "test", "content": key}, {"Idempotency-Key": key})
+    assert answer, f"{node} does not answer"
+    return answer
+
+
+def test_database_that_lacks_only_an_unsealed_record_is_noticed(network):
+    # Without the second member nothing is sealed, so the first one's votes show no loss.
+    net = Cluster(network, 2)
+    net.found(None, slots=9)
+    node, database, backup = net[1], net[1].directory / "data/chain", net.directory / "backup"
+    node.start()
+    wait("the first write", 60, lambda: post(node, "a").get("number"))
+    node.stop()
+    shutil.copytree(database, backup)
+    node.start()
+    wait("the second write", 60, lambda: post(node, "b").get("number"))
+    node.kill()
+    shutil.copytree(backup, database, dirs_exist_ok=True)
+
+    node.start()
+    wait("the node", 60, node.status)
+    assert [post(node, key).get("error", {}).get("code") for key in "cba"] == ["not_ready"] * 3
+    net[2].start()
+    wait("all seals", 120, lambda: [post(node, key).get("sealed") for key in "cba"] == [True] * 3)
+    assert sorted(text for _, text in records.read(net, node)) == ["a", "b", "c"]
+
+
+def test_failed_put_does_not_come_back_with_its_member(network):
+    net = Cluster(network, 4)
+    net.found("programs", own_machines=True)
+    net.start()
+    for node in net[2], net[1]:
+        wait("the store", 120, lambda node=node: node.attempt("kv", "put", "door", "first").returncode == 0)
+    net[1].cut_line()
+    assert "number" in post(net[1], "lasting") and "number" in post(net[1], "expiring", "?expires=1")
+    assert net[1].attempt("kv", "put", "door", "old").returncode != 0
+    net[1].kill()
+    end = time.time() + EXPIRY_SECONDS + 2 * net.round_seconds
+    wait("the end of the failed put", 60, lambda: time.time() > end)
+    wait("a newer put", 60, lambda: net[2].attempt("kv", "put", "door", "new").returncode == 0)
+
+    net[1].restore_line()
+    net[1].start()
+    wait("a put of the returned member", 120, lambda: net[1].attempt("kv", "put", "back", "yes").returncode == 0)
+    assert net[2].run("kv", "get", "door") == "new"
+    assert post(net[1], "expiring", "?expires=1")["error"]["code"] == "expired"
+    assert [text for _, text in records.read(net, net[1])] == ["lasting"]
