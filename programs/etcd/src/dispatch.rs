@@ -26,7 +26,7 @@ impl Service {
         match method {
             // A client that goes while it waits for a lock must still be taken out of the queue.
             Method::Queue(QueueMethod::Lock | QueueMethod::Campaign) => work.await,
-            _ => work.or(async { Err(out.wait_for_disconnect().await) }).await,
+            _ => work.or(async { Err(out.wait_for_cancellation().await) }).await,
         }
     }
 

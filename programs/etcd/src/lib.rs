@@ -8,6 +8,7 @@
 
 mod authority;
 mod backend;
+mod chunk;
 mod compaction;
 mod dispatch;
 mod expiry;

@@ -31,6 +31,11 @@ const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 const HASHED_KEYS_PER_READ_MAX: i64 = 1_024;
 /// How long a health check waits for the state, which does not answer while it catches up.
 const HEALTH_READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// The checks of `/livez` and of `/readyz`, by etcd's names.
+const LIVENESS_CHECKS: &[&str] = &["serializable_read"];
+const READINESS_CHECKS: &[&str] = &["data_corruption", "serializable_read", QUORUM_CHECK];
+/// The only check that needs a quorum. The others pass if the key space answers.
+const QUORUM_CHECK: &str = "linearizable_read";
 
 impl Service {
     /// `own_address` is the one that the client has dialled.
@@ -165,31 +170,59 @@ impl Service {
 
     /// Answers `/version` and the health checks, which need no token, as in etcd.
     pub(crate) async fn answer_get(&self, uri: &Uri) -> Option<Response<ResponseBody>> {
-        let has = |name: &str, value: &str| {
-            let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-            pairs.any(|it| it == (name.into(), value.into()))
-        };
-        let (is_json, needs_quorum, needs_space) = match uri.path() {
-            "/version" => {
-                let body =
-                    json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION });
-                let body = format!("{body}\n").into_bytes();
-                return Some(ResponseBody::full_response(StatusCode::OK, "application/json", body));
+        let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        let has =
+            |name: &str, value: &str| query.into_iter().any(|it| it.0 == name && it.1 == value);
+        let path: Vec<_> = uri.path().split('/').skip(1).collect();
+        let (media_type, (is_well, body)) = match path[..] {
+            ["version"] => {
+                let body = format!(
+                    r#"{{"etcdserver":"{ETCD_VERSION}","etcdcluster":"{ETCD_CLUSTER_VERSION}"}}"#
+                );
+                ("application/json", (true, body + "\n"))
             }
-            "/health" => (true, !has("serializable", "true"), !has("exclude", "NOSPACE")),
-            "/livez" => (false, false, false),
-            "/readyz" => (false, !has("exclude", "linearizable_read"), false),
+            ["health"] => {
+                let reason =
+                    self.ill_health(!has("serializable", "true"), !has("exclude", "NOSPACE")).await;
+                let (is_well, reason) = (reason.is_none(), reason.unwrap_or_default());
+                let body = json!({ "health": is_well.to_string(), "reason": reason });
+                ("application/json", (is_well, body.to_string()))
+            }
+            [group @ ("livez" | "readyz"), ref rest @ ..] => {
+                let all = if group == "livez" { LIVENESS_CHECKS } else { READINESS_CHECKS };
+                let checks = match rest {
+                    [] => all.iter().copied().filter(|it| !has("exclude", it)).collect(),
+                    [check] if all.contains(check) => vec![*check],
+                    _ => return None,
+                };
+                let is_verbose = query.into_iter().any(|it| it.0 == "verbose");
+                ("text/plain; charset=utf-8", self.run_checks(&checks, is_verbose).await)
+            }
             _ => return None,
         };
-        let reason = self.ill_health(needs_quorum, needs_space).await;
-        let status = reason.as_ref().map_or(StatusCode::OK, |_| StatusCode::SERVICE_UNAVAILABLE);
-        let (media_type, body) = if is_json {
-            let (health, reason) = (reason.is_none().to_string(), reason.unwrap_or_default());
-            ("application/json", json!({ "health": health, "reason": reason }).to_string())
-        } else {
-            ("text/plain; charset=utf-8", reason.unwrap_or_else(|| "ok".to_owned()) + "\n")
-        };
+        let status = if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         Some(ResponseBody::full_response(status, media_type, body.into_bytes()))
+    }
+
+    /// Returns whether all these checks pass, and the report in etcd's form.
+    async fn run_checks(&self, checks: &[&str], is_verbose: bool) -> (bool, String) {
+        let local_fault = self.ill_health(false, false).await;
+        let (mut is_well, mut report) = (true, String::new());
+        for &check in checks {
+            let fault = match &local_fault {
+                None if check == QUORUM_CHECK => self.ill_health(true, false).await,
+                fault => fault.clone(),
+            };
+            is_well &= fault.is_none();
+            report += &match fault {
+                Some(reason) => format!("[-]{check} failed: {reason}\n"),
+                None => format!("[+]{check} ok\n"),
+            };
+        }
+        if is_well && !is_verbose {
+            report.clear();
+        }
+        (is_well, report + if is_well { "ok\n" } else { "\n" })
     }
 
     /// Why the server is not healthy, in etcd's words.

@@ -68,7 +68,7 @@ impl Method {
     /// The method at a path. For one that we lack, the error says what to use instead.
     pub(crate) fn from_path(path: &str) -> Result<Method, Refusal> {
         use {KvMethod as K, LeaseMethod as L, MaintenanceMethod as M, QueueMethod as Q};
-        let name = PATH_PREFIXES.into_iter().find_map(|it| path.strip_prefix(it)).unwrap_or(path);
+        let name = strip_prefix(path);
         Ok(match name {
             "KV/Range" | "kv/range" => Method::Kv(K::Range),
             "KV/Put" | "kv/put" => Method::Kv(K::Put),
@@ -108,6 +108,26 @@ impl Method {
             }
         })
     }
+
+    /// Whether the method answers with a stream of messages.
+    pub(crate) fn is_stream(self) -> bool {
+        matches!(
+            self,
+            Method::Watch
+                | Method::HealthWatch
+                | Method::Lease(LeaseMethod::KeepAlive)
+                | Method::Queue(QueueMethod::Observe)
+        )
+    }
+}
+
+/// Whether a path belongs to etcd's API, even if we lack its method.
+pub(crate) fn is_etcd_path(path: &str) -> bool {
+    Method::from_path(path).is_ok() || !alternative(strip_prefix(path)).is_empty()
+}
+
+fn strip_prefix(path: &str) -> &str {
+    PATH_PREFIXES.into_iter().find_map(|it| path.strip_prefix(it)).unwrap_or(path)
 }
 
 fn alternative(name: &str) -> &'static str {
@@ -117,6 +137,7 @@ fn alternative(name: &str) -> &'static str {
             ": back up with `hypernode db export FILE`, which includes the store"
         }
         ("maintenance", "moveleader" | "transfer-leadership") => ": its members have no leader",
+        ("maintenance", "downgrade") => ": it imitates only one version of etcd",
         ("cluster", _) => ": members are admitted and dropped with `hypernode members`",
         ("auth", _) => ": it has no users or roles, only the tokens of `hypernode token`",
         _ => "",

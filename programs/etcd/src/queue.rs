@@ -102,7 +102,7 @@ impl Queues<'_> {
 
         let first =
             quorum::guard(&*self.service.space, quorum::no_leader, self.wait_for_turn(&own));
-        match first.or(async { Err(self.out.wait_for_disconnect().await) }).await {
+        match first.or(async { Err(self.out.wait_for_cancellation().await) }).await {
             Ok(header) => Ok((header, own)),
             Err(refusal) => {
                 // If this fails too, the key goes with its lease.

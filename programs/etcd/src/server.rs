@@ -14,25 +14,28 @@ use hyper::http::request::Parts as Head;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use hyper::{Method, Request, Response};
+use hyper::{Method, Request, Response, StatusCode};
 use hypernode_http::server::{accept_or_refuse, serve_http1};
 use hypernode_http::{RequestSender, timeout};
 use hypernode_kv::{Code, Refusal};
 use hypernode_runner::Error;
 use smol::LocalExecutor;
+use smol::channel::{self, Sender};
+use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncWrite};
-use smol::lock::Semaphore;
+use smol::lock::{Semaphore, SemaphoreGuardArc};
 use smol::net::unix::UnixListener;
 use smol::net::{TcpListener, TcpStream};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use crate::authority::AnyAuthority;
-use crate::plain;
+use crate::chunk::Watchdog;
 use crate::request_body::{
     CONNECTION_WINDOW_BYTES, RequestBody, RequestMemory, STREAM_WINDOW_BYTES,
 };
 use crate::service::{Client, Service};
 use crate::wire::{Codec, RequestReader, ResponseBody, ResponseWriter};
+use crate::{method, plain};
 
 /// How long a client may take to begin its first request, and to answer a ping.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -78,6 +81,8 @@ struct ServerContext {
     limits: ClientLimits,
     /// Set for a connection beyond the limit, whose requests are all refused.
     is_refused: bool,
+    /// Set for a connection of HTTP/1, which ends when this channel is closed.
+    http1_connection: Option<Sender<()>>,
 }
 
 /// The client's IP address and our own address. `None` on the Unix socket.
@@ -119,6 +124,7 @@ pub async fn serve_with_limits(
         service: Rc::new(service),
         limits,
         is_refused: false,
+        http1_connection: None,
     };
     let port = listeners.port.map(|port| {
         let next = async move || Ok(port.accept().await?.0);
@@ -183,8 +189,13 @@ async fn answer_http1(
     ends: ClientAndLocalAddress,
     tasks: ServerContext,
 ) -> ConnectionResult {
+    let (connection, closed) = channel::bounded(1);
+    let tasks = ServerContext { http1_connection: Some(connection), ..tasks };
     let respond = async |request| respond(request, ends, tasks.clone()).await;
-    Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |it| it, respond).await?)
+    // Without `writev`, hyper copies each chunk into a buffer that no permit covers.
+    let serve =
+        async { Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |it| it.writev(true), respond).await?) };
+    serve.or(async { closed.recv().await.map_err(|_| "the client does not read".into()) }).await
 }
 
 async fn respond(
@@ -225,17 +236,34 @@ async fn respond(
         return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
     }
     // A store that is at its limits is alive, and a supervisor must not restart it for that.
-    if head.method != Method::POST && (admitted.is_ok() || head.uri.path() == "/livez") {
+    if head.method != Method::POST && (admitted.is_ok() || head.uri.path().starts_with("/livez")) {
         if let Some(response) = tasks.service.answer_get(&head.uri).await {
             return response;
         }
     }
+    start_call(head, body, ends, admitted, tasks).await
+}
+
+/// Runs a call of etcd's API in a task, and returns the response once it has begun.
+async fn start_call(
+    head: Head,
+    body: RequestBody,
+    ends: ClientAndLocalAddress,
+    admitted: Result<SemaphoreGuardArc, Refusal>,
+    tasks: ServerContext,
+) -> Response<ResponseBody> {
     let is_grpc = head
         .headers
         .get(CONTENT_TYPE)
         .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
     let codec = if is_grpc { Codec::Grpc } else { Codec::Json };
-    let ((responses, parts), service) = (ResponseWriter::new(codec), Rc::clone(&tasks.service));
+    let ((mut responses, parts), service) = (ResponseWriter::new(codec), Rc::clone(&tasks.service));
+    responses.watchdog = tasks.http1_connection.clone().map(Watchdog::new);
+    // A client of gRPC cancels its call itself.
+    responses.timeout = requested_timeout(&head).filter(|_| !is_grpc);
+    let is_stream = head.method == Method::POST
+        && method::Method::from_path(head.uri.path()).is_ok_and(method::Method::is_stream);
+    let unimplemented_status = unimplemented_status(&head);
     let watches_max = tasks.limits.watches_per_stream();
     tasks.execute(async move {
         let work = async {
@@ -250,7 +278,38 @@ async fn respond(
         let outcome = work.await;
         responses.end(outcome).await;
     });
-    parts.into_response().await
+    let mut response = parts.into_response(is_stream, tasks.http1_connection.is_some()).await;
+    if response.status() == StatusCode::NOT_IMPLEMENTED {
+        *response.status_mut() = unimplemented_status;
+    }
+    response
+}
+
+/// The HTTP status for a request that we do not implement. It is 501 only if etcd would serve it.
+fn unimplemented_status(head: &Head) -> StatusCode {
+    match head.uri.path() {
+        "/version" | "/health" | "/livez" | "/readyz" => StatusCode::METHOD_NOT_ALLOWED,
+        "/metrics" => StatusCode::NOT_IMPLEMENTED,
+        path if !method::is_etcd_path(path) => StatusCode::NOT_FOUND,
+        _ if head.method != Method::POST => StatusCode::METHOD_NOT_ALLOWED,
+        _ => StatusCode::NOT_IMPLEMENTED,
+    }
+}
+
+/// Reads the header `Grpc-Timeout`, such as `5S`. As in etcd, zero means no limit.
+fn requested_timeout(head: &Head) -> Option<Duration> {
+    let text = head.headers.get("grpc-timeout")?.to_str().ok()?;
+    let (count, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3_600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(count.parse().ok()?).filter(|it| !it.is_zero())
 }
 
 fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {

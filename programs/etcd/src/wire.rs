@@ -6,31 +6,29 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes, Frame};
+use hyper::body::{Body, Buf, Frame};
 use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
+use hypernode_http::timeout;
 use hypernode_kv::messages::TxnRequest;
 use hypernode_kv::{Code, Json, MessageKind, Refusal, check_step_count};
 use prost::Message;
-use serde_json::{Value, json};
+use serde_json::Value;
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
-use smol::future::FutureExt;
+use smol::future::{FutureExt, zip};
 use smol::stream::Stream;
 
 use crate::backend::MemoryPermit;
+use crate::chunk::{ANSWER_TIMEOUT, Chunk, STALL_TIMEOUT, Watchdog};
 use crate::request_body::{MESSAGE_BYTES_MAX, RequestBody, SMALL_REQUEST_BYTES};
 
 /// The longest message in a stream of watches or keep-alives.
 const STREAMED_MESSAGE_BYTES_MAX: usize = 128 * 1024;
 /// The size of a gRPC message's prefix: a compression flag, and a length of four bytes.
 const GRPC_PREFIX_BYTES: usize = 5;
-/// A large answer is sent in pieces of this size. A client that reads none for `STALL_TIMEOUT`
-/// loses the answer, since other requests wait for its memory.
+/// Without a [`Watchdog`], a large answer is sent in pieces of this size.
 const ANSWER_CHUNK_BYTES: usize = 64 * 1024;
-const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a client may take to read all of a large answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A message that can be encoded both as protobuf and as JSON.
 pub(crate) trait WireMessage: Message + Json + Default {}
@@ -47,6 +45,10 @@ pub(crate) enum Codec {
 pub(crate) struct RequestReader {
     codec: Codec,
     body: RequestBody,
+    has_read_message: bool,
+    /// Set once a JSON stream is malformed after its first message. As in etcd, the rest of the
+    /// body is ignored, and the earlier messages are still answered.
+    ignores_rest: bool,
 }
 
 /// Encodes messages, and sends them into the body of a response.
@@ -55,36 +57,55 @@ pub(crate) struct ResponseWriter {
     body_sender: Sender<BodyItem>,
     /// The memory permit of the answer that is being sent.
     pub permit: RefCell<MemoryPermit>,
+    /// Set if each message must be sent in one chunk.
+    pub watchdog: Option<Watchdog>,
+    /// How long the client wants to wait at most.
+    pub timeout: Option<Duration>,
 }
 
 /// A message, or the status that ends a response.
-type BodyItem = Result<Frame<Bytes>, Refusal>;
+type BodyItem = Result<Frame<Chunk>, Refusal>;
 
 /// The body of a response.
 pub(crate) struct ResponseBody {
     codec: Codec,
-    first: Option<Frame<Bytes>>,
+    /// Whether an error has the form that etcd gives it in JSON streams.
+    nests_errors: bool,
+    first: Option<Frame<Chunk>>,
     rest: Pin<Box<Receiver<BodyItem>>>,
 }
 
 impl RequestReader {
     pub(crate) fn new(codec: Codec, body: RequestBody) -> RequestReader {
-        RequestReader { codec, body }
+        RequestReader { codec, body, has_read_message: false, ignores_rest: false }
     }
 
     /// Reads the next message, or `None` at the end of the body. It is safe to cancel.
     pub(crate) async fn next<M: WireMessage>(&mut self) -> Result<Option<M>, Refusal> {
+        let is_lenient = self.codec == Codec::Json && self.has_read_message;
         loop {
-            if let Some((message, bytes)) = self.parse()? {
-                self.body.unread.drain(..bytes);
-                return Ok(Some(message));
+            if self.ignores_rest {
+                self.body.unread.clear();
+            }
+            match self.parse() {
+                Ok(Some((message, bytes))) => {
+                    self.body.unread.drain(..bytes);
+                    self.has_read_message = true;
+                    return Ok(Some(message));
+                }
+                Ok(None) => {}
+                Err(_) if is_lenient => {
+                    self.ignores_rest = true;
+                    continue;
+                }
+                Err(refusal) => return Err(refusal),
             }
             if self.body.unread.len() > STREAMED_MESSAGE_BYTES_MAX {
                 return Err(hypernode_runner::Error::TooLong.into());
             }
             match self.body.read_more().await? {
                 true => {}
-                false if self.body.unread.trim_ascii().is_empty() => return Ok(None),
+                false if is_lenient || self.body.unread.trim_ascii().is_empty() => return Ok(None),
                 false => return Err(invalid_argument_error("the request is cut off")),
             }
         }
@@ -147,6 +168,7 @@ impl RequestReader {
             let mut values =
                 serde_json::Deserializer::from_slice(&self.body.unread).into_iter::<Value>();
             return match values.next() {
+                Some(Ok(Value::Null)) => Ok(Some((M::default(), values.byte_offset()))),
                 Some(Ok(value)) => Ok(Some((
                     M::from_json(&value).map_err(invalid_argument_error)?,
                     values.byte_offset(),
@@ -175,8 +197,9 @@ impl ResponseWriter {
     /// Creates a sender and its body. They buffer one frame, so a slow client delays only itself.
     pub(crate) fn new(codec: Codec) -> (ResponseWriter, ResponseBody) {
         let (body_sender, rest) = channel::bounded(1);
-        let body = ResponseBody { codec, first: None, rest: Box::pin(rest) };
-        (ResponseWriter { codec, body_sender, permit: RefCell::default() }, body)
+        let body = ResponseBody { codec, nests_errors: false, first: None, rest: Box::pin(rest) };
+        let permit = RefCell::default();
+        (ResponseWriter { codec, body_sender, permit, watchdog: None, timeout: None }, body)
     }
 
     /// Sends the message of a unary response.
@@ -191,6 +214,10 @@ impl ResponseWriter {
 
     /// Ends the response.
     pub(crate) async fn end(self, outcome: Result<(), Refusal>) {
+        // A call that was cancelled while it sent a message still needs the permit for that.
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.wait_until_written().await;
+        }
         let part = match outcome {
             Ok(()) if self.codec == Codec::Json => return,
             Ok(()) => Ok(Frame::trailers(grpc_status(&Refusal::new(Code::Ok, String::new())))),
@@ -201,10 +228,12 @@ impl ResponseWriter {
         let _ = self.body_sender.send(part).await;
     }
 
-    /// Returns when the client has gone.
-    pub(crate) async fn wait_for_disconnect(&self) -> Refusal {
-        self.body_sender.closed().await;
-        client_disconnected()
+    /// Returns when the client has gone, or has waited as long as it wanted to.
+    pub(crate) async fn wait_for_cancellation(&self) -> Refusal {
+        match timeout(self.timeout.unwrap_or(Duration::MAX), self.body_sender.closed()).await {
+            Some(()) => client_disconnected(),
+            None => Refusal::new(Code::DeadlineExceeded, "context deadline exceeded"),
+        }
     }
 
     /// Encodes and sends a message. In JSON it is enclosed by `before` and `after`.
@@ -228,11 +257,14 @@ impl ResponseWriter {
 
     /// Sends raw bytes. While a memory permit is held, a client that reads too slowly times out.
     pub(crate) async fn send_bytes(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
-        let send = async |bytes: Bytes| {
+        let send = async |bytes: Chunk| {
             self.body_sender.send(Ok(Frame::data(bytes))).await.map_err(|_| client_disconnected())
         };
         if !self.permit.borrow().is_reserved() {
             return send(bytes.into()).await;
+        }
+        if let Some(watchdog) = &self.watchdog {
+            return zip(send(watchdog.watch(bytes)), watchdog.wait_until_written()).await.0;
         }
         let mut deadline = Timer::after(ANSWER_TIMEOUT);
         for piece in bytes.chunks(ANSWER_CHUNK_BYTES) {
@@ -241,7 +273,7 @@ impl ResponseWriter {
                 Err(Refusal::new(Code::Unavailable, "the client does not read its answer"))
             };
             // A slice would keep all of the answer in memory.
-            send(Bytes::copy_from_slice(piece)).or(stalled).await?;
+            send(piece.to_vec().into()).or(stalled).await?;
         }
         Ok(())
     }
@@ -275,10 +307,17 @@ impl ResponseBody {
 
     /// Wraps this body in a response, once its first frame has come. If that is a refusal, JSON has
     /// it in the status, and gRPC in the head: its clients try another server only before they have
-    /// got a head without one.
-    pub(crate) async fn into_response(mut self) -> Response<ResponseBody> {
+    /// got a head without one. `has_whole_messages` says that the writer does not split them.
+    pub(crate) async fn into_response(
+        mut self,
+        is_stream: bool,
+        has_whole_messages: bool,
+    ) -> Response<ResponseBody> {
         let first = self.rest.recv().await.ok();
         let refusal = first.as_ref().and_then(|it| it.as_ref().err());
+        // etcd refuses a malformed request before the stream begins.
+        self.nests_errors =
+            is_stream && refusal.is_none_or(|it| it.status() != Code::InvalidArgument);
         let (status, content_type) = match self.codec {
             Codec::Grpc => (StatusCode::OK, "application/grpc"),
             Codec::Json => {
@@ -290,31 +329,32 @@ impl ResponseBody {
             Some(refusal) => (headers, _) = (grpc_status(refusal), self.rest.close()),
             None => self.first = first.map(|part| self.to_frame(part)),
         }
+        let is_complete = self.codec == Codec::Json && has_whole_messages && !self.nests_errors;
+        if let Some(body) = self.first.as_ref().and_then(Frame::data_ref).filter(|_| is_complete) {
+            headers.insert(CONTENT_LENGTH, body.remaining().into());
+        }
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         let mut response = Response::new(self);
         (*response.status_mut(), *response.headers_mut()) = (status, headers);
         response
     }
 
-    fn to_frame(&self, part: BodyItem) -> Frame<Bytes> {
-        part.unwrap_or_else(|refusal| match (self.codec, &refusal) {
-            (Codec::Grpc, _) => Frame::trailers(grpc_status(&refusal)),
-            (Codec::Json, Refusal { code, message }) => Frame::data(
-                format!("{}\n", json!({ "error": message, "message": message, "code": code }))
-                    .into(),
-            ),
+    fn to_frame(&self, part: BodyItem) -> Frame<Chunk> {
+        part.unwrap_or_else(|refusal| match self.codec {
+            Codec::Grpc => Frame::trailers(grpc_status(&refusal)),
+            Codec::Json => Frame::data(json_error(&refusal, self.nests_errors).into()),
         })
     }
 }
 
 impl Body for ResponseBody {
-    type Data = Bytes;
+    type Data = Chunk;
     type Error = Infallible;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Chunk>, Infallible>>> {
         match self.first.take() {
             Some(first) => Poll::Ready(Some(Ok(first))),
             None => self
@@ -342,12 +382,28 @@ fn grpc_status(Refusal { code, message }: &Refusal) -> HeaderMap {
     trailers
 }
 
+/// A refusal as a line of JSON, with the keys in etcd's order. Beside a nested error etcd has no
+/// `code` and `message`, but programs that were written for our releases read them.
+fn json_error(refusal: &Refusal, is_nested: bool) -> Vec<u8> {
+    let (code, message) = (refusal.code, refusal.message.to_json());
+    let status = http_status(refusal.status());
+    let (number, reason) = (status.as_u16(), status.canonical_reason().unwrap_or_default());
+    let error = match is_nested {
+        true => format!(
+            r#"{{"grpc_code":{code},"http_code":{number},"message":{message},"http_status":"{reason}"}}"#
+        ),
+        false => message.to_string(),
+    };
+    (format!(r#"{{"error":{error},"code":{code},"message":{message}}}"#) + "\n").into_bytes()
+}
+
 /// The HTTP status that etcd's JSON gateway gives a refusal.
 fn http_status(code: Code) -> StatusCode {
     match code {
         Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
             StatusCode::BAD_REQUEST
         }
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::NotFound => StatusCode::NOT_FOUND,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
         Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,

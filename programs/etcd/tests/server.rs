@@ -114,6 +114,10 @@ fn member_without_a_quorum_says_so_and_answers_what_needs_none() {
     );
     let paths = ["/health", "/readyz", "/health?serializable=true", "/livez"];
     assert_eq!(paths.map(|path| get(&member, path).0), [503, 503, 200, 200]);
+    let failed = "[-]linearizable_read failed: RAFT NO LEADER".to_owned();
+    assert_eq!(get(&member, "/readyz/linearizable_read"), (503, failed));
+    let paths = ["/readyz/serializable_read", "/readyz?exclude=linearizable_read"];
+    assert_eq!(paths.map(|path| get(&member, path).0), [200, 200]);
     assert!(get(&member, "/v1/kv?key=door").1.contains("too few voters answer"));
 
     member.set_quorum(true);

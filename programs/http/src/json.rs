@@ -4,6 +4,8 @@
 //! The store and its server both declare their messages with the macros here. [`Json`] is released as
 //! `hypernode_kv::Json`, so unlike the rest of this package it must not change.
 
+use std::borrow::Cow;
+
 use ct_codecs::{Base64, Base64NoPadding, Base64UrlSafeNoPadding, Decoder, Encoder};
 use serde_json::{Map, Value};
 
@@ -36,7 +38,7 @@ macro_rules! numbers {
 
             fn from_json(value: &Value) -> Result<Self, String> {
                 let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                text.parse().map_err(|_| "expected a whole number".to_owned())
+                text.trim_ascii().parse().map_err(|_| "expected a whole number".to_owned())
             }
         }
     )*};
@@ -74,11 +76,29 @@ impl Json for Vec<u8> {
     }
 
     fn from_json(value: &Value) -> Result<Self, String> {
-        let text = value.as_str().ok_or("expected base64")?.trim_end_matches('=');
-        let bytes = Base64NoPadding::decode_to_vec(text, None);
-        let bytes = bytes.or_else(|_| Base64UrlSafeNoPadding::decode_to_vec(text, None));
-        bytes.map_err(|_| "expected base64".to_owned())
+        let bytes = match value {
+            Value::Array(list) => list.iter().map(|it| it.as_u64()?.try_into().ok()).collect(),
+            _ => value.as_str().and_then(decode_base64),
+        };
+        bytes.ok_or_else(|| "expected base64".to_owned())
     }
+}
+
+/// Decodes either alphabet, with or without padding. Like etcd, it ignores line breaks, which the
+/// command `base64` adds, and the unused bits before the padding.
+fn decode_base64(text: &str) -> Option<Vec<u8>> {
+    let mut text = text.replace(['\r', '\n'], "");
+    let digits = text.trim_end_matches('=').len();
+    let is_padded = digits % 4 > 1 && text.len() == digits.next_multiple_of(4);
+    text.truncate(digits);
+    if is_padded {
+        // The decoder refuses unused bits that are set. Here they go into bytes that we cut off.
+        text.extend(std::iter::repeat_n('A', 4 - digits % 4));
+    }
+    let bytes = Base64NoPadding::decode_to_vec(&text, None);
+    let mut bytes = bytes.or_else(|_| Base64UrlSafeNoPadding::decode_to_vec(&text, None)).ok()?;
+    bytes.truncate(digits * 3 / 4);
+    Some(bytes)
 }
 
 impl<T: ListItem> Json for Vec<T> {
@@ -162,21 +182,32 @@ pub fn read_field<T: Json + Default>(
     name: &str,
     names: &[&str],
 ) -> Result<T, String> {
+    let Some(value) = find_field(object, name, names)? else { return Ok(T::default()) };
+    T::from_json(&value).map_err(|why| format!("{name}: {why}"))
+}
+
+/// Finds a field that is not null, and replaces the `names` of an enum's variants by their numbers.
+fn find_field<'a>(
+    object: &'a Value,
+    name: &str,
+    names: &[&str],
+) -> Result<Option<Cow<'a, Value>>, String> {
     let plain = |text: &str| text.replace('_', "").to_ascii_lowercase();
     let fields = object.as_object().ok_or("expected an object")?;
     let found = fields
         .get(name)
         .or_else(|| fields.iter().find(|it| plain(it.0) == plain(name)).map(|it| it.1));
-    let Some(value) = found.filter(|value| !value.is_null()) else { return Ok(T::default()) };
-    let number = |it: &Value| {
-        names.iter().position(|name| it == name).map_or_else(|| it.clone(), Value::from)
+    let number = |it: &Value| match names.iter().position(|name| it == name) {
+        Some(number) => Ok(Value::from(number)),
+        None if i32::from_json(it).is_ok() => Ok(it.clone()),
+        None => Err(format!("{name}: expected one of {}", names.join(", "))),
     };
-    let result = match value {
-        _ if names.is_empty() => T::from_json(value),
-        Value::Array(list) => T::from_json(&list.iter().map(number).collect()),
-        _ => T::from_json(&number(value)),
-    };
-    result.map_err(|why| format!("{name}: {why}"))
+    Ok(Some(match found {
+        None | Some(Value::Null) => return Ok(None),
+        Some(value) if names.is_empty() => Cow::Borrowed(value),
+        Some(Value::Array(list)) => Cow::Owned(list.iter().map(number).collect::<Result<_, _>>()?),
+        Some(value) => Cow::Owned(number(value)?),
+    }))
 }
 
 /// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then
