@@ -48,6 +48,9 @@ const RELAY_REQUEST_BACKOFF_MAX_MS: u64 = 5 * 60_000;
 /// A relay makes one offer for a pair in this time. The second request of a pair would only replace
 /// the connection of the first.
 const RELAY_OFFER_INTERVAL_MS: u64 = 5_000;
+/// How many offers of one relay for one member we try at a time. After a freeze several arrive
+/// together, and only the last one is still good.
+const RELAY_DIALS_MAX: usize = 8;
 /// When a relayed pair tries a direct connection, counted from the start of the relayed one. After
 /// that it tries once an hour.
 const HOLE_PUNCH_SCHEDULE_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
@@ -63,8 +66,8 @@ const FIRST_PUNCH_PORT: u16 = 61_440;
 /// could name a victim's address and make us dial it again and again.
 const HOLE_PUNCHES_PER_MEMBER_MAX: u64 = 12;
 
-/// What a node remembers to keep the members of a small network connected. Each map has at most one
-/// entry for each member, or for each pair of members.
+/// What a node remembers to keep the members of a small network connected. Each map has at most a
+/// few entries for each member, or for each pair of members.
 #[derive(Default)]
 pub(crate) struct Mesh {
     /// Whether we are a member, and there are at most [`FULL_MESH_MEMBERS_MAX`]. Then all others
@@ -349,11 +352,12 @@ impl Peers {
         // noticed yet.
         let present = self.ids_by_key.get(&member).and_then(|id| self.peers.get(id)?.relayed);
         let is_needed = self.needs_relay(&member) || present.is_some_and(|it| it.relay == relay);
-        let is_dialling = self.mesh.pending.values().any(|it| {
+        let dials = self.mesh.pending.values().filter(|it| {
             (it.relayed.relay, it.relayed.member) == (relay, member) && ctx.now.mono < it.expires_at
         });
+        let has_room = dials.count() < RELAY_DIALS_MAX;
         let is_wanted = self.wanted_members().any(|key| key == member);
-        if !is_wanted || !is_needed || is_dialling || self.mesh.pending.contains_key(&ticket) {
+        if !is_wanted || !is_needed || !has_room || self.mesh.pending.contains_key(&ticket) {
             return;
         }
         let Some(endpoint) = self.listening_endpoint(from) else { return };
