@@ -13,6 +13,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use blake2::digest::consts::U32;
@@ -82,9 +83,7 @@ impl Mesh {
         rounds: u64,
         profile: Option<Profile>,
     ) -> Mesh {
-        let ports: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let endpoints: Vec<Endpoint> =
-            ports.iter().map(|it| it.local_addr().unwrap().to_string().parse().unwrap()).collect();
+        let endpoints: Vec<Endpoint> = (0..NODES).map(|_| unused_endpoint()).collect();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
         let origin = now - rounds * (slots + 1) * slot_seconds;
         let mut text = format!(
@@ -345,4 +344,17 @@ impl Drop for Running {
 
 fn key(node: usize) -> SecretKey {
     SecretKey::from_seed([u8::try_from(node).unwrap() + 1; 32])
+}
+
+/// A node listens long after its port was chosen. Meanwhile the kernel may give a port of its own
+/// choice to another test, so these lie below its range.
+fn unused_endpoint() -> Endpoint {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    loop {
+        let number = std::process::id() * 101 + COUNT.fetch_add(1, Ordering::Relaxed);
+        let address = format!("127.0.0.1:{}", 10_000 + number % 8_000);
+        if TcpListener::bind(&address).is_ok() {
+            return address.parse().unwrap();
+        }
+    }
 }
