@@ -243,7 +243,7 @@ impl Node {
         });
         self.forge(ctx);
         self.settle_duties(ctx);
-        self.storage.settle(ctx, &mut self.replica, self.members.versions());
+        self.storage.settle(ctx, &mut self.replica, self.members.versions(), self.reserve.level());
         self.records.settle_reads(ctx, &self.replica, &self.signing);
         self.answer_next_request(ctx);
         self.settle_peers(ctx);

@@ -83,8 +83,14 @@ def test_one_small_disk_evicts_old_records_and_keeps_working(network, request):
     assert "still here" in small.run("read", "--last", "1")
 
     small.stop()
-    internet.sh(f"mount -o remount,size=256m {disk}")
+    internet.sh(f"mount -o remount,size=384m {disk}")
+    internet.sh(f"fallocate --length {shutil.disk_usage(disk).free - 3 * MIB} {disk}/other")
     net.settings["keep"] = "all"
     small.start()
+    # Old records are not fetched into the last free space, so the node still follows the chain.
+    began = wait("the node", 60, small.status)["round"]
+    wait("three rounds", 90, lambda: net[1].write("tick") and small.status()["seal"]["round"] > began + 3)
+    assert {"disk_reserve", "fetching_records"} <= set(codes(small))
+    (disk / "other").unlink()
     first = "/v1/records?topic=bulk&from=1&limit=1"
     assert wait("the old records", 120, lambda: small.request(first).get("records")) == net[1].request(first)["records"]

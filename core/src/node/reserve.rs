@@ -55,6 +55,10 @@ impl Reserve {
         self.disk_level = level;
     }
 
+    pub(super) fn level(&self) -> DiskReserve {
+        self.disk_level
+    }
+
     /// Whose records this node refuses because its own disk is nearly full.
     fn locally_refused_writers(&self) -> Refused {
         let largest = self.stored_bytes.as_ref().and_then(StoredBytes::largest_writer);

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::replica::Replica;
 use crate::contract::event::PeerId;
+use crate::contract::event::step::DiskReserve;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::status::KeptStatus;
@@ -172,8 +173,12 @@ impl Storage {
         ctx: &mut EventContext,
         replica: &mut Replica,
         versions: &MemberVersions,
+        reserve: DiskReserve,
     ) {
         self.settle_eviction(ctx, replica);
+        // Old blocks must not take the room that the node needs to go on voting.
+        self.backfill
+            .set_paused(reserve >= DiskReserve::HalfUsed && self.evictor.is_disk_outgrown());
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
         self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);

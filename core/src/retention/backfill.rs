@@ -54,6 +54,7 @@ pub(crate) struct Backfill {
     request_count: u32,
     /// When the next request is sent, or the open one times out.
     next_request_at: Monotonic,
+    is_paused: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -99,6 +100,7 @@ impl Backfill {
             peer_picker,
             request_count: 0,
             next_request_at: Monotonic(0),
+            is_paused: false,
         }
     }
 
@@ -111,6 +113,11 @@ impl Backfill {
             });
             self.pending_request.take_if(|_| self.missing_records.is_none());
         }
+    }
+
+    /// Stops or resumes the requests. An audit needs no room on the disk, and goes on.
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
     /// Whether older records are missing.
@@ -164,7 +171,8 @@ impl Backfill {
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.next_range().map(|_| self.next_request_at)
+        let is_auditing = self.next_range().map(|range| range.from > range.until)?;
+        (is_auditing || !self.is_paused).then_some(self.next_request_at)
     }
 
     /// The blocks to request next. Missing records come before an archive node's other blocks.
@@ -230,8 +238,9 @@ impl Backfill {
     ) {
         let now = ctx.now.mono;
         let is_gone = self.current_peer.is_some_and(|source| peers.get(source.peer).is_none());
-        let Some(BlockRange { from, until, with_recordless_blocks: all }) =
-            self.next_range().filter(|_| now >= self.next_request_at || is_gone)
+        let Some(BlockRange { from, until, with_recordless_blocks: all }) = self
+            .next_range()
+            .filter(|_| !self.is_paused && (now >= self.next_request_at || is_gone))
         else {
             return;
         };

@@ -67,6 +67,10 @@ impl Evictor {
         self.pass.take_if(|_| !is_outgrown);
     }
 
+    pub(crate) fn is_disk_outgrown(&self) -> bool {
+        self.is_disk_outgrown
+    }
+
     /// Whether a peer asks if it can rely on our records, and it cannot, since we may evict them.
     pub(crate) fn must_decline(&self, question: &PastQuestion) -> bool {
         self.is_disk_outgrown
