@@ -19,7 +19,7 @@ SPEC = json.loads((REPOSITORY / "docs/reference/openapi.json").read_text())
 # These answer only when seals have stopped, so they are asked last.
 RECOVERY = ["recover", "getCheckpoint"]
 # Only gateways and programs can ask these rightly, which they do in test_spaces.py.
-OF_PROGRAMS = ["runCalls", "answerQuery", "getSnapshotPart", "holdSnapshot"]
+OF_PROGRAMS = ["runCalls", "renewLeases", "answerQuery", "getSnapshotPart", "holdSnapshot"]
 # These need a PoW ledger, so the tests of public networks ask them.
 OF_HOLDERS = ["getMasternode", "changeMasternode", "getLedger", "getJoinLine", "restart"]
 # Browsers and chat programs add options to links, so these need not refuse an unknown one.

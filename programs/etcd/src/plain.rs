@@ -4,6 +4,7 @@
 mod keys;
 mod options;
 mod records;
+mod renewals;
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -74,7 +75,7 @@ async fn answer_body(
         require_write_access(right)?;
     }
     request.read_to_end().await?.then_some(()).ok_or(Error::TooLong)?;
-    if !matches!(path, "/v1/kv/calls" | "/v1/kv/query") {
+    if !matches!(path, "/v1/kv/calls" | "/v1/kv/query" | "/v1/kv/renewals") {
         request.check_json_value_count()?;
     }
     let body = &request.unread;
@@ -91,7 +92,7 @@ async fn answer_body(
             epoch["call_bytes_max"] = with_timeout(service.space.call_bytes_max()).await?.into();
             ("epoch", epoch)
         }
-        ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
+        ("POST", "/v1/kv/calls" | "/v1/kv/query" | "/v1/kv/renewals") => {
             query.reject_unknown()?;
             return Ok((BYTES, answer_gateway(service, right, path, body).await?));
         }
@@ -141,6 +142,9 @@ async fn answer_gateway(
     path: &str,
     body: &[u8],
 ) -> Result<Vec<u8>, Refusal> {
+    if path == "/v1/kv/renewals" {
+        return renewals::renew(service, body).await;
+    }
     if path == "/v1/kv/calls" {
         if CallGroup::has_too_many_calls(body) {
             return Ok(ranges::encode(&ranges::GroupResult::Full));

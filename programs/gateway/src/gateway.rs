@@ -122,13 +122,23 @@ impl Gateway {
     /// Stores a command on disk. Commands run in the order in which they were stored. If `key` was
     /// used for one of the last 65,536, nothing new is stored, so a caller can safely retry.
     pub async fn submit(&self, command: &Command, key: Option<&str>) -> Result<Ticket, Refusal> {
+        self.enqueue(command, key, None).await
+    }
+
+    /// Stores a command. With a `lease`, it is a renewal that may overtake earlier commands.
+    async fn enqueue(
+        &self,
+        command: &Command,
+        key: Option<&str>,
+        lease: Option<i64>,
+    ) -> Result<Ticket, Refusal> {
         let call = command.encode_to_vec();
         if CallGroup::default().bytes() + CallGroup::bytes_of(&call) > CALL_BYTES_MAX {
             self.check_long_call(call.len()).await?;
         }
         let ((stored, number), (result, outcome)) = (channel::bounded(1), channel::bounded(1));
-        let submission =
-            Submission { key: key.map(|it| ranges::digest(it.as_bytes())), call, stored, result };
+        let key = key.map(|it| ranges::digest(it.as_bytes()));
+        let submission = Submission { key, call, lease, stored, result };
         self.submissions.send(submission).await.map_err(|_| self.stop_error())?;
         Ok(Ticket { number: number.recv().await.map_err(|_| self.stop_error())??, result: outcome })
     }
@@ -213,7 +223,9 @@ impl Ticket {
 impl Backend for Gateway {
     fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> BoxFuture<'a, Vec<u8>> {
         Box::pin(async move {
-            let ticket = self.submit(command, key).await?;
+            // A client that gives a key expects a single result, however often it asks.
+            let lease = command.keep_alive.as_ref().filter(|_| key.is_none()).map(|it| it.id);
+            let ticket = self.enqueue(command, key, lease).await?;
             let late = async {
                 smol::Timer::after(write_timeout(command.encoded_len()) - WRITE_TIMEOUT_MARGIN)
                     .await;

@@ -11,6 +11,7 @@
 mod coordinator;
 mod gateway;
 mod journal;
+mod renewals;
 mod sender;
 mod servers;
 

@@ -19,10 +19,11 @@ use smol::future::FutureExt;
 
 use crate::coordinator::CoordinatorClient;
 use crate::journal::{Head, IdempotencyKeyHash, Journal};
+use crate::renewals::WaitingRenewals;
 use crate::servers::FailoverServers;
 
 /// How long a member may take before the next is asked. The time doubles when none answers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 const ANSWER_TIMEOUT_MAX: Duration = Duration::from_secs(32);
 /// How long a member may take to answer a read before the next one is asked.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(6);
@@ -83,12 +84,14 @@ impl MemberClient {
 pub(crate) struct Submission {
     pub key: Option<IdempotencyKeyHash>,
     pub call: Vec<u8>,
+    /// The lease that the call renews, if it may overtake earlier calls.
+    pub lease: Option<i64>,
     pub stored: Sender<Result<u64, Error>>,
     pub result: Sender<Outcome>,
 }
 
 /// A channel that wakes one task. Several pending wake-ups count as one.
-type Signal = (Sender<()>, Receiver<()>);
+pub(crate) type Signal = (Sender<()>, Receiver<()>);
 
 pub(crate) struct Worker<'a> {
     journal: RefCell<Journal>,
@@ -96,6 +99,7 @@ pub(crate) struct Worker<'a> {
     etcd: Option<FailoverServers>,
     /// The clients that wait for a result, by call number.
     waiters_by_call: RefCell<BTreeMap<u64, Vec<Sender<Outcome>>>>,
+    renewals: WaitingRenewals,
     calls_stored: Signal,
     calls_confirmed: Signal,
 }
@@ -112,6 +116,7 @@ impl<'a> Worker<'a> {
             nodes,
             etcd,
             waiters_by_call: RefCell::default(),
+            renewals: WaitingRenewals::new(),
             calls_stored,
             calls_confirmed,
         }
@@ -128,6 +133,7 @@ impl<'a> Worker<'a> {
         let unchecked = may_be_old.then(|| self.journal.borrow().head.clone());
         self.send_journaled_calls(unchecked)
             .or(self.publish_epochs())
+            .or(self.renewals.overtake(self.nodes))
             .or(self.journal_submissions(submissions))
             .await
     }
@@ -143,7 +149,7 @@ impl<'a> Worker<'a> {
                 let _ = submission.stored.try_send(stored.clone().map(|it| it.0));
                 match stored {
                     Ok((_, Some(outcome))) => _ = submission.result.try_send(outcome),
-                    Ok((number, None)) => self.add_waiter(number, submission.result),
+                    Ok((number, None)) => self.add_waiter(number, submission),
                     Err(_) => {}
                 }
             }
@@ -153,7 +159,10 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    fn add_waiter(&self, number: u64, result: Sender<Outcome>) {
+    fn add_waiter(&self, number: u64, Submission { lease, result, .. }: Submission) {
+        if let Some(lease) = lease {
+            self.renewals.add(number, lease, result.clone());
+        }
         let mut waiting = self.waiters_by_call.borrow_mut();
         let clients = waiting.entry(number).or_default();
         clients.retain(|it| !it.is_closed());
@@ -180,6 +189,7 @@ impl<'a> Worker<'a> {
             if let Some(at_start) = unchecked.take() {
                 self.check_not_restored(range, &at_start).await?;
             }
+            self.renewals.set_held_up(!group.calls.iter().all(|call| Store::is_urgent(call)));
             match self.send_group(&group, true).await {
                 GroupResult::All(outcomes) => self.confirm(group.first, outcomes)?,
                 // Two coordinators have given out the same number.
@@ -253,6 +263,7 @@ impl<'a> Worker<'a> {
         // The members remember these results until the next group, so clients need not wait for our
         // disk.
         for (number, outcome) in (first..).zip(&outcomes) {
+            self.renewals.remove(number);
             let clients = self.waiters_by_call.borrow_mut().remove(&number);
             clients.iter().flatten().for_each(|client| _ = client.try_send(outcome.clone()));
         }

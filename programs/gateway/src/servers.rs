@@ -27,6 +27,11 @@ impl FailoverServers {
         FailoverServers { list, preferred_index: AtomicUsize::new(first) }
     }
 
+    /// The same servers, with a preference that changes independently of ours.
+    pub(crate) fn duplicate(&self) -> FailoverServers {
+        FailoverServers::new(self.list.clone(), self.preferred_index.load(Ordering::Relaxed))
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.list.len()
     }

@@ -107,6 +107,8 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         get("/v1/kv/epoch", Read, Store).summary("How many calls of each gateway have run"),
         post("/v1/kv/calls", WriteData, Store)
             .summary("The numbered calls of a gateway, in postcard"),
+        post("/v1/kv/renewals", WriteData, Store)
+            .summary("The leases that a gateway renews, in postcard"),
         post("/v1/kv/query", Read, Store).summary("A read of a gateway, in protobuf"),
         get("/v1/monitors", Read, Sync(monitors::list))
             .summary("The monitors of all members")
