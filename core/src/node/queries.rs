@@ -179,10 +179,19 @@ impl Node {
         (!self.records.is_recovering()).then(|| self.records.last_used_number(&self.replica))
     }
 
-    /// This node's quota of records in bytes, and what this round's blocks and the waiting records
-    /// leave of it.
+    /// This node's quota of records in bytes, and how much of it no block of this round has used.
     pub fn record_quota(&self, now: Now) -> (u64, u64) {
         self.records.quota(&self.replica, now)
+    }
+
+    /// The size of this node's records that are in no block yet.
+    pub fn waiting_record_bytes(&self) -> u64 {
+        self.records.waiting_bytes(&self.replica)
+    }
+
+    /// Whether the end of the quota is kept for urgent calls, such as the renewals of leases.
+    pub fn is_quota_reserved(&self, now: Now) -> bool {
+        self.records.is_quota_reserved(now.mono)
     }
 
     /// Whether the records of this node wait because disk space is short, here or at other members.

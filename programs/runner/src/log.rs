@@ -108,13 +108,21 @@ pub enum FinalBlockLookup {
 #[non_exhaustive]
 pub struct Quota {
     pub bytes: u64,
-    /// How much of it is neither used by a block nor needed for records that wait.
+    /// How much of it no block has used yet.
     pub bytes_left: u64,
+    /// The size of the member's records that are in no block yet. Release 0.3.0 does not say.
+    #[serde(default)]
+    pub bytes_waiting: u64,
 }
 
 impl Quota {
     pub fn new(bytes: u64, bytes_left: u64) -> Quota {
-        Quota { bytes, bytes_left }
+        Quota { bytes, bytes_left, bytes_waiting: 0 }
+    }
+
+    /// How much a new record may take without waiting for the next round.
+    pub(crate) fn bytes_free(self) -> u64 {
+        self.bytes_left.saturating_sub(self.bytes_waiting)
     }
 }
 

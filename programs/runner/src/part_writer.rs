@@ -23,8 +23,9 @@ use crate::quota::QUOTA_POLL_INTERVAL;
 const PARTS_IN_FLIGHT_MAX: usize = 7;
 /// The most that the record of one part takes of the quota: 60 KiB of text, and its envelope.
 const PART_RECORD_BYTES: u64 = 60 * 1024 + 256;
-/// Parts leave the quota divided by this to other calls. Half of that is for urgent ones.
-const QUOTA_RESERVE_DIVISOR: u64 = 8;
+/// Parts leave the quota divided by this to other calls. That is more than urgent calls keep for
+/// themselves, and still lets 15 parts into a round among friends.
+const QUOTA_RESERVE_DIVISOR: u64 = 12;
 
 /// Feeds the parts of long entries into the queue of the short ones.
 pub(crate) struct PartWriter<'a, L> {
@@ -102,7 +103,7 @@ fn parts_within(quota: Quota) -> usize {
     // No wait would help, and the node says why it refuses.
     let Some(spare) = quota.bytes.checked_sub(PART_RECORD_BYTES) else { return 1 };
     let reserve = (quota.bytes / QUOTA_RESERVE_DIVISOR).min(spare / 2);
-    let parts = quota.bytes_left.saturating_sub(reserve) / PART_RECORD_BYTES;
+    let parts = quota.bytes_free().saturating_sub(reserve) / PART_RECORD_BYTES;
     usize::try_from(parts).unwrap_or(usize::MAX).min(PARTS_IN_FLIGHT_MAX)
 }
 

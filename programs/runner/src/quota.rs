@@ -28,7 +28,7 @@ impl QuotaBudget {
     #[allow(clippy::disallowed_methods, reason = "the time decides only when calls are written")]
     pub(crate) async fn refresh(&mut self, log: &impl Log) {
         let is_recent = self.asked_at.is_some_and(|at| at.elapsed() < QUOTA_POLL_INTERVAL);
-        if !is_recent || self.quota.is_some_and(|it| it.bytes_left < AMPLE_BYTES) {
+        if !is_recent || self.quota.is_some_and(|it| it.bytes_free() < AMPLE_BYTES) {
             // If the node does not answer, the write finds that out and reports it.
             (self.quota, self.asked_at) = (log.quota().await.ok().flatten(), Some(Instant::now()));
         }
@@ -37,7 +37,7 @@ impl QuotaBudget {
     /// Whether a record with entries of this size leaves the reserve free.
     pub(crate) fn fits(&self, entry_bytes: usize) -> bool {
         self.quota.is_none_or(|it| {
-            record_bytes(entry_bytes) + it.bytes / RESERVE_DIVISOR <= it.bytes_left
+            record_bytes(entry_bytes) + it.bytes / RESERVE_DIVISOR <= it.bytes_free()
         })
     }
 
@@ -46,13 +46,13 @@ impl QuotaBudget {
     pub(crate) fn may_begin_record(&self, entry_bytes: usize) -> bool {
         let (Some(quota), bytes) = (self.quota, record_bytes(entry_bytes)) else { return true };
         let spare = quota.bytes.checked_sub(bytes);
-        self.fits(entry_bytes) || spare.is_none_or(|spare| bytes + spare / 2 <= quota.bytes_left)
+        self.fits(entry_bytes) || spare.is_none_or(|spare| bytes + spare / 2 <= quota.bytes_free())
     }
 
     /// Counts a record with entries of this size.
     pub(crate) fn spend(&mut self, entry_bytes: usize) {
         if let Some(quota) = &mut self.quota {
-            quota.bytes_left = quota.bytes_left.saturating_sub(record_bytes(entry_bytes));
+            quota.bytes_waiting += record_bytes(entry_bytes);
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::base::failure::Failure;
 use crate::base::input::api::{self, ApiClient};
 use crate::base::text::output::print_stderr;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::api::QUOTA_WAIT_MS_MAX;
 use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
 /// The longest time between two polls of the node.
@@ -39,9 +40,16 @@ impl WriteRequest<'_> {
         if !answer.as_ref().is_err_and(|failure| failure.has_code("unreachable")) {
             return answer;
         }
-        while answer.as_ref().is_err_and(is_temporary)
-            && clock.now().mono.0 < RETRY_UNANSWERED_FOR_MS
-        {
+        let should_retry = |failure: &Failure| match clock.now().mono.0 {
+            ..RETRY_UNANSWERED_FOR_MS => is_temporary(failure),
+            // A node that answers other requests lets this one wait for the quota.
+            RETRY_UNANSWERED_FOR_MS..QUOTA_WAIT_MS_MAX => {
+                failure.has_code("unreachable")
+                    && self.api.fetch_json::<StatusDocument>("/v1/status").is_ok()
+            }
+            _ => false,
+        };
+        while answer.as_ref().is_err_and(should_retry) {
             smol::block_on(Timer::after(POLL_INTERVAL_MAX));
             answer = self.post();
         }

@@ -81,6 +81,7 @@ use service::ApiState;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
 pub(crate) use store::DEFAULT_KEY_SPACE;
 pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
+pub(crate) use writing::QUOTA_WAIT_MS_MAX;
 
 /// The most memory that the API may use, in bytes. The socket and the port each hold a request for
 /// every connection, and the answers that clients have not read yet. A long body is held three

@@ -2,7 +2,7 @@
 //!
 //! The chain takes our records in order, so one that waits for the next round's quota holds up the
 //! renewals of leases behind it. Programs ask what is left, and wait by themselves. The records of
-//! other clients are refused instead of being queued.
+//! other clients get no number for now, and the API offers them again in the next round.
 
 use super::Records;
 use crate::contract::event::WriteOrder;
@@ -13,6 +13,8 @@ use crate::types::clock::{Monotonic, Now};
 
 /// The reserve is the quota divided by this.
 const RESERVE_DIVISOR: u64 = 16;
+/// A write of up to this size may use a quarter of the reserve, so it need not wait for large ones.
+const SHORT_WRITE_BYTES: u64 = 2_048;
 /// For how many rounds after an urgent call the reserve is kept.
 const RESERVE_ROUNDS: u64 = 2;
 
@@ -22,15 +24,23 @@ impl Records {
         self.quota_reserved_until = now.plus(RESERVE_ROUNDS * replica.network.clock.round_ms());
     }
 
-    /// Our quota in bytes, and what this round's blocks and our waiting records leave of it.
+    pub(in crate::node) fn is_quota_reserved(&self, now: Monotonic) -> bool {
+        now < self.quota_reserved_until
+    }
+
+    /// Our quota in bytes, and how much of it no block of this round has used.
     pub(in crate::node) fn quota(&self, replica: &Replica, now: Now) -> (u64, u64) {
         let quota = replica.sealed_state().record_share(&replica.own_address);
         let round = replica.voting_round(replica.time_for_records(now));
         let used = replica.chain().state().record_bytes_used_in(round, &replica.key.public());
+        (quota, quota.saturating_sub(used))
+    }
+
+    /// The size of our records that are in no block yet.
+    pub(in crate::node) fn waiting_bytes(&self, replica: &Replica) -> u64 {
         let numbers = self.own_records.numbers_after(self.last_own_record_number(replica));
         let texts = numbers.filter_map(|number| self.own_records.text_of(number));
-        let waiting: u64 = texts.map(|(topic, content)| size(topic, content)).sum();
-        (quota, quota.saturating_sub(used + waiting))
+        texts.map(|(topic, content)| size(topic, content)).sum()
     }
 
     /// Whether these writes must be refused for now, because they would hold up urgent calls.
@@ -40,7 +50,7 @@ impl Records {
         now: Now,
         orders: &[WriteOrder],
     ) -> bool {
-        if now.mono >= self.quota_reserved_until {
+        if !self.is_quota_reserved(now.mono) {
             return false;
         }
         let last = self.last_own_record_number(replica);
@@ -51,7 +61,9 @@ impl Records {
         let bytes: u64 = new.map(|it| size(&it.topic, &it.content)).sum();
         let (quota, left) = self.quota(replica, now);
         let reserve = quota / RESERVE_DIVISOR;
+        let kept_free = if bytes <= SHORT_WRITE_BYTES { reserve / 4 * 3 } else { reserve };
         // A list that would fit no round beside the urgent calls must not be refused for ever.
-        (1..=quota - 2 * reserve).contains(&bytes) && bytes + reserve > left
+        (1..=quota - 2 * reserve).contains(&bytes)
+            && self.waiting_bytes(replica) + bytes + kept_free > left
     }
 }

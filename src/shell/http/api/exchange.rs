@@ -251,18 +251,57 @@ impl HttpExchange<'_> {
     ) -> ApiResult {
         let HttpExchange { service, connection, .. } = *self;
         connection.is_request_queued.set(true);
-        let permit = acquire_long_body_permit(&incoming, &service.long_body_permits).await;
+        let queued = async {
+            // The requests that have the permits may be waiting for the quota.
+            if let Some(wait_ms) = writing::quota_wait_ms(&service.context, key) {
+                self.keep_open_for(wait_ms).unwrap_or_default();
+            }
+            smol::future::pending().await
+        };
+        let permit =
+            acquire_long_body_permit(&incoming, &service.long_body_permits).or(queued).await;
         connection.is_request_queued.set(false);
+        self.close_after(CONNECTION_TIMEOUT_MS);
         let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
         if !writing::should_wait_for_seal(&request.query)? {
-            return writing::write(&request, key).await?.answer(&service.context);
+            return self.write_within_quota(&request, key).await?.answer(&service.context);
         }
         let wait_ms = writing::seal_wait_ms(&service.context);
-        service.mark_long_lived(connection)?;
+        self.keep_open_for(wait_ms)?;
+        let accepted = self.write_within_quota(&request, key).await?;
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
-        let accepted = writing::write(&request, key).await?;
         drop((request, permit));
         accepted.answer_when_sealed(service, wait_ms).await
+    }
+
+    /// Writes records, and tries again in later rounds as far as [`writing::quota_wait_ms`] allows.
+    async fn write_within_quota(
+        &self,
+        request: &ApiRequest<'_>,
+        key: Option<&[u8]>,
+    ) -> Result<writing::AcceptedRecords, ApiError> {
+        let mut waited_ms = 0;
+        loop {
+            let refusal = match writing::write(request, key).await {
+                Err(error) if error.status == StatusCode::TOO_MANY_REQUESTS => error,
+                result => return result,
+            };
+            let pause_ms = 1_000 * refusal.retry_after.unwrap_or(0).max(1);
+            waited_ms += pause_ms;
+            let is_too_long =
+                writing::quota_wait_ms(request.context, key).is_none_or(|most| waited_ms > most);
+            if is_too_long || self.keep_open_for(pause_ms).is_err() {
+                return Err(refusal);
+            }
+            Timer::after(Duration::from_millis(pause_ms)).await;
+        }
+    }
+
+    /// Lets the connection outlast a wait. Fails if too many others are waiting.
+    fn keep_open_for(&self, wait_ms: u64) -> Result<(), ApiError> {
+        self.service.mark_long_lived(self.connection)?;
+        self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
+        Ok(())
     }
 
     /// Writes a stream of records without hyper, which would hold 40 KiB for each. The next piece

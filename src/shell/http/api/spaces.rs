@@ -145,7 +145,12 @@ pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
     let final_height = node.map(Node::sealed_height);
     let height = height.filter(|it| Some(*it) <= final_height);
     let block = engine.read(|db| tables::main_hash(db, height?));
-    let quota = node.map(|node| node.record_quota(request.now()));
+    let quota = node.map(|node| {
+        let (bytes, bytes_left) = node.record_quota(request.now());
+        let mut quota = Quota::new(bytes, bytes_left);
+        quota.bytes_waiting = node.waiting_record_bytes();
+        quota
+    });
     ok(
         "hypernode.spaces/1",
         json!({
@@ -154,7 +159,7 @@ pub(crate) fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
             "network_id": engine.network().id(),
             "switch_height": node.and_then(|node| node.sealed_state().rule_switch_height()),
             "final_height": final_height,
-            "quota": quota.map(|(bytes, bytes_left)| Quota::new(bytes, bytes_left)),
+            "quota": quota,
             "block": block.ok().flatten(),
         }),
     )

@@ -27,6 +27,8 @@ const RECORDS_PER_REQUEST_MAX: usize = 1_000;
 /// How many rounds a writer waits for a seal. The quota may hold a record back for two rounds.
 const SEAL_WAIT_ROUNDS: u64 = 5;
 const SEAL_WAIT_MS_MIN: u64 = 30_000;
+/// No request waits longer than this for the quota: a little more than two rounds among friends.
+pub(crate) const QUOTA_WAIT_MS_MAX: u64 = 125_000;
 
 /// The records of one request, which the core has accepted and saved. They may not be sealed yet.
 pub(crate) struct AcceptedRecords {
@@ -50,6 +52,24 @@ pub(crate) fn seal_wait_ms(context: &ApiContext) -> u64 {
     (SEAL_WAIT_ROUNDS * context.engine.borrow().network().clock.round_ms()).max(SEAL_WAIT_MS_MIN)
 }
 
+/// How long a request may wait for the quota of a later round. `None` if it must not wait.
+///
+/// Usually the core queues the records of two rounds. While leases are renewed it takes only those
+/// of this round, because a renewal could not pass the others. So their requests wait instead.
+pub(crate) fn quota_wait_ms(context: &ApiContext, key: Option<&[u8]>) -> Option<u64> {
+    let engine = context.engine.borrow();
+    let node = engine.node().ok()?;
+    let may_wait = node.is_quota_reserved(context.clock.now())
+        && !node.are_own_records_refused()
+        && !is_urgent(key);
+    // The extra second allows for `retry_after`, which is rounded up.
+    may_wait.then(|| (2 * engine.network().clock.round_ms() + 1_000).min(QUOTA_WAIT_MS_MAX))
+}
+
+fn is_urgent(key: Option<&[u8]>) -> bool {
+    key.is_some_and(|key| key.starts_with(URGENT_KEY_PREFIX.as_bytes()))
+}
+
 /// Checks and writes the records in a request's body, all or none. `key` is the header
 /// `Idempotency-Key`.
 pub(crate) async fn write(
@@ -65,7 +85,7 @@ pub(crate) async fn write(
     };
     list.iter().try_for_each(|new| client.access.check_may_write_record(new))?;
     check_records(context, &list, is_list)?;
-    if key.is_some_and(|key| key.starts_with(URGENT_KEY_PREFIX.as_bytes())) {
+    if is_urgent(key) {
         context.engine.borrow_mut().note_urgent_calls();
     }
     let expires = match (request.query.number("expires"), key) {
