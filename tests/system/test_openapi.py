@@ -56,6 +56,8 @@ class Operation:
         required = [(it, self.example(it)) for it in self.parameters if it.get("required")]
         for parameter, value in [*required, *more]:
             given[parameter["in"]][parameter["name"]] = value
+        if given["query"].get("expires"):
+            given["header"]["Idempotency-Key"] = "expiring"
         target = self.path.format(**given["path"]) + "?" + urllib.parse.urlencode(given["query"])
         method, body = method or self.method, body or self.bodies[0]
         if self.name == "claim":
