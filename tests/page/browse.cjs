@@ -49,10 +49,15 @@ async function sendPassword(tab, form, password) {
 
 /** @param {Tab} tab */
 async function logOut(tab) {
+  const token = await tab.page.evaluate(() => localStorage.getItem("hypernode.token"));
   await open(tab, "settings");
   // A phone shows the list of settings only when no card is chosen.
   await tab.press("#logout");
   await tab.sees("#login");
+  const answer = await fetch(new URL("v1/status", tab.page.url()), { headers: { Authorization: `Bearer ${token}` } });
+  assert.equal(answer.status, 401);
+  // The page may have asked with the token while it was revoked.
+  tab.checkConsole(/status of 401/);
   assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
 }
 

@@ -86,6 +86,11 @@ class Operation:
         assert answer.status == 200 or is_unsigned, f"{self.name} with {options}: {answer}"
 
 
+def make_token(node, role):
+    rights = {} if role == "read" else {role: True}
+    TOKENS[role] = node.request("/v1/tokens", {"action": "new", "name": role, **rights})["token"]
+
+
 def open_claim(node):
     file = node.directory / "data/login.json"
     stored = json.loads(file.read_text()) if file.exists() else {}
@@ -193,6 +198,8 @@ def check_security(operation):
     for token, roles in {None: set(), "wrong": set(), **granted}.items():
         is_allowed = not operation.is_socket_only and any(set(it.get("token", [])) <= roles for it in choices)
         status = operation.ask(token).status
+        if operation.name == "logOut" and roles:
+            make_token(operation.node, token)
         if token == "wrong" and is_allowed:
             # The file cannot say whether a needless token is looked at.
             continue
@@ -212,8 +219,8 @@ def prepare(node):
     """Gives the node something to show."""
     wait("the node to be healthy", 60, node.is_healthy)
     assert node.request("/v1/tokens")["http"] == node.http
-    for role, rights in {"read": {}, "write_data": {"write_data": True}, "write": {"write": True}}.items():
-        TOKENS[role] = node.request("/v1/tokens", {"action": "new", "name": role, **rights})["token"]
+    for role in "read", "write_data", "write":
+        make_token(node, role)
     record = node.request("/v1/records?wait=sealed", {"topic": "weather", "content": "rain"})
     first = node.request("/v1/round?round=0")
     LIVE["getProof", "id"] = LIVE["findMessage", "id"] = record["id"]

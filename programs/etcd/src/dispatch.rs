@@ -4,11 +4,11 @@ use hypernode_kv::{Code, Refusal};
 use smol::future::{FutureExt, pending};
 
 use crate::messages::{AuthStatusResponse, HealthCheckResponse, ServingStatus};
-use crate::method::{LeaseMethod, Method, QueueMethod};
+use crate::method::{LeaseMethod, MaintenanceMethod, Method, QueueMethod};
 use crate::queue::Queues;
 use crate::service::{Access, Client, Service};
 use crate::wire::{RequestReader, ResponseWriter};
-use crate::{quorum, watch};
+use crate::{quorum, revocation, watch};
 
 impl Service {
     /// Answers a request of etcd's API, until it is done or its client has gone.
@@ -23,6 +23,14 @@ impl Service {
         let method = Method::from_path(path)?;
         // Boxed, since the futures of all methods together are too large to be moved about.
         let work = Box::pin(self.run_method(method, client, watches_max, requests, out));
+        let interrupted = match method {
+            Method::Watch
+            | Method::Lease(LeaseMethod::KeepAlive)
+            | Method::Queue(QueueMethod::Observe) => revocation::invalid_token,
+            // After "invalid auth token", a client would repeat a write that may still happen.
+            _ => quorum::write_interrupted,
+        };
+        let work = revocation::guard(self, client, interrupted, work);
         match method {
             // A client that goes while it waits for a lock must still be taken out of the queue.
             Method::Queue(QueueMethod::Lock | QueueMethod::Campaign) => work.await,
@@ -57,12 +65,15 @@ impl Service {
                 out.send_streamed(&serving).await?;
                 pending().await
             }
+            // As in etcd, clients may ask for the members before they log in.
+            (Method::Maintenance(method @ MaintenanceMethod::Members), ..)
+            | (Method::Maintenance(method), Access::Read | Access::Write, _) => {
+                self.handle_maintenance(method, context, client.dialled_url(), requests, out).await
+            }
             (_, Access::None, None) => {
                 Err(Refusal::with_etcd_prefix(Code::InvalidArgument, "user name is empty"))
             }
-            (_, Access::None, Some(_)) => {
-                Err(Refusal::with_etcd_prefix(Code::Unauthenticated, "invalid auth token"))
-            }
+            (_, Access::None, Some(_)) => Err(revocation::invalid_token()),
             (Method::Kv(method), ..) => self.handle_kv(method, context, requests, out).await,
             (Method::Watch, ..) => {
                 self.stream(client, watch::run(self, watches_max, requests, out)).await
@@ -71,10 +82,6 @@ impl Service {
                 self.stream(client, self.handle_lease(method, context, requests, out)).await
             }
             (Method::Lease(method), ..) => self.handle_lease(method, context, requests, out).await,
-            (Method::Maintenance(method), ..) => {
-                let own_address = client.remote_and_local_address.map(|it| it.1);
-                self.handle_maintenance(method, context, own_address, requests, out).await
-            }
             (Method::Queue(method @ QueueMethod::Observe), ..) => {
                 self.stream(client, Queues { service: self, context, out }.answer(method, requests))
                     .await

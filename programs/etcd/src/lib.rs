@@ -22,6 +22,7 @@ mod plain;
 mod queue;
 mod quorum;
 mod request_body;
+mod revocation;
 mod server;
 mod service;
 mod watch;

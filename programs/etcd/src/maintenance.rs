@@ -1,6 +1,5 @@
 //! What a server says about itself: its status, alarms, hashes and health.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use blake2::{Blake2s256, Digest};
@@ -20,7 +19,7 @@ use crate::messages::{
 };
 use crate::method::MaintenanceMethod;
 use crate::quorum;
-use crate::service::{RequestContext, Service, require_write_access};
+use crate::service::{Access, RequestContext, Service, require_write_access};
 use crate::wire::{RequestReader, ResponseBody, ResponseWriter};
 
 /// The etcd version that we imitate. Clients choose their paths and features by it: Kubernetes
@@ -38,12 +37,12 @@ const READINESS_CHECKS: &[&str] = &["data_corruption", "serializable_read", QUOR
 const QUORUM_CHECK: &str = "linearizable_read";
 
 impl Service {
-    /// `own_address` is the one that the client has dialled.
+    /// `own_url` is the one that the client has dialled.
     pub(crate) async fn handle_maintenance(
         &self,
         method: MaintenanceMethod,
         context: RequestContext<'_>,
-        own_address: Option<SocketAddr>,
+        own_url: Option<String>,
         mut requests: RequestReader,
         out: &ResponseWriter,
     ) -> Result<(), Refusal> {
@@ -53,12 +52,11 @@ impl Service {
             // A server does not know the other members' ports, so it is a cluster of one.
             MaintenanceMethod::Members => {
                 requests.read_unary::<Empty>().await?;
-                let url = |at: SocketAddr| {
-                    format!("http://{}", SocketAddr::new(at.ip().to_canonical(), at.port()))
-                };
                 let (id, name) = (self.member_id, self.name.clone());
-                let client_urls = own_address.map(url).into_iter().collect();
+                let client_urls = own_url.into_iter().collect();
                 let members = vec![Member { id, name, client_urls, peer_urls: Vec::new() }];
+                let is_logged_in = context.access > Access::None;
+                let header = self.response_header(header.filter(|_| is_logged_in));
                 out.send_unary(&MemberListResponse { header, members }).await
             }
             MaintenanceMethod::Status => {

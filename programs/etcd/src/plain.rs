@@ -21,10 +21,10 @@ use serde_json::json;
 use smol::future::FutureExt;
 
 use crate::backend::MemoryPermit;
-use crate::quorum;
 use crate::request_body::RequestBody;
 use crate::service::{Access, Client, RequestContext, Service, require_write_access, with_timeout};
 use crate::wire::{Codec, ResponseBody, ResponseWriter, invalid_argument_error};
+use crate::{quorum, revocation};
 use options::RequestOptions;
 
 /// A request for changes is answered after this time, even if there are none.
@@ -51,7 +51,12 @@ pub(crate) async fn answer(
     body: RequestBody,
 ) -> Result<(Response<ResponseBody>, impl Future + use<>), Refusal> {
     let (out, parts) = ResponseWriter::new(Codec::Json);
-    let (kind, body) = answer_body(service, head, client, &out.permit, body).await?;
+    let interrupted = match is_write(&head.method, head.uri.path()) {
+        true => || Refusal::new(Code::Unavailable, "the token was revoked meanwhile"),
+        false => bad_token_error,
+    };
+    let work = Box::pin(answer_body(service, head, client, &out.permit, body));
+    let (kind, body) = revocation::guard(service, client, interrupted, work).await?;
     let response = parts.into_sized_response(StatusCode::OK, kind, body.len());
     Ok((response, async move { out.send_bytes(body).await }))
 }
@@ -68,7 +73,7 @@ async fn answer_body(
     if right.access == Access::None {
         return Err(match client.token {
             None => Refusal::new(Code::Unauthenticated, "this needs a token"),
-            Some(_) => Refusal { code: BAD_TOKEN_CODE, message: "this token is wrong".to_owned() },
+            Some(_) => bad_token_error(),
         });
     }
     if is_write(&head.method, path) {
@@ -175,6 +180,10 @@ async fn answer_gateway(
         }
         Ok(found) => Ok(found.encode_to_vec()),
     }
+}
+
+fn bad_token_error() -> Refusal {
+    Refusal { code: BAD_TOKEN_CODE, message: "this token is wrong".to_owned() }
 }
 
 fn no_route_error(method: &str, path: &str) -> Refusal {

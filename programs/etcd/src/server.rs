@@ -314,8 +314,10 @@ fn requested_timeout(head: &Head) -> Option<Duration> {
 
 fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
     let text = |name: &str| head.headers.get(name)?.to_str().ok();
-    let token =
-        text("token").or_else(|| text("authorization")).map(|it| it.trim_start_matches("Bearer "));
+    let token = ["token", "grpc-metadata-token", "authorization"]
+        .into_iter()
+        .find_map(text)
+        .map(|it| it.trim_start_matches("Bearer "));
     // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an
     // address.
     let is_proxied = |ip: IpAddr| ip.is_loopback() && !RequestSender::new(head).is_local(ip);
@@ -325,5 +327,6 @@ fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
     let requires_leader =
         text("hasleader").or_else(|| text("grpc-metadata-hasleader")) == Some("true");
     let idempotency_key = text("idempotency-key");
-    Client { remote_and_local_address: ends, token, idempotency_key, requires_leader }
+    let tls_host = text("x-forwarded-host").filter(|_| text("x-forwarded-proto") == Some("https"));
+    Client { remote_and_local_address: ends, tls_host, token, idempotency_key, requires_leader }
 }

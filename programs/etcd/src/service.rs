@@ -48,6 +48,8 @@ pub struct Service {
 pub(crate) struct Client<'a> {
     /// The client's address, and ours as it dialled it. `None` for our node, which checks its own.
     pub remote_and_local_address: Option<(IpAddr, SocketAddr)>,
+    /// The host and port that the client has dialled, if a proxy with TLS names them.
+    pub tls_host: Option<&'a str>,
     pub token: Option<&'a str>,
     /// The request's `Idempotency-Key` header.
     pub idempotency_key: Option<&'a str>,
@@ -63,6 +65,17 @@ pub(crate) struct RequestContext<'a> {
     pub idempotency_key: Option<&'a str>,
     /// Holds the memory permit of the answer until the answer is sent.
     pub permit: &'a RefCell<MemoryPermit>,
+}
+
+impl Client<'_> {
+    /// The URL at which this client reaches us.
+    pub(crate) fn dialled_url(self) -> Option<String> {
+        let (_, own) = self.remote_and_local_address?;
+        Some(match self.tls_host {
+            Some(host) => format!("https://{host}"),
+            None => format!("http://{}", SocketAddr::new(own.ip().to_canonical(), own.port())),
+        })
+    }
 }
 
 impl Service {

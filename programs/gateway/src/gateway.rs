@@ -165,12 +165,15 @@ impl Gateway {
 
     /// Sends a query to the members, one after another, until one answers.
     pub async fn read(&self, query: &Query) -> Result<Found, Refusal> {
+        self.ask_members(query).await.map_err(no_answer_error)
+    }
+
+    async fn ask_members(&self, query: &Query) -> Result<Found, Error> {
         let time = if query.watches.is_empty() { READ_TIMEOUT } else { WATCH_TIMEOUT };
         let body = Some(query.encode_to_vec().into());
-        let asked = self.nodes.servers.ask(&self.nodes.url_path("query"), body, time).await;
-        let (_, answer) = asked.map_err(no_answer_error)?;
+        let (_, answer) = self.nodes.servers.ask(&self.nodes.url_path("query"), body, time).await?;
         let found = Found::decode(answer).map_err(|error| Error::Unavailable(error.to_string()))?;
-        if found.refusal.is_empty() { Ok(found) } else { Err(Error::Refused(found.refusal).into()) }
+        if found.refusal.is_empty() { Ok(found) } else { Err(Error::Refused(found.refusal)) }
     }
 
     /// Whether some member would take a write now. The error is [`Error::Stopped`] if each of them
@@ -245,15 +248,13 @@ impl Backend for Gateway {
 
     fn query(&self, query: Query) -> BoxFuture<'_, Found> {
         Box::pin(async move {
-            match self.read(&query).await {
-                // A watch stays open while no member answers.
-                Err(refusal)
-                    if refusal.status() == Code::Unavailable && !query.watches.is_empty() =>
-                {
+            match self.ask_members(&query).await {
+                // A watch stays open while no member answers, but ends if all refuse the gateway.
+                Err(Error::Unavailable(_)) if !query.watches.is_empty() => {
                     smol::Timer::after(WATCH_RETRY_PAUSE).await;
                     Ok(Found::default())
                 }
-                found => found,
+                found => found.map_err(no_answer_error),
             }
         })
     }

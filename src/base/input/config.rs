@@ -125,6 +125,7 @@ pub(crate) struct NodeSettings {
     pub readers: Vec<LedgerReader>,
     pub follow: Vec<String>,
     pub etcd_listen: Option<Endpoint>,
+    pub requires_token: bool,
     pub compact_after: CompactAfter,
     /// Whether this board probes the targets of other members' monitors.
     pub probes_for_others: bool,
@@ -141,6 +142,7 @@ impl NodeSettings {
             readers: layers.readers()?,
             follow: layers.follow()?,
             etcd_listen: layers.etcd_listen()?,
+            requires_token: layers.requires_token()?,
             compact_after: layers.compact_after()?,
             probes_for_others: layers.probes_for_others()?,
         })
@@ -160,6 +162,9 @@ impl NodeSettings {
         keys.extend(
             (self.compact_after != other.compact_after).then(|| AnyKey::CompactAfter.name()),
         );
+        if self.requires_token != other.requires_token {
+            keys.push(AnyKey::RequireToken.name());
+        }
         if self.probes_for_others != other.probes_for_others {
             keys.push(AnyKey::ProbeForOthers.name());
         }
@@ -291,7 +296,8 @@ impl Layers {
             Some(_) => self.parse_value(Key::Http, parse_http_port)?,
             None => local_page,
         };
-        Ok(port.map(|port| HttpPortConfig { names, ..port }))
+        let requires_token = self.requires_token()?;
+        Ok(port.map(|port| HttpPortConfig { names, requires_token, ..port }))
     }
 
     /// The port on loopback that counts while `http` is not set. It has a key of its own, because
@@ -303,6 +309,11 @@ impl Layers {
     /// The address on which the key-value store serves etcd's clients, if that is enabled.
     pub(crate) fn etcd_listen(&self) -> Result<Option<Endpoint>, Failure> {
         self.parse_value(Key::Etcd, parse_etcd_listen)
+    }
+
+    /// Whether clients on loopback need a token like all others.
+    pub(crate) fn requires_token(&self) -> Result<bool, Failure> {
+        self.parse_value(AnyKey::RequireToken, parse_bool)
     }
 
     /// The members of a public network about which the owner wants alerts.
@@ -352,6 +363,7 @@ impl Layers {
                 AnyKey::Follow => self.follow().err(),
                 AnyKey::LocalPage => self.local_page().err(),
                 AnyKey::CompactAfter => self.compact_after().err(),
+                AnyKey::RequireToken => self.requires_token().err(),
             }?;
             // Defaults are valid, so an invalid value always has a source.
             let source = self.raw.setting_of_any(key)?.source.clone();
@@ -452,6 +464,7 @@ impl Layers {
             AnyKey::Readers => Some(""),
             AnyKey::LocalPage | AnyKey::Follow => None,
             AnyKey::CompactAfter => Some(AUTO),
+            AnyKey::RequireToken => Some("off"),
         };
         self.raw.setting_of_any(key).map(|setting| setting.text.as_str()).or(default)
     }

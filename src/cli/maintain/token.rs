@@ -1,4 +1,4 @@
-//! `token new|list|revoke`: the tokens with which programs use the node's HTTP port.
+//! `token new|accept|list|revoke`: the tokens with which programs use the node's HTTP port.
 
 use std::path::{Path, PathBuf};
 
@@ -32,6 +32,7 @@ pub(crate) struct Token {
 #[argh(subcommand)]
 pub(crate) enum Action {
     New(New),
+    Accept(Accept),
     List(List),
     Revoke(Revoke),
 }
@@ -66,6 +67,35 @@ pub(crate) struct New {
     pub name: String,
 }
 
+/// Let a token that another member has made work at this node, too.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "accept")]
+pub(crate) struct Accept {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// unix socket of the node, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// let it write records and the key-value store in this member's name
+    #[argh(switch)]
+    pub write_data: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// its name at this node
+    #[argh(positional)]
+    pub name: String,
+
+    /// the hash that `token new` has printed, or the token itself
+    #[argh(positional)]
+    pub hash: String,
+}
+
 /// List the tokens by name.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
@@ -83,7 +113,7 @@ pub(crate) struct List {
     pub json: bool,
 }
 
-/// End a token at once.
+/// End a token at once. Members that share it must each revoke it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "revoke")]
 pub(crate) struct Revoke {
@@ -115,6 +145,7 @@ impl Token {
     /// Whether `--json` was given, so that errors are printed as JSON too.
     pub(crate) fn json(&self) -> bool {
         let (Action::New(New { json, .. })
+        | Action::Accept(Accept { json, .. })
         | Action::List(List { json, .. })
         | Action::Revoke(Revoke { json, .. })) = &self.action;
         *json
@@ -122,6 +153,7 @@ impl Token {
 
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let (Action::New(New { api, config, json, .. })
+        | Action::Accept(Accept { api, config, json, .. })
         | Action::List(List { api, config, json })
         | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
         let store = TokenStore::via_api_or_file(api.as_deref(), config.as_deref())?;
@@ -141,11 +173,25 @@ impl Token {
                         "this node has no HTTP port yet: {NO_HTTP_PORT_ADVICE}"
                     ));
                 }
+                if !write {
+                    let flag = if *write_data { " --write-data" } else { "" };
+                    let hash = TokenFile::digest(&made.token);
+                    print_stderr(format_args!(
+                        "to use it at other members too, ask their owners to run: hypernode token accept {name} {hash}{flag}"
+                    ));
+                }
                 let may = rights(&made.known);
                 print_stderr(format_args!(
                     "the token {name} may {may}. Keep it secret; it is shown only now:"
                 ));
                 out.line(made.token)?;
+            }
+            (Action::Accept(Accept { name, hash, write_data, .. }), _) => {
+                let may = rights(&store.accept(name, hash, *write_data)?);
+                match json {
+                    true => out.json("tokens", &store.list()?)?,
+                    false => out.line(format_args!("The token {name} may {may} at this node."))?,
+                }
             }
             (Action::List(_), true) => out.json("tokens", &store.list()?)?,
             (Action::List(_), false) => print(&store.list()?.tokens, out)?,
@@ -211,6 +257,21 @@ impl TokenStore {
         }
     }
 
+    fn accept(&self, name: &str, hash: &str, write_data: bool) -> Result<tokens::Token, Failure> {
+        let (name, created) = (name.to_owned(), SystemClock::start().now().wall);
+        let known = tokens::Token { name: name.clone(), write: false, write_data, created };
+        match self {
+            TokenStore::Node(api) => {
+                let order = TokenOrder::Accept { name, token: hash.to_owned(), write_data };
+                api.post("/v1/tokens", &order)?;
+            }
+            TokenStore::File(tokens, _) => {
+                tokens.accept(known.clone(), hash).map_err(|it| failure(&it))?;
+            }
+        }
+        Ok(known)
+    }
+
     pub(crate) fn revoke(&self, name: &str) -> Result<(), Failure> {
         match self {
             TokenStore::Node(api) => {
@@ -248,10 +309,13 @@ fn print(tokens: &[tokens::Token], out: &mut Output) -> Result<(), Failure> {
 
 fn failure(error: &TokenError) -> Failure {
     let exit = match error {
-        TokenError::BadName => Exit::Usage,
+        TokenError::BadName | TokenError::BadHash => Exit::Usage,
         TokenError::Io(_, error) if file_permissions::is_denied(error) => Exit::Permission,
         TokenError::Io(..) => Exit::Storage,
-        TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => Exit::Failed,
+        TokenError::Taken(_)
+        | TokenError::Duplicate(_)
+        | TokenError::Unknown(_)
+        | TokenError::TooMany => Exit::Failed,
     };
     Failure::new(exit, error.code(), error.to_string()).action(error.advice())
 }

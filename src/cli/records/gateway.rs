@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_etcd::{Access, Listeners, Service};
+use hypernode_etcd::{Access, Guard, Listeners, Service};
 use hypernode_gateway::{Error, Options, Server};
 
 use super::kv::serve::{client_limits, etcd_id, listen, parse_space_name};
@@ -26,7 +26,7 @@ const CLIENT_TOKEN_ENV_VAR: &str = "HYPERNODE_GATEWAY_TOKEN";
 #[argh(subcommand, name = "gateway")]
 pub(crate) struct Gateway {
     /// HTTP ports of members: http://HOST:PORT, separated by commas. HYPERNODE_TOKEN holds a token
-    /// of each that may write data, in the same order
+    /// that may write data at all of them, or one of each in the same order
     #[argh(option)]
     nodes: String,
 
@@ -38,6 +38,10 @@ pub(crate) struct Gateway {
     /// in HYPERNODE_GATEWAY_TOKEN
     #[argh(option, default = "\"on\".to_owned()")]
     listen: String,
+
+    /// ask clients on this machine for that token too, as is needed behind a proxy or a tunnel
+    #[argh(switch)]
+    require_token: bool,
 
     /// name of the key space; default otherwise
     #[argh(option, default = "DEFAULT_KEY_SPACE.to_owned()", from_str_fn(parse_space_name))]
@@ -60,13 +64,7 @@ impl Gateway {
         let at = value::parse_etcd_listen(&self.listen).ok().flatten();
         let at =
             at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
-        let secret = api::non_empty_env_var(CLIENT_TOKEN_ENV_VAR).map(|it| TokenFile::digest(&it));
-        if secret.is_none() && !at.ip.is_loopback() {
-            return Err(Failure::usage(format!(
-                "clients on other machines need a token, and {CLIENT_TOKEN_ENV_VAR} is not set"
-            ))
-            .action("set it to a long random text, such as that of `openssl rand -hex 16`"));
-        }
+        let guard = client_guard(at.ip, self.require_token)?;
         let nodes = parse_servers(
             "--nodes",
             &self.nodes,
@@ -106,17 +104,10 @@ impl Gateway {
             }
             Err(_) | Ok(()) => {}
         }
-        let guard = move |client: IpAddr, token: Option<&str>| match token {
-            Some(token) if Some(TokenFile::digest(token)) == secret => Access::Write,
-            // A local client may write even with a wrong token, because `hypernode kv` sends
-            // whatever token the environment has.
-            _ if client.is_loopback() => Access::Write,
-            Some(_) | None => Access::None,
-        };
         let (cluster_id, member_id) = (etcd_id(&self.space), etcd_id(&at.to_string()));
         let service = Service {
             space: Box::new(gateway),
-            guard: Box::new(guard),
+            guard,
             cluster_id,
             member_id,
             name: "gateway".to_owned(),
@@ -129,7 +120,25 @@ impl Gateway {
     }
 }
 
-/// Parses a list of URLs, and gives each the token at the same position in `tokens`.
+/// The check of the clients of a gateway that listens on `own`.
+fn client_guard(own: IpAddr, requires_token: bool) -> Result<Guard, Failure> {
+    let secret = api::non_empty_env_var(CLIENT_TOKEN_ENV_VAR).map(|it| TokenFile::digest(&it));
+    if secret.is_none() && (requires_token || !own.is_loopback()) {
+        let clients = if requires_token { "all clients" } else { "clients on other machines" };
+        let message = format!("{clients} need a token, and {CLIENT_TOKEN_ENV_VAR} is not set");
+        return Err(Failure::usage(message)
+            .action("set it to a long random text, such as that of `openssl rand -hex 16`"));
+    }
+    Ok(Box::new(move |client, token| match token {
+        Some(token) if Some(TokenFile::digest(token)) == secret => Access::Write,
+        // A local client may write even with a wrong token, because `hypernode kv` sends
+        // whatever token the environment has.
+        _ if client.is_loopback() && !requires_token => Access::Write,
+        Some(_) | None => Access::None,
+    }))
+}
+
+/// Parses a list of URLs, and gives each the token at its position in `tokens`, or the only one.
 fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
     let items = |list: &str| {
         list.split([',', ' ', '\n'])
@@ -144,13 +153,13 @@ fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<S
             "{option} takes http://HOST:PORT, separated by commas"
         )));
     }
-    if !tokens.is_empty() && tokens.len() != urls.len() {
+    if tokens.len() > 1 && tokens.len() != urls.len() {
         return Err(Failure::usage(format!("{option} names {} nodes, and {TOKEN_ENV_VAR} holds the tokens of {}", urls.len(), tokens.len()))
-            .action("each node has tokens of its own: give one of each, in the same order and separated by commas"));
+            .action("give one token that all have accepted, or one of each, in the same order and separated by commas"));
     }
     let server = |(at, url): (usize, &String)| {
         let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
-        api::parse_remote(option, &url, tokens.get(at).cloned())
+        api::parse_remote(option, &url, tokens.get(at).or(tokens.first()).cloned())
             .map(|it| Server::Tcp(it.host_and_port(), it.token))
     };
     urls.iter().enumerate().map(server).collect()

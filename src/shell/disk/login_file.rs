@@ -53,6 +53,6 @@ impl LoginFile {
     }
 
     pub(crate) fn write(&self, record: &LoginRecord) -> io::Result<()> {
-        json_file::write(&self.path, record)
+        json_file::write_even_if_full(&self.path, record)
     }
 }

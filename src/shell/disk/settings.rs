@@ -49,6 +49,6 @@ impl SettingsFile {
     }
 
     pub(crate) fn write(&self, settings: &Settings) -> io::Result<()> {
-        json_file::write(&self.path, settings)
+        json_file::write_even_if_full(&self.path, settings)
     }
 }

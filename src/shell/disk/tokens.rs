@@ -1,7 +1,8 @@
 //! The tokens with which programs and browsers use the HTTP port. The file has their hashes only.
 
+use std::cell::RefCell;
 use std::fmt;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -21,6 +22,8 @@ const TOKENS_MAX: usize = 256;
 const NAME_LENGTH_MAX: usize = 32;
 /// What every token begins with, so that people and scanners for secrets know one.
 const PREFIX: &str = "hnt_";
+/// The random bytes of a token, which follow the prefix in hex.
+const SECRET_BYTES: usize = 20;
 /// The prefix of the names of the tokens that logins get. A number follows it.
 const LOGIN_NAME_PREFIX: &str = "login-";
 /// The most logins that work at once. A further one revokes the oldest.
@@ -30,6 +33,8 @@ const LOGINS_MAX: usize = 16;
 #[derive(Debug, Clone)]
 pub(crate) struct TokenFile {
     dir: PathBuf,
+    /// The bytes that `find` has read last, and their entries. Streams ask before each message.
+    last_read: RefCell<Option<(Vec<u8>, Vec<Stored>)>>,
 }
 
 /// An access token's name and permissions, without its secret.
@@ -46,7 +51,7 @@ pub(crate) struct Token {
 }
 
 /// An entry of `tokens.json`: a token and the hash of its secret.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Stored {
     #[serde(flatten)]
     token: Token,
@@ -57,6 +62,9 @@ struct Stored {
 #[derive(Debug)]
 pub(crate) enum TokenError {
     BadName,
+    BadHash,
+    /// The node has this token already, under the given name.
+    Duplicate(String),
     Taken(String),
     Unknown(String),
     TooMany,
@@ -66,7 +74,7 @@ pub(crate) enum TokenError {
 impl TokenFile {
     /// The token file in a node's data directory.
     pub(crate) fn in_dir(data_dir: &Path) -> TokenFile {
-        TokenFile { dir: data_dir.to_owned() }
+        TokenFile { dir: data_dir.to_owned(), last_read: RefCell::default() }
     }
 
     /// The hash under which a secret is stored. Secrets are random, so a fast hash is enough.
@@ -88,16 +96,34 @@ impl TokenFile {
     /// The token with this digest. The file is read each time, so a revoked one stops working at
     /// once.
     pub(crate) fn find(&self, digest: Hash) -> Result<Option<Token>, TokenError> {
-        Ok(self.read()?.into_iter().find(|it| it.hash == digest).map(|stored| stored.token))
+        let bytes = match fs::read(self.dir.join(FILE)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(|error| self.io_error(error))?,
+        };
+        let all = match self.last_read.take() {
+            Some((known, all)) if known == bytes => all,
+            _ => serde_json::from_slice(&bytes).map_err(|error| self.io_error(error.into()))?,
+        };
+        let found = all.iter().find(|it| it.hash == digest).map(|it| it.token.clone());
+        self.last_read.replace(Some((bytes, all)));
+        Ok(found)
     }
 
     /// Makes a token, and returns its secret.
     pub(crate) fn add(&self, token: Token) -> Result<String, TokenError> {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        if !(1..=NAME_LENGTH_MAX).contains(&token.name.len()) || !token.name.bytes().all(is_plain) {
-            return Err(TokenError::BadName);
-        }
         self.change(|all| self.push(all, token))
+    }
+
+    /// Adds a token that another member has made. `given` is its hash, or else its secret.
+    pub(crate) fn accept(&self, token: Token, given: &str) -> Result<(), TokenError> {
+        let given = TokenFile::unquoted(given).to_ascii_lowercase();
+        let is_whole =
+            |it: &str| it.len() == 2 * SECRET_BYTES && it.bytes().all(|it| it.is_ascii_hexdigit());
+        let hash = match given.strip_prefix(PREFIX).is_some_and(is_whole) {
+            true => TokenFile::digest(&given),
+            false => given.parse().map_err(|_| TokenError::BadHash)?,
+        };
+        self.change(|all| Stored { token, hash }.add_to(all))
     }
 
     /// Makes a token that may write for somebody who knows the password, and returns its secret.
@@ -115,10 +141,12 @@ impl TokenFile {
 
     /// Deletes the tokens of all logins.
     pub(crate) fn revoke_logins(&self) -> Result<(), TokenError> {
-        self.change(|all| {
-            all.retain(|it| it.login_number().is_none());
-            Ok(())
-        })
+        self.revoke_if(|it| it.login_number().is_some())
+    }
+
+    /// Deletes the token with this digest, if there is one.
+    pub(crate) fn revoke_digest(&self, digest: Hash) -> Result<(), TokenError> {
+        self.revoke_if(|it| it.hash == digest)
     }
 
     /// Deletes the token with this name, and returns it.
@@ -129,17 +157,18 @@ impl TokenFile {
         })
     }
 
+    fn revoke_if(&self, is_revoked: impl Fn(&Stored) -> bool) -> Result<(), TokenError> {
+        self.change(|all| {
+            all.retain(|it| !is_revoked(it));
+            Ok(())
+        })
+    }
+
     fn push(&self, all: &mut Vec<Stored>, token: Token) -> Result<String, TokenError> {
-        if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(&token.name)) {
-            return Err(TokenError::Taken(token.name));
-        }
-        if all.len() >= TOKENS_MAX {
-            return Err(TokenError::TooMany);
-        }
-        let bytes = random::bytes::<20>()
+        let bytes = random::bytes::<SECRET_BYTES>()
             .map_err(|error| self.io_error(io::Error::other(error.to_string())))?;
         let secret = format!("{PREFIX}{}", hex::encode(&bytes));
-        all.push(Stored { token, hash: TokenFile::digest(&secret) });
+        Stored { token, hash: TokenFile::digest(&secret) }.add_to(all)?;
         Ok(secret)
     }
 
@@ -161,7 +190,8 @@ impl TokenFile {
         let _lock = lock().map_err(|error| self.io_error(error))?;
         let mut all = self.read()?;
         let result = edit(&mut all)?;
-        json_file::write(&self.dir.join(FILE), &all).map_err(|error| self.io_error(error))?;
+        json_file::write_even_if_full(&self.dir.join(FILE), &all)
+            .map_err(|error| self.io_error(error))?;
         Ok(result)
     }
 
@@ -171,6 +201,26 @@ impl TokenFile {
 }
 
 impl Stored {
+    fn add_to(self, all: &mut Vec<Stored>) -> Result<(), TokenError> {
+        let name = &self.token.name;
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        if !(1..=NAME_LENGTH_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+            return Err(TokenError::BadName);
+        }
+        // A token with two names would still work after one of them is revoked.
+        if let Some(same) = all.iter().find(|it| it.hash == self.hash) {
+            return Err(TokenError::Duplicate(same.token.name.clone()));
+        }
+        if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(name)) {
+            return Err(TokenError::Taken(self.token.name));
+        }
+        if all.len() >= TOKENS_MAX {
+            return Err(TokenError::TooMany);
+        }
+        all.push(self);
+        Ok(())
+    }
+
     fn login_number(&self) -> Option<u32> {
         self.token.name.strip_prefix(LOGIN_NAME_PREFIX)?.parse().ok()
     }
@@ -181,6 +231,8 @@ impl TokenError {
     pub(crate) fn code(&self) -> &'static str {
         match self {
             TokenError::BadName => "bad_name",
+            TokenError::BadHash => "bad_hash",
+            TokenError::Duplicate(_) => "exists",
             TokenError::Taken(_) => "name_taken",
             TokenError::Unknown(_) => "no_token",
             TokenError::TooMany => "too_many",
@@ -192,12 +244,17 @@ impl TokenError {
     pub(crate) fn advice(&self) -> &'static str {
         match self {
             TokenError::BadName => "choose a name such as phone or backup-script",
+            TokenError::BadHash => "copy the whole command that `hypernode token new` has printed",
+            TokenError::Duplicate(_) => "to change its name or what it may do, revoke it first",
             TokenError::Taken(_) => "choose another name, or revoke that token first",
             TokenError::Unknown(_) => "`hypernode token list` shows the names",
             TokenError::TooMany => "revoke one: `hypernode token list` shows them",
             TokenError::Io(_, error) if error.kind() == ErrorKind::WouldBlock => "try again",
             TokenError::Io(_, error) if error.kind() == ErrorKind::StorageFull => {
                 "make room on this disk; until then, stopping the node shuts out all tokens"
+            }
+            TokenError::Io(_, error) if error.kind() == ErrorKind::ReadOnlyFilesystem => {
+                "repair this disk; until then, stopping the node shuts out all tokens"
             }
             TokenError::Io(..) => {
                 "the node's user must be able to write it; if it is damaged, delete it and make new tokens"
@@ -212,6 +269,8 @@ impl fmt::Display for TokenError {
             TokenError::BadName => {
                 write!(f, "a token's name has 1 to {NAME_LENGTH_MAX} letters, digits and . - _")
             }
+            TokenError::BadHash => write!(f, "this is neither a token nor the hash of one"),
+            TokenError::Duplicate(name) => write!(f, "this node has that token already, as {name}"),
             TokenError::Taken(name) => write!(f, "there is a token called {name} already"),
             TokenError::Unknown(name) => write!(f, "there is no token called {name:?}"),
             TokenError::TooMany => write!(f, "a node has at most {TOKENS_MAX} tokens"),

@@ -109,6 +109,7 @@ pub(crate) enum AnyKey {
     Follow,
     LocalPage,
     CompactAfter,
+    RequireToken,
 }
 
 impl AnyKey {
@@ -122,6 +123,7 @@ impl AnyKey {
             AnyKey::Owner,
             AnyKey::Reward,
             AnyKey::Follow,
+            AnyKey::RequireToken,
         ])
     }
 
@@ -136,6 +138,7 @@ impl AnyKey {
             AnyKey::Follow => "follow",
             AnyKey::LocalPage => "local_page",
             AnyKey::CompactAfter => "compact_after",
+            AnyKey::RequireToken => "require_token",
         }
     }
 

@@ -163,6 +163,7 @@ fn parse_setting(
             DeValue::Boolean(is_on),
             AnyKey::Released(Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd)
             | AnyKey::ProbeForOthers
+            | AnyKey::RequireToken
             | AnyKey::LocalPage,
         ) => Some(if *is_on { "on" } else { "off" }.to_owned()),
         (

@@ -63,7 +63,13 @@ pub(crate) fn parse_http_port(text: &str) -> Result<Option<HttpPortConfig>, Stri
         )
     })?;
     let is_home_network_only = home.is_some();
-    Ok(Some(HttpPortConfig { at, is_home_network_only, is_optional: false, names: Vec::new() }))
+    Ok(Some(HttpPortConfig {
+        at,
+        is_home_network_only,
+        is_optional: false,
+        requires_token: false,
+        names: Vec::new(),
+    }))
 }
 
 /// A port for this machine only, without which the node runs too.

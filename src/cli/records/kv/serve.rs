@@ -1,7 +1,6 @@
 //! `kv serve`: runs a key space of the store. A node starts this command as a child process for the
 //! default key space.
 
-use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -98,11 +97,14 @@ impl Serve {
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
         let tokens = TokenFile::in_dir(&config.data_dir);
+        let trusts_loopback = !layers.requires_token()?;
         let compact_after = self.compact_after.map_or_else(|| layers.compact_after(), Ok)?;
         let store = LocalStore::new(space, config.memory.kv_response_bytes_max());
         let service = Service {
             space: Box::new(store.with_retention(retention(compact_after, is_on_card(&dir)))),
-            guard: Box::new(move |client, token| access(&tokens, client, token)),
+            guard: Box::new(move |client, token| {
+                access(&tokens, trusts_loopback && client.is_loopback(), token)
+            }),
             cluster_id: etcd_id(&format!("{} {}", config.network.id(), self.space)),
             member_id: etcd_id(&status.address),
             name: status.name.map_or(status.address, |name| name.to_string()),
@@ -171,9 +173,9 @@ pub(crate) fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
     })
 }
 
-fn access(tokens: &TokenFile, client: IpAddr, token: Option<&str>) -> Access {
+fn access(tokens: &TokenFile, is_trusted: bool, token: Option<&str>) -> Access {
     match token.map(|secret| tokens.find(TokenFile::digest(secret))) {
-        None if client.is_loopback() => Access::Write,
+        None if is_trusted => Access::Write,
         Some(Ok(Some(token))) if token.write || token.write_data => Access::Write,
         Some(Ok(Some(_))) => Access::Read,
         None | Some(Ok(None) | Err(_)) => Access::None,

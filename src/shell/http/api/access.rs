@@ -8,6 +8,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use hypernode_core::contract::snapshot;
 use hypernode_core::types::cold_key;
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::record::MONITORS_TOPIC;
 use hypernode_http::RequestSender;
@@ -91,12 +92,15 @@ impl Listener {
         if request.method == Method::POST && ["/login", "/claim"].contains(&path) {
             login::require_json(request)?;
         }
+        let mut visitor = Visitor::new(request, *client, *own);
+        // A client on loopback may be a proxy that leaves no trace, and a claim would let it write.
+        if port.requires_token && client.to_canonical().is_loopback() && access < Access::Write {
+            visitor.is_at_home = false;
+        }
         match access {
-            _ if is_open || access >= needed.max(Access::Read) => Ok(AuthorizedClient {
-                access,
-                token,
-                visitor: Visitor::new(request, *client, *own),
-            }),
+            _ if is_open || access >= needed.max(Access::Read) => {
+                Ok(AuthorizedClient { access, token, visitor })
+            }
             Access::None => Err(unauthorized(token.is_some())),
             _ if needed == Access::Owner => {
                 let action = "give the command on the node's own machine";
@@ -117,6 +121,27 @@ impl Listener {
 }
 
 impl Access {
+    /// Whether the client may see the owner's secrets. It may if it can replace them.
+    pub(crate) fn sees_secrets(self) -> bool {
+        self >= Access::Write
+    }
+
+    /// The contact, or a placeholder that shows only whether other members can write to it. Even
+    /// the host of a web hook can be its secret.
+    pub(crate) fn visible_contact(self, contact: Option<Contact>) -> Option<Contact> {
+        match contact? {
+            contact if self.sees_secrets() => Some(contact),
+            contact if contact.is_public() => Contact::parse_own("https://hidden.invalid").ok(),
+            _ => Contact::parse_own("https://hidden").ok(),
+        }
+    }
+
+    /// The error of a program that was given a secret and may repeat it, or a placeholder.
+    pub(crate) fn visible_error(self, error: Option<String>) -> Option<String> {
+        let hidden = "only the node's owner may see why";
+        error.map(|error| if self.sees_secrets() { error } else { hidden.to_owned() })
+    }
+
     /// Refuses a record that other members would act on as this member's own statement, unless the
     /// client may make such statements.
     pub(crate) fn check_may_write_record(

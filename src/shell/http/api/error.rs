@@ -256,10 +256,13 @@ impl From<TokenError> for ApiError {
     fn from(error: TokenError) -> ApiError {
         match error {
             TokenError::Io(..) => ApiError::storage_failed(error.to_string(), error.advice()),
-            TokenError::BadName => {
+            TokenError::BadName | TokenError::BadHash => {
                 ApiError::bad_request(error.code(), error.to_string()).with_advice(error.advice())
             }
-            TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => {
+            TokenError::Taken(_)
+            | TokenError::Duplicate(_)
+            | TokenError::Unknown(_)
+            | TokenError::TooMany => {
                 ApiError::unprocessable(error.code(), error.to_string(), error.advice())
             }
         }

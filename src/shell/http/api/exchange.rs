@@ -20,7 +20,7 @@ use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol::lock::{Semaphore, SemaphoreGuard};
 
-use super::access::Listener;
+use super::access::{Access, Listener};
 use super::answer::ApiResult;
 use super::error::ApiError;
 use super::request::{ApiRequest, Query};
@@ -183,6 +183,10 @@ impl HttpExchange<'_> {
             (Handler::Store, _) => {
                 service.mark_long_lived(connection)?;
                 let (status, media_type, answer) = self.ask_store(&head, incoming).await?;
+                // A read can wait for changes, and its token may have been revoked meanwhile.
+                if needed == Access::Read {
+                    self.listener.authorize(service, &head, needed)?;
+                }
                 return Ok(Reply::Whole(status, media_type, answer));
             }
             (Handler::Ping, _) => {

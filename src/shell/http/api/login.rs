@@ -48,7 +48,7 @@ pub(crate) struct Login {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Visitor {
     id: u32,
-    is_at_home: bool,
+    pub is_at_home: bool,
 }
 
 /// The body of `POST /login` and `POST /claim`.

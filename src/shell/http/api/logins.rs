@@ -1,4 +1,4 @@
-//! The routes that take the page's password.
+//! The routes that take the page's password, and the one that logs out.
 
 use serde::Deserialize;
 
@@ -26,6 +26,13 @@ pub(crate) async fn log_in(request: &ApiRequest<'_>) -> ApiResult {
     let PasswordOrder { password } = request.parse_json_body("bad_password")?;
     let (login, clock) = (request.service.login()?, &request.context.clock);
     ok(SESSION_SCHEMA, login.log_in(request.client.visitor, &password, clock).await?)
+}
+
+pub(crate) fn log_out(request: &ApiRequest<'_>) -> ApiResult {
+    if let Some(digest) = request.client.token {
+        request.service.tokens()?.revoke_digest(digest)?;
+    }
+    ok("hypernode.logout/1", serde_json::json!({ "revoked": request.client.token.is_some() }))
 }
 
 pub(crate) async fn claim(request: &ApiRequest<'_>) -> ApiResult {

@@ -99,7 +99,9 @@ pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     let node = engine.node()?;
-    ok("hypernode.watch/1", WatchDocument::new(node, request.now().wall, &[]))
+    let mut document = WatchDocument::new(node, request.now().wall, &[]);
+    document.contact = request.client.access.visible_contact(document.contact);
+    ok("hypernode.watch/1", document)
 }
 
 /// Takes a watcher's report, and answers with the members that are away and the notices that it

@@ -18,7 +18,6 @@ use hypernode_monitors::{HistoryDepth, JobSignal, MonitorRecord};
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::access::Access;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use super::service::ApiState;
@@ -185,7 +184,7 @@ pub(super) fn describe(
     let view = host.machine.view(request.now().wall, &name_of);
     let describe_one = |(id, owner): (MonitorId, PublicKey)| {
         host.machine.definition(&id).filter(|it| is_wanted(&owner, it))?;
-        let secrets = host.secrets_of(&id).filter(|_| request.client.access >= Access::Write);
+        let secrets = host.secrets_of(&id).filter(|_| request.client.access.sees_secrets());
         let ping_path = secrets.and_then(|it| Some(format!("{PING_PREFIX}{}", it.ping.as_ref()?)));
         Some(MonitorDocument { ping_path, ..view.describe(&id, depth)? })
     };

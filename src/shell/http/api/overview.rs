@@ -15,6 +15,7 @@ use super::service::ApiState;
 use super::{masternode, spaces};
 use crate::shell::disk::status_history::HOURS_KEPT;
 use crate::shell::host::tasks::TaskReport;
+use crate::shell::http::contact::why_unusable;
 use crate::shell::http::document::{
     AwayDocument, DaysDocument, HaltDocument, Leaving, MasternodeDocument, OverviewDocument,
     PeersDocument, SpacesDocument, StatusDocument, WatchDocument, WithReachability, find_member,
@@ -124,7 +125,14 @@ pub(crate) fn serve_status(request: &ApiRequest<'_>) -> ApiResult {
     }
     let (spaces, tasks) = (spaces::list(request.service), request.service.tasks.reports());
     let (engine, now) = (request.engine(), request.now());
-    let status = engine.status(now);
+    let (mut status, access) = (engine.status(now), request.client.access);
+    if let Some(alerts) = status.as_mut().ok().and_then(|it| it.alerts.as_mut()) {
+        // A client that gets a placeholder cannot find out by itself that the contact is unusable.
+        let flaw =
+            alerts.contact.as_ref().filter(|_| !access.sees_secrets()).and_then(why_unusable);
+        alerts.error = flaw.or(access.visible_error(alerts.error.take()));
+        alerts.contact = access.visible_contact(alerts.contact.take());
+    }
     let verdict = judge_health(&engine, &status);
     let holder = status.as_ref().ok().and_then(|it| masternode::describe(request, it));
     let admission = engine.node().ok().and_then(|node| node.own_admission());

@@ -19,6 +19,8 @@ pub(crate) struct HttpPortConfig {
     pub is_home_network_only: bool,
     /// Whether the node runs without the port if that is taken.
     pub is_optional: bool,
+    /// Whether a client on loopback needs a token to claim the node (`require_token`).
+    pub requires_token: bool,
     /// Further host names that requests may use (`http_names`), in lower case.
     pub names: Vec<String>,
 }
@@ -82,6 +84,7 @@ mod tests {
             at: "[::]:80".parse().unwrap(),
             is_home_network_only: true,
             is_optional: false,
+            requires_token: false,
             names: vec!["node.example.org".into()],
         }
     }

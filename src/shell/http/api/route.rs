@@ -78,6 +78,7 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
             .summary("Exchange the password for a token"),
         post("/claim", Access::None, Async(|it| Box::pin(logins::claim(it))))
             .summary("Set the password while a claim is open, from the home network"),
+        post("/v1/logout", Read, Sync(logins::log_out)).summary("Revoke the token of this request"),
         post("/v1/password", Write, Async(|it| Box::pin(logins::change_password(it))))
             .summary("Change the password"),
         get("/v1/settings", Read, Sync(settings::show)).summary("What the page may change"),

@@ -52,6 +52,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let contact = request.engine().contact().cloned();
     let note = |it| why_unusable(it).or_else(|| why_not_public(it).map(str::to_owned));
     let contact_note = contact.as_ref().and_then(note);
+    let contact = request.client.access.visible_contact(contact);
     let settings = &request.service.settings;
     let mut configured = Vec::from_iter(settings.is_contact_configured().then_some("contact"));
     configured.extend(settings.is_follow_configured().then_some("follow"));

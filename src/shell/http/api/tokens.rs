@@ -20,6 +20,14 @@ pub(crate) enum TokenOrder {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         write_data: bool,
     },
+    /// Lets a token of another member in. It cannot be one that votes, since that member knows it.
+    Accept {
+        name: String,
+        /// The token's hash, or its secret.
+        token: String,
+        #[serde(default)]
+        write_data: bool,
+    },
     Revoke {
         name: String,
     },
@@ -49,7 +57,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.tokens/1", TokensDocument { tokens, http })
 }
 
-/// Creates or revokes a token.
+/// Creates, accepts or revokes a token.
 pub(crate) fn create_or_revoke(request: &ApiRequest<'_>) -> ApiResult {
     match request.parse_json_body("bad_token_order")? {
         TokenOrder::New { write: true, write_data: true, .. } => {
@@ -59,6 +67,11 @@ pub(crate) fn create_or_revoke(request: &ApiRequest<'_>) -> ApiResult {
             let known = Token { name, write, write_data, created: request.now().wall };
             let token = request.service.tokens()?.add(known.clone())?;
             ok("hypernode.token/1", NewToken { known, token })
+        }
+        TokenOrder::Accept { name, token, write_data } => {
+            let known = Token { name, write: false, write_data, created: request.now().wall };
+            request.service.tokens()?.accept(known, &token)?;
+            list(request)
         }
         TokenOrder::Revoke { name } => {
             request.service.tokens()?.revoke(&name)?;

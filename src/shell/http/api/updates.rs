@@ -53,5 +53,6 @@ fn read_status(request: &ApiRequest<'_>) -> Result<UpdateStatus, ApiError> {
     })?;
     // It may have been installed by hand since the updater's last run.
     status.waiting.take_if(|it| it.version == VERSION);
+    status.problem = request.client.access.visible_error(status.problem);
     Ok(status)
 }

@@ -117,7 +117,8 @@ export function Alerts({ overview }) {
   return html`<${Card} id="alerts" title="Alerts">
     <${Problem} error=${error} />
     <div role="status" tabindex="-1" ref=${status}>
-      ${settings && (contact ? html`Alerts go to <b>${contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1")}</b>.`
+      ${settings && (contact && overview.access !== "write" ? "Alerts are set up. This login may not see where they go."
+        : contact ? html`Alerts go to <b>${contact.replace(/^mailto:|^https?:\/\/([^/]+).*/, "$1")}</b>.`
         : overview.public ? "Nobody tells you yet when this board is down, or its registration ends."
         : "Nobody tells you yet when a monitor, a friend's board or this one is down.")}
     </div>

@@ -53,7 +53,9 @@ export function takeTokenFromAddress() {
   if (/^[!-~]+$/.test(token)) setToken(token);
 }
 
-export function logOut() {
+/** Revokes the token. If that fails, the browser keeps it, so that the owner can try again. */
+export async function logOut() {
+  await ask("v1/logout", {});
   setToken(null);
 }
 

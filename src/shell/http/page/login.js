@@ -94,7 +94,7 @@ export function Password({ overview }) {
     if (!login.has_password) return html`<p>This board has no password yet.</p><${HowToClaim} />`;
     if (overview.access !== "write") return html`<p class="soft">This login can only look.</p>`;
     return html`<${PasswordForm} path="v1/password" button="Change the password" onDone=${() => setChanged(true)}>
-      <p class="soft">A new password logs out all other browsers that have used the old one.</p>
+      <p class="soft">A new password logs out all other browsers that have used the old one. Login links and tokens of programs stay valid.</p>
       <${PasswordField} name="old_password" label="Present password" />
       <${PasswordField} name="password" label="New password" isNew />
     <//>`;

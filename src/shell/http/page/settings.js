@@ -5,9 +5,10 @@ import { logOut } from "./api.js";
 import { ColdKey } from "./cold-key.js";
 import { Invite, RouterCard } from "./invite.js";
 import { Leave } from "./leave.js";
+import { useAction } from "./live.js";
 import { Password } from "./login.js";
 import { Unregister } from "./registration.js";
-import { html } from "./ui.js";
+import { Problem, html } from "./ui.js";
 import { Update } from "./update.js";
 
 const SECTIONS = [
@@ -33,6 +34,7 @@ export function Settings({ overview, route: [id] }) {
   const sections = overview.public ? PUBLIC_SECTIONS : SECTIONS;
   const chosen = sections.find((it) => it.id === id);
   const shown = chosen ?? ALERTS;
+  const { isBusy, error, run } = useAction();
   return html`<div class="settings ${chosen ? "chosen" : ""}">
     <nav class="card menu" aria-label="Settings">
       ${sections.map(
@@ -40,7 +42,8 @@ export function Settings({ overview, route: [id] }) {
           <b>${it.title}</b><span class="soft small">${it.about}</span>
         </a>`,
       )}
-      <button id="logout" onClick=${logOut}>Log out</button>
+      <button id="logout" aria-disabled=${isBusy} onClick=${() => run(logOut)}>Log out</button>
+      <${Problem} error=${error} />
     </nav>
     <div class="view">
       <a class="back" href="#/settings">← Settings</a>

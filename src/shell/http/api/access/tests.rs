@@ -90,8 +90,13 @@ impl Board {
 /// A port that answers the whole world, with a client at this address.
 fn port(client: &str) -> Listener {
     let at = "192.168.1.2:80".parse().unwrap();
-    let port =
-        HttpPortConfig { at, is_home_network_only: false, is_optional: false, names: Vec::new() };
+    let port = HttpPortConfig {
+        at,
+        is_home_network_only: false,
+        is_optional: false,
+        requires_token: false,
+        names: Vec::new(),
+    };
     Listener::Port { own: port.at.ip, port: Rc::new(port), client: client.parse().unwrap() }
 }
 
