@@ -352,7 +352,7 @@ fn unused_endpoint() -> Endpoint {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     loop {
         let number = std::process::id() * 101 + COUNT.fetch_add(1, Ordering::Relaxed);
-        let address = format!("127.0.0.1:{}", 10_000 + number % 8_000);
+        let address = format!("127.0.0.1:{}", 10_000 + number % 6_000);
         if TcpListener::bind(&address).is_ok() {
             return address.parse().unwrap();
         }
