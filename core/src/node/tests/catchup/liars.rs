@@ -34,6 +34,7 @@ fn peer_with_unlinked_headers_is_banned_and_peer_without_headers_is_not() {
     world.run(1_000, |_| false);
     assert_eq!(world.blamed(), []);
     world.leave(gone);
+    let asked = world.headers_wanted;
     let server = Server::honest(single_node(30, 0));
     let mut headers = {
         let chain = &server.single_node.chain;
@@ -45,7 +46,7 @@ fn peer_with_unlinked_headers_is_banned_and_peer_without_headers_is_not() {
     // The test drops this peer's own answers, and sends the broken headers instead.
     world.servers.insert(PeerId(2), Server { gone: true, tip: Some(silent), ..server });
     world.greet(PeerId(2));
-    assert!(world.run(20_000, |world| world.headers_wanted == 2));
+    assert!(world.run(20_000, |world| world.headers_wanted > asked));
     world.under_way.clear();
     let request = (1..20).find(|request| {
         world.receive(PeerId(2), Message::Headers { request: *request, headers: headers.clone() });
@@ -79,7 +80,7 @@ fn old_release_gets_no_headers_that_it_could_take_for_a_lie() {
         let mut world = World::new(Disk::default());
         let peer =
             world.join(1, Server { gone: lacks_blocks, ..Server::honest(single_node(3, 0)) });
-        world.run(20_000, |_| false);
+        world.run(5_000, |_| false);
         let replica = &mut world.node.replica;
         replica.peers.peer_mut(peer).unwrap().version = Some(FIRST_WITH_SWITCH);
         let mut ctx = fixture::event_context(&world.builder.network, 0, &world.disk);
