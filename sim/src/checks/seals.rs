@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::pruned::Floor;
+use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::snapshot::snapshots;
 use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredSeal, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
+use hypernode_core::retention::policy::Room;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::evidence::Evidence;
@@ -231,7 +232,7 @@ impl InvariantChecker {
     }
 
     /// Checks that no sealed block leaves the best chain. A block may be pruned if it has no
-    /// records, or only calls that a snapshot covers.
+    /// records, or only calls that a snapshot covers. A host without room may evict any old block.
     fn on_best_chain_written(
         &mut self,
         time: u64,
@@ -252,7 +253,9 @@ impl InvariantChecker {
         let is_covered = snapshots(&host.disk, CALLS_TOPIC).any(|it| height < it.height.0);
         let may_go = chained
             .is_some_and(|block| block.records.iter().all(|it| it.is_program_call && is_covered));
-        if value.is_none() && is_below && may_go {
+        let is_evicted = host.retention.room != Room::Ample
+            && pruned::records_evicted_below(&host.disk).is_some_and(|below| height < below.0);
+        if value.is_none() && is_below && (may_go || is_evicted) {
             return;
         }
         let same =
