@@ -80,8 +80,7 @@ impl UpgradeVotes {
             Some(until) if round < until => true,
             Some(_) | None => self.last_readiness_check.is_some_and(|(_, are_ready)| are_ready),
         };
-        let is_open = state.has_rules_2() && !state.has_switch();
-        (is_for && is_open)
+        (is_for && state.rule_set().can_switch())
             .then_some(Decision::Set(Setting { parameter: SWITCH_PARAMETER_ID, value: 1 }))
     }
 

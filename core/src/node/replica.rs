@@ -111,7 +111,9 @@ impl Replica {
     /// The time by which we sign records: that of our peers if our clock is ahead of theirs. Peers
     /// that lie can only make a record too old, and then it is signed again.
     pub(super) fn time_for_records(&self, mut now: Now) -> Now {
-        let is_corrected = |ms: &u64| *ms > CLOCK_SKEW_MS_MAX && self.sealed_state().has_switch();
+        let is_corrected = |ms: &u64| {
+            *ms > CLOCK_SKEW_MS_MAX && self.sealed_state().rule_set().dates_records_by_peers()
+        };
         let lead_ms = self.peers.clock_lead_ms(now).filter(is_corrected).unwrap_or(0);
         now.wall.0 = now.wall.0.saturating_sub(lead_ms);
         now

@@ -146,7 +146,7 @@ impl Signing {
     /// A record promises nothing about time, so a clock that is ahead need not stop it. With a clock
     /// that is behind we would not see its block, so its client had better ask another member.
     pub(super) fn may_sign_record(&self, replica: &Replica, round: Round, now: Now) -> bool {
-        if !replica.sealed_state().has_switch() {
+        if !replica.sealed_state().rule_set().dates_records_by_peers() {
             return self.may_sign_message(replica, round);
         }
         let is_corrected = self.may_clock_be_ahead() && replica.peers.clock_lead_ms(now).is_some();
@@ -481,13 +481,10 @@ impl Signing {
         let beats = Beats::of(replica.sealed_state(), &replica.network);
         self.double_sign.set_rules(beats, replica.chain().uses_quick_seals());
         // A node that is behind cannot tell whether a later seal comes after the switch.
-        let has_switch = replica.sealed_state().has_switch();
+        let is_unguarded = replica.chain().rule_set().allows_double_proposals();
         let open_index = replica.chain().newest_adopted_seal().index + 1;
-        self.double_sign.set_last_seal_with_guarded_proposals(if has_switch {
-            0
-        } else {
-            open_index
-        });
+        let last_guarded = if is_unguarded { 0 } else { open_index };
+        self.double_sign.set_last_seal_with_guarded_proposals(last_guarded);
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
     }
 

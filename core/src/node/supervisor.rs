@@ -58,7 +58,7 @@ impl<E> Supervisor<E> {
     /// Starts to supervise a node that was just opened.
     pub fn new(node: Node) -> Supervisor<E> {
         Supervisor {
-            journal: has_switched(&node).then(FlushSchedule::default),
+            journal: uses_journal(&node).then(FlushSchedule::default),
             node: Ok(Box::new(node)),
             effects: VecDeque::new(),
             is_persisting: false,
@@ -70,7 +70,7 @@ impl<E> Supervisor<E> {
 
     /// Replaces the previous node with one that was just opened.
     pub fn run(&mut self, node: Node) {
-        self.journal = has_switched(&node).then(FlushSchedule::default);
+        self.journal = uses_journal(&node).then(FlushSchedule::default);
         self.node = Ok(Box::new(node));
     }
 
@@ -111,7 +111,7 @@ impl<E> Supervisor<E> {
         }
         self.effects = outputs.into();
         // The step that adopts the switch still writes it to the database itself.
-        self.journal = self.node().is_ok_and(has_switched).then(FlushSchedule::default);
+        self.journal = self.node().is_ok_and(uses_journal).then(FlushSchedule::default);
     }
 
     /// Whether [`Supervisor::next_output`] has anything to return.
@@ -156,8 +156,8 @@ impl<E> Supervisor<E> {
     }
 }
 
-fn has_switched(node: &Node) -> bool {
-    node.sealed_state().has_switch()
+fn uses_journal(node: &Node) -> bool {
+    node.sealed_state().rule_set().allows_journal()
 }
 
 #[cfg(test)]

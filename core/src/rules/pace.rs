@@ -11,7 +11,7 @@ pub(crate) const UNSEALED_ROUNDS_MAX: u64 = 3;
 impl SealedState {
     /// Whether the members have decided on rules 2.
     pub fn has_rules_2(&self) -> bool {
-        self.rule_set() >= RuleSet::V2
+        self.rule_set().has_rules_2()
     }
 
     /// The rules that hold after this seal.

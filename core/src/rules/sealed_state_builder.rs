@@ -179,7 +179,8 @@ impl SealedStateBuilder {
         // Before the switch every further block has the slot of its parent. After it a marked block
         // may come first in its slot, and must not take the place of the juror's.
         let at = (header.round, header.slot);
-        let is_marked = header.is_further() && self.previous_seal.state.has_switch();
+        let is_marked =
+            header.is_further() && self.previous_seal.state.rule_set().has_proposers_blocks();
         let is_jurors_first = !is_marked && self.last_juror_slot.replace(at) != Some(at);
         if self.beats.is_beat() {
             self.has_block_in_beat_round = true;

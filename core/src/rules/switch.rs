@@ -19,14 +19,9 @@ impl SealedState {
         ))
     }
 
-    /// Whether the members have decided on the switch.
-    pub(crate) fn has_switch(&self) -> bool {
-        self.extension_parameter(SWITCH_PARAMETER_ID).is_some()
-    }
-
     /// Whether proposers forge the blocks for records in a round with this anchor (§24).
     pub(crate) fn proposers_forge(&self) -> bool {
-        self.has_switch() && self.min_block_interval_ms().is_some()
+        self.rule_set().has_proposers_blocks() && self.min_block_interval_ms().is_some()
     }
 
     /// The later parameters with which the next seal begins: those of this one, and the height of

@@ -336,7 +336,9 @@ impl Rules<'_> {
                     return Err(Refusal::Expired);
                 }
                 let named = || self.plans.anchor(&block.seal);
-                if evidence.is_of_proposer() && named().is_some_and(|it| it.state.has_switch()) {
+                if evidence.is_of_proposer()
+                    && named().is_some_and(|it| it.state.rule_set().allows_double_proposals())
+                {
                     return Err(Refusal::Expired);
                 }
             }

@@ -36,7 +36,9 @@ impl Chain {
     /// Each later block names a seal with the switch then, and cannot hold such evidence.
     pub(crate) fn allows_double_proposals(&self, db: &dyn Reader) -> bool {
         let block = self.tip_at(&self.newest_adopted_seal().point(), db);
-        block.and_then(|it| self.plans.anchor(&it.seal)).is_some_and(|it| it.state.has_switch())
+        block
+            .and_then(|it| self.plans.anchor(&it.seal))
+            .is_some_and(|it| it.state.rule_set().allows_double_proposals())
     }
 
     /// Whether the best chain ends with the final block.

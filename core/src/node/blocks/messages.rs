@@ -235,11 +235,10 @@ impl Blocks {
     }
 
     /// Whether a record may be needed at once by a member to which its writer has not pushed it.
-    /// After the switch, all members have a version that pushes.
     fn must_announce_records_at_once(&self, peers: &Peers) -> bool {
         let (index, voters) = (self.chain.certified_index() + 1, self.certificates.electorate());
         self.chain.uses_quick_seals()
-            && (!self.chain.sealed().state.has_switch()
+            && (!self.chain.rule_set().writers_push_records()
                 || peers.members_out_of_reach(index, voters.voters().len()).next().is_some())
     }
 }

@@ -84,7 +84,7 @@ impl Members {
             && round.0 <= state.round.0 + FOUNDING_PERIOD_SEALS;
         upgrade.has_run_since_founding |= is_founding && replica.network.profile.is_some();
         let has_looked = upgrade.last_readiness_check.is_some_and(|(looked, _)| looked == round);
-        if has_looked || !state.has_rules_2() || state.has_switch() {
+        if has_looked || !state.rule_set().can_switch() {
             return;
         }
         upgrade.has_met_old_node |=

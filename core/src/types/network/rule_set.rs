@@ -1,65 +1,105 @@
-//! Which rules hold on a network, and in what they differ (`docs/protocol/19-rules-2.md`).
+//! Which rules hold on a network, and in what they differ. There are three sets: rules 1, rules 2
+//! (§19), and rules 2 after the switch (§22).
 //!
 //! Only this file knows which version has brought which rule. Other code asks for the rule that it
 //! needs, and keeps no copy of the answer. The version itself matters only for voting on an
 //! upgrade, and for peers that have not made it.
 
-use super::parameter::{BEAT_ROUNDS, Setting};
+use super::parameter::{BEAT_ROUNDS, SWITCH_PARAMETER_ID, Setting};
 
 /// A version of the protocol's rules. A network never goes back to an earlier one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RuleSet {
-    V1,
-    V2,
+///
+/// No node votes for the switch under rules 1, but a seal that decides it there is valid. All
+/// releases must read such a state alike, so neither field implies the other.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RuleSet {
+    rules_2: bool,
+    switch: bool,
 }
 
 impl RuleSet {
+    pub(crate) const V1: RuleSet = RuleSet { rules_2: false, switch: false };
+    pub(crate) const V2: RuleSet = RuleSet { rules_2: true, switch: false };
+
     /// The rules that hold once the members have decided on these settings.
     pub(crate) fn from_settings(settings: &[Setting]) -> RuleSet {
-        match settings.iter().any(|it| it.parameter == BEAT_ROUNDS) {
-            true => RuleSet::V2,
-            false => RuleSet::V1,
-        }
+        let has = |parameter| settings.iter().any(|it| it.parameter == parameter);
+        RuleSet { rules_2: has(BEAT_ROUNDS), switch: has(SWITCH_PARAMETER_ID) }
+    }
+
+    /// Whether the members have decided on rules 2.
+    pub(crate) fn has_rules_2(self) -> bool {
+        self.rules_2
+    }
+
+    /// Whether the switch is the next upgrade on which the members can vote.
+    pub(crate) fn can_switch(self) -> bool {
+        self.rules_2 && !self.switch
     }
 
     /// Whether an idle network forges only in some rounds, the beats, which alone add weight.
     pub(crate) fn has_idle_rounds(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether a block can be sealed before its round is over.
     pub(crate) fn has_quick_seals(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether a juror may forge more than one block in its slot.
     pub(crate) fn allows_many_blocks_per_slot(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether a voting that has failed for several views seals only the next block.
     pub(crate) fn late_views_seal_one_block(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether a chain may grow only a few rounds beyond its newest certificate.
     pub(crate) fn bounds_unsealed_blocks(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether records can carry calls of programs. They may then be longer, have a larger quota,
     /// and be pruned.
     pub(crate) fn has_program_records(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether one seal can decide several settings, beside a decision about a member.
     pub(crate) fn decides_settings_together(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
     }
 
     /// Whether the members can decide that only they may read records.
     pub(crate) fn can_be_private(self) -> bool {
-        self >= RuleSet::V2
+        self.rules_2
+    }
+
+    /// Whether proposers forge the blocks for records, if the network has a pace (§24).
+    pub(crate) fn has_proposers_blocks(self) -> bool {
+        self.switch
+    }
+
+    /// Whether a voter may sign two proposals for one view without an offence.
+    pub(crate) fn allows_double_proposals(self) -> bool {
+        self.switch
+    }
+
+    /// Whether every member pushes its own records to the others.
+    pub(crate) fn writers_push_records(self) -> bool {
+        self.switch
+    }
+
+    /// Whether a node whose clock is ahead signs records by its peers' time.
+    pub(crate) fn dates_records_by_peers(self) -> bool {
+        self.switch
+    }
+
+    /// Whether blocks and seals may wait in the journal, which release 0.2.0 cannot read.
+    pub(crate) fn allows_journal(self) -> bool {
+        self.switch
     }
 }
