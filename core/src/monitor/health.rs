@@ -14,27 +14,24 @@
 //!
 //! [`judge`] looks at each of these in turn. A fact that is missing makes a [`Reason`]; the worst
 //! reason is the health. A reason that is only a hint, such as "this node is an observer", leaves
-//! the node healthy. `health/table.rs` lists all reasons, and says how bad each is.
+//! the node healthy. `health/table.rs` lists all reasons, and says how bad each is. It also has the
+//! checks that depend on no other check, so a new reason usually goes there.
 //!
 //! Facts that need a memory, such as how long nobody has shared our tip, are collected by the node
 //! and arrive in its [`Status`].
 
 use serde::{Deserialize, Serialize};
 
-use crate::contract::discovery::Mapping;
 use crate::contract::note::ClockDistrust;
-use crate::contract::status::{OpenSeal, PortStatus, Standing, Status, WrongName};
+use crate::contract::status::{OpenSeal, Status};
 use crate::rules::beats::Beats;
 use crate::types::clock::{Round, Slot, words};
-use crate::types::endpoint::is_public;
 use crate::types::name::title;
-use crate::types::peer_record::PortState;
 use crate::types::sign::UnprovenReason;
 
 mod joining;
 mod kind;
 mod standing;
-mod storage;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -181,8 +178,7 @@ pub fn judge(status: &Status) -> Verdict {
                 .or_else(|| check_first_vote(status)),
         );
     }
-    reasons.extend(hints(status));
-    reasons.extend(storage::storage_reasons(status));
+    reasons.extend(ReasonKind::all().iter().flat_map(|kind| kind.find(status)));
     let mut reasons: Vec<Reason> =
         reasons.into_iter().map(|it| excuse_at_start(it, status)).collect();
     // While blocks are fetched, the newest seal here may be older than a later admission.
@@ -625,90 +621,4 @@ fn check_first_vote(status: &Status) -> Option<Reason> {
             Reason::new("first_vote", text).with_health(Health::Degraded)
         }
     })
-}
-
-fn hints(status: &Status) -> Vec<Reason> {
-    let mut hints = Vec::new();
-    if !status.masternode && status.standing != Some(Standing::Former) {
-        let text = match status.ledger {
-            Some(_) => {
-                "this key is no member: the node follows the chain and signs nothing; to register it, see \
-                        `hypernode registry register`"
-            }
-            None => {
-                "this node is no member: it signs nothing until the members admit it \
-                     (`hypernode members admit` on one of their nodes; after `join --cold-key` they do so by themselves)"
-            }
-        };
-        hints.push(Reason::new("observer", text));
-    }
-    if let [first, others @ ..] = &status.applicants[..] {
-        let more =
-            if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        let text = format!("{first}{more} would like to join: see `hypernode members`");
-        hints.push(Reason::new("applicants", text));
-    }
-    hints.extend(upgrade_hint(status));
-    hints.extend(standing::leaving_voters_hint(status));
-    hints.extend(status.ports.iter().filter_map(closed_port_hint));
-    hints.extend(status.ports.iter().filter_map(disputed_address_hint));
-    hints.extend(status.wrong_name.as_ref().map(wrong_name_hint));
-    hints
-}
-
-fn upgrade_hint(status: &Status) -> Option<Reason> {
-    status.rules.as_ref()?.upgrade.as_ref().filter(|upgrade| upgrade.offered)?;
-    let gain = match status.ledger {
-        Some(_) => "seals no longer depend on forks coming together",
-        None => {
-            "writes are final in about a second, idle nodes spare their cards, and only members can read"
-        }
-    };
-    let text = format!(
-        "the members are ready for rules 2, under which {gain}: `hypernode members upgrade` votes for them, and with --no you \
-         are not asked again"
-    );
-    Some(Reason::new("upgrade_ready", text))
-}
-
-fn disputed_address_hint(port: &PortStatus) -> Option<Reason> {
-    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
-    let text = format!(
-        "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
-    );
-    Some(Reason::new("address_disputed", text))
-}
-
-fn wrong_name_hint(WrongName { name, leads_to }: &WrongName) -> Reason {
-    let fault = match leads_to {
-        Some(ip) => format!("leads to {ip}, and not to this node"),
-        None => "has no address".to_owned(),
-    };
-    let text = format!(
-        "the name {name} {fault}: check its spelling in `public`, your dynamic DNS and your internet connection"
-    );
-    Reason::new("wrong_name", text)
-}
-
-/// A hint on how to open our closed port. The node works without, by dialling others, but two such
-/// nodes cannot dial each other.
-fn closed_port_hint(port: &PortStatus) -> Option<Reason> {
-    let PortStatus { endpoint, local, mapping, .. } = port;
-    let action = match (port.state?, mapping) {
-        (PortState::Open, _) => return None,
-        (PortState::OtherNode, _) => {
-            "another node answers there; give this one another port in `listen`, and forward that in the router".to_owned()
-        }
-        (PortState::Closed, Mapping::Granted(outer)) if !is_public(outer.ip) => {
-            "there is a second router in front of yours; forward the port there, or ask your provider for a public address".to_owned()
-        }
-        (PortState::Closed, _) if local.ip == endpoint.ip || matches!(mapping, Mapping::Granted(_)) => {
-            format!("allow TCP port {} in the firewalls of this machine and of the router", local.port)
-        }
-        (PortState::Closed, _) => format!("forward TCP port {} to {local} in the router", endpoint.port),
-    };
-    let text = format!(
-        "other members cannot connect to {endpoint}: {action}. Until then the node takes part through members that it can dial"
-    );
-    Some(Reason::new("port_closed", text))
 }

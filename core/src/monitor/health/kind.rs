@@ -4,6 +4,7 @@
 use serde::Serialize;
 
 use super::{Health, Reason};
+use crate::contract::status::{PortStatus, Status};
 
 /// One row of the table of health reasons.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +23,10 @@ pub struct ReasonKind {
     pub is_about_network: bool,
     /// Whether the reason keeps seals from coming, or from reaching this node.
     pub(super) stops_seals: bool,
+    /// Returns the reason's text if a node with this status has the reason.
+    check: fn(&Status) -> Option<String>,
+    /// Like `check`, for a reason that each port can have.
+    port_check: fn(&PortStatus) -> Option<String>,
     hint_alerts: HintAlerts,
     words: Explanation,
     /// The title and advice among strangers, if those for friends do not fit.
@@ -108,6 +113,12 @@ impl Reason {
 }
 
 impl ReasonKind {
+    /// Runs the checks of this row, and returns the reasons that they find.
+    pub(super) fn find(&self, status: &Status) -> impl Iterator<Item = Reason> {
+        let of_ports = status.ports.iter().filter_map(self.port_check);
+        (self.check)(status).into_iter().chain(of_ports).map(|text| Reason::new(self.code, text))
+    }
+
     fn alerts_as_hint(&self, is_public: bool) -> bool {
         match self.hint_alerts {
             HintAlerts::Nowhere => false,
@@ -121,6 +132,16 @@ impl ReasonKind {
 impl ReasonKind {
     pub(super) const fn when(mut self, meaning: &'static str) -> ReasonKind {
         self.meaning = meaning;
+        self
+    }
+
+    pub(super) const fn check(mut self, check: fn(&Status) -> Option<String>) -> ReasonKind {
+        self.check = check;
+        self
+    }
+
+    pub(super) const fn port_check(mut self, check: fn(&PortStatus) -> Option<String>) -> Self {
+        self.port_check = check;
         self
     }
 
@@ -209,6 +230,8 @@ pub(super) const fn row(health: Health, code: &'static str, title: &'static str)
         is_local: false,
         is_about_network: false,
         stops_seals: false,
+        check: |_| None,
+        port_check: |_| None,
         hint_alerts: HintAlerts::Nowhere,
         words: Explanation { title, advice: None, link: None, kind: Attention::Task },
         public_words: None,

@@ -1,6 +1,6 @@
 //! What an owner is told when the node has lost its place among the members.
 
-use super::{Reason, by_network};
+use super::Reason;
 use crate::contract::status::{Standing, Status};
 
 /// Why a node that was a member is not one any more.
@@ -36,17 +36,4 @@ pub(crate) fn lost_membership(status: &Status) -> Option<Reason> {
 /// Whether the node was a member of a private network, and is refused blocks now.
 pub(super) fn is_dropped_and_refused(status: &Status) -> bool {
     status.standing.is_some_and(|it| it.is_dropped_and_refused(status.sync.refused))
-}
-
-/// A hint for the remaining members that seals still depend on voters who have left.
-pub(crate) fn leaving_voters_hint(status: &Status) -> Option<Reason> {
-    let is_news = !status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded);
-    let text = || {
-        format!(
-            "no longer registered, but still needed for seals until enough other members run: {}{}",
-            status.leaving.join(", "),
-            by_network(status, "; ask the owners to keep the nodes running", "")
-        )
-    };
-    is_news.then(|| Reason::new("voters_leaving", text()))
 }

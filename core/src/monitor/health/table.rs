@@ -1,13 +1,27 @@
 //! The table of all health reasons. The page, `hypernode watch` and the manual take them from here.
 //!
-//! To add a reason, write its row, call `Reason::new` where it is detected, and run
-//! `BLESS=1 cargo test --lib reference`. The advice is for the page, so it names no command. On a
-//! public network it must not send the owner to other members, who are strangers.
+//! To add a reason, write its row and its `check` in this file, add a case to `tests.rs`, and run
+//! `BLESS=1 cargo test --lib reference`. A row has no check if `judge` must weigh it against other
+//! reasons, or if `Status` lacks the facts. Then the code that has them calls `Reason::new`.
+//!
+//! The advice is for the page, so it names no command. On a public network it must not send the
+//! owner to other members, who are strangers.
 
 use super::Health::{Halted, StorageFailed, Syncing};
+use super::by_network;
 use super::kind::AlertKind::{Clock, DecisionOpen, Disk, SealLate, Update};
 use super::kind::Attention::{Cause, Joining, Progress, Rejected, Silent, Task};
 use super::kind::{ReasonKind, degraded, row, starting, task, tip, warning};
+use crate::contract::discovery::Mapping;
+use crate::contract::status::{
+    DiskLimit, Fetching, JumpState, PortStatus, Standing, Status, WrongName,
+};
+use crate::types::clock::{DAY_MS, words};
+use crate::types::endpoint::is_public;
+use crate::types::peer_record::PortState;
+
+/// The owner is warned this long before the disk is expected to be full.
+const DISK_FULL_WARNING_LEAD_MS: u64 = 30 * DAY_MS;
 
 /// Stands in for a code of a newer version, which a client may get from its node.
 const UNKNOWN: ReasonKind = task("", "This board needs attention");
@@ -24,6 +38,7 @@ impl ReasonKind {
     }
 }
 
+/// Checks run in the order of the rows, which is also the order of equally bad reasons.
 /// Of several reasons that stop seals, the one with the first row is given as the cause.
 const REASONS: &[ReasonKind] = &[
     // Seals and blocks
@@ -121,13 +136,6 @@ const REASONS: &[ReasonKind] = &[
     degraded("sync_stuck", "This board is stuck catching up")
         .when("others have blocks, and none has arrived for a round and at least a minute")
         .advice("If this lasts, switch it off and on again."),
-    degraded("jump_disputed", "Other nodes contradict each other").when(
-        "peers prove seals that do not follow from each other, so the node does not \
-             [jump](../operate/storage.md#how-a-newcomer-starts)",
-    ),
-    task("jump_unconnected", "Another node has a different history")
-        .when("a peer is far ahead, but its seals do not follow from ours"),
-    // The registry of a public network
     // Signing
     row(Halted, "halted", "This board has halted")
         .when("the node saw a contradiction, and [waits for you](../operate/halt.md)")
@@ -249,10 +257,12 @@ const REASONS: &[ReasonKind] = &[
             "This board is not a member",
             "It only watches, and earns nothing until its registration counts.",
         )
-        .shown_as(Progress),
-    tip("voters_leaving", "A member that leaves is still needed")
-        .when("seals still need the vote of a node that is no longer registered")
-        .alerts_friends(),
+        .shown_as(Progress)
+        .check(observer_hint),
+    task("applicants", "Somebody wants to join")
+        .when("a [request to join](../use/members.md) waits for your vote")
+        .shown_as(Silent)
+        .check(applicants_hint),
     task("upgrade_ready", "The network can switch to newer rules")
         .when("the members could [upgrade the network](../use/rules-2.md#switch-a-running-network)")
         .advice(
@@ -266,11 +276,13 @@ const REASONS: &[ReasonKind] = &[
         )
         .event(DecisionOpen)
         .alerts()
-        .local(),
+        .local()
+        .check(upgrade_hint),
+    tip("voters_leaving", "A member that leaves is still needed")
+        .when("seals still need the vote of a node that is no longer registered")
+        .alerts_friends()
+        .check(leaving_voters_hint),
     // Joining a network of friends
-    task("applicants", "Somebody wants to join")
-        .when("a [request to join](../use/members.md) waits for your vote")
-        .shown_as(Silent),
     row(Syncing, "not_served", "This board gets no blocks yet").when(
         "the node is not admitted to a private network. While its request is open, it is \
              `starting`",
@@ -330,7 +342,8 @@ const REASONS: &[ReasonKind] = &[
             "It takes part through those that it can reach. Forward its port in your router: the \
              details say which.",
         )
-        .link("Show the router's steps", "#/settings/invite"),
+        .link("Show the router's steps", "#/settings/invite")
+        .port_check(closed_port_hint),
     tip("one_port", "Too few homes have an open port")
         .when(
             "at most one of three or more connected friends has [an open \
@@ -349,10 +362,12 @@ const REASONS: &[ReasonKind] = &[
         .shown_as(Cause),
     tip("address_disputed", "The members see this board at different addresses")
         .when("members disagree on our address. If that lasts, set `public`")
-        .advice("That is normal for a minute after your address has changed."),
+        .advice("That is normal for a minute after your address has changed.")
+        .port_check(disputed_address_hint),
     task("wrong_name", "Your public name does not lead here")
         .when("the name in `public` does not lead to this node")
-        .advice("Check your dynamic DNS, and the spelling of the name."),
+        .advice("Check your dynamic DNS, and the spelling of the name.")
+        .check(wrong_name_hint),
     // Storage
     row(StorageFailed, "storage", "The disk of this board has failed")
         .when(
@@ -362,6 +377,15 @@ const REASONS: &[ReasonKind] = &[
         .event(Disk)
         .local()
         .stops_seals(),
+    degraded("jump_disputed", "Other nodes contradict each other")
+        .when(
+            "peers prove seals that do not follow from each other, so the node does not \
+             [jump](../operate/storage.md#how-a-newcomer-starts)",
+        )
+        .check(disputed_jump),
+    task("jump_unconnected", "Another node has a different history")
+        .when("a peer is far ahead, but its seals do not follow from ours")
+        .check(unconnected_jump_hint),
     task("disk_fills", "The disk is full within a month")
         .when(
             "the room for the database will be [full within 30 \
@@ -371,7 +395,8 @@ const REASONS: &[ReasonKind] = &[
         .link("See the disk", "#/node")
         .event(Disk)
         .alerts()
-        .local(),
+        .local()
+        .check(disk_space_hint),
     warning("disk_reserve", "The disk of this board is nearly full")
         .when(
             "the disk is down to [the reserve](../operate/storage.md#the-reserve). The node is \
@@ -390,10 +415,6 @@ const REASONS: &[ReasonKind] = &[
         .event(Disk)
         .alerts_friends()
         .local(),
-    tip("pruning_waits", "Old blocks are kept for a member").when(
-        "a member that has not updated yet still needs [old \
-             blocks](../operate/storage.md#pruning)",
-    ),
     warning("records_evicted", "The disk of this board is too small for all records")
         .when("the node has [deleted its oldest records](../operate/storage.md#one-small-disk)")
         .advice("The other members still have the oldest records. Move to a larger card or disk.")
@@ -403,9 +424,17 @@ const REASONS: &[ReasonKind] = &[
     task("fetching_records", "Older records are on their way")
         .when("the node has jumped ahead, and lacks older records")
         .advice("Older records are still being fetched. This ends by itself.")
-        .shown_as(Progress),
+        .shown_as(Progress)
+        .check(fetching_records_hint),
     tip("fetching_blocks", "Old blocks are on their way")
-        .when("the node lacks old blocks, and is to keep all"),
+        .when("the node lacks old blocks, and is to keep all")
+        .check(fetching_blocks_hint),
+    tip("pruning_waits", "Old blocks are kept for a member")
+        .when(
+            "a member that has not updated yet still needs [old \
+             blocks](../operate/storage.md#pruning)",
+        )
+        .check(pruning_hint),
     // Beside the core
     warning("space_down", "A key space is down")
         .when(
@@ -450,3 +479,145 @@ const REASONS: &[ReasonKind] = &[
         .alerts()
         .local(),
 ];
+
+fn observer_hint(status: &Status) -> Option<String> {
+    let text = by_network(
+        status,
+        "this node is no member: it signs nothing until the members admit it (`hypernode members \
+         admit` on one of their nodes; after `join --cold-key` they do so by themselves)",
+        "this key is no member: the node follows the chain and signs nothing; to register it, see \
+         `hypernode registry register`",
+    );
+    (!status.masternode && status.standing != Some(Standing::Former)).then(|| text.to_owned())
+}
+
+fn applicants_hint(status: &Status) -> Option<String> {
+    let (first, rest) = status.applicants.split_first()?;
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    Some(format!("{first}{more} would like to join: see `hypernode members`"))
+}
+
+fn upgrade_hint(status: &Status) -> Option<String> {
+    status.rules.as_ref()?.upgrade.as_ref().filter(|upgrade| upgrade.offered)?;
+    let gain = match status.ledger {
+        Some(_) => "seals no longer depend on forks coming together",
+        None => {
+            "writes are final in about a second, idle nodes spare their cards, and only members can read"
+        }
+    };
+    Some(format!(
+        "the members are ready for rules 2, under which {gain}: `hypernode members upgrade` votes for them, and with --no you \
+         are not asked again"
+    ))
+}
+
+fn leaving_voters_hint(status: &Status) -> Option<String> {
+    (!status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded)).then(|| {
+        format!(
+            "no longer registered, but still needed for seals until enough other members run: {}{}",
+            status.leaving.join(", "),
+            by_network(status, "; ask the owners to keep the nodes running", "")
+        )
+    })
+}
+
+/// A hint on how to open our closed port. The node works without, by dialling others, but two such
+/// nodes cannot dial each other.
+fn closed_port_hint(port: &PortStatus) -> Option<String> {
+    let PortStatus { endpoint, local, mapping, .. } = port;
+    let action = match (port.state?, mapping) {
+        (PortState::Open, _) => return None,
+        (PortState::OtherNode, _) => {
+            "another node answers there; give this one another port in `listen`, and forward that in the router".to_owned()
+        }
+        (PortState::Closed, Mapping::Granted(outer)) if !is_public(outer.ip) => {
+            "there is a second router in front of yours; forward the port there, or ask your provider for a public address".to_owned()
+        }
+        (PortState::Closed, _) if local.ip == endpoint.ip || matches!(mapping, Mapping::Granted(_)) => {
+            format!("allow TCP port {} in the firewalls of this machine and of the router", local.port)
+        }
+        (PortState::Closed, _) => format!("forward TCP port {} to {local} in the router", endpoint.port),
+    };
+    Some(format!(
+        "other members cannot connect to {endpoint}: {action}. Until then the node takes part through members that it can dial"
+    ))
+}
+
+fn disputed_address_hint(port: &PortStatus) -> Option<String> {
+    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
+    Some(format!(
+        "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
+    ))
+}
+
+fn wrong_name_hint(status: &Status) -> Option<String> {
+    let WrongName { name, leads_to } = status.wrong_name.as_ref()?;
+    let fault = match leads_to {
+        Some(ip) => format!("leads to {ip}, and not to this node"),
+        None => "has no address".to_owned(),
+    };
+    Some(format!(
+        "the name {name} {fault}: check its spelling in `public`, your dynamic DNS and your internet connection"
+    ))
+}
+
+fn disputed_jump(status: &Status) -> Option<String> {
+    let JumpState::Disputed = status.kept.as_ref()?.jump? else { return None };
+    Some(format!(
+        "peers prove seals that do not follow from each other, so the node does not start at the \
+         newest one; ask {} for a network file that lists a recent seal",
+        by_network(status, "a member that you trust", "the maintainers")
+    ))
+}
+
+/// Any peer can start a jump, so one that fails without a proven conflict is only a hint.
+fn unconnected_jump_hint(status: &Status) -> Option<String> {
+    let JumpState::Unconnected = status.kept.as_ref()?.jump? else { return None };
+    Some(format!(
+        "a peer is far ahead, but its seals do not follow from ours; if this node stays behind, \
+         get the present network file from {}",
+        by_network(status, "a member", "its maintainers")
+    ))
+}
+
+fn disk_space_hint(status: &Status) -> Option<String> {
+    let (kept, disk) = (status.kept.as_ref()?, status.disk?);
+    let left = disk
+        .full_at
+        .map(|at| at.since(status.time))
+        .filter(|ms| *ms <= DISK_FULL_WARNING_LEAD_MS)?;
+    let (what, remedy) = match disk.limit {
+        DiskLimit::Disk => ("the disk", "make room, or move the database to a larger disk"),
+        DiskLimit::Map => {
+            ("the largest database that a 32-bit system can have", "move to a 64-bit system")
+        }
+    };
+    let setting = match kept.keep_ms {
+        None if !disk.will_prune => "set keep = \"auto\"",
+        Some(_) | None => "set a shorter `keep`, which frees only blocks without records",
+    };
+    let rate = disk.growth_bytes_per_day?.div_ceil(1 << 20);
+    Some(format!("at {rate} MiB a day, {what} is full in {}; {remedy}, or {setting}", words(left)))
+}
+
+fn fetching_records_hint(status: &Status) -> Option<String> {
+    let Fetching { have, all } = status.kept.as_ref()?.fetching_records?;
+    Some(format!(
+        "older records are being fetched: {have} of {all} are here; `read` works when all are"
+    ))
+}
+
+fn fetching_blocks_hint(status: &Status) -> Option<String> {
+    let Fetching { have, all } = status.kept.as_ref()?.fetching_blocks?;
+    let percent = have * 100 / all.max(1);
+    Some(format!(
+        "{percent} % of the old blocks are here; the others are fetched whenever a peer that has kept them is connected"
+    ))
+}
+
+fn pruning_hint(status: &Status) -> Option<String> {
+    let member = status.kept.as_ref()?.pruning_waits_for.as_ref()?;
+    Some(format!(
+        "pruning waits until {member} is updated, whose program needs the old blocks; it goes on if room gets short"
+    ))
+}

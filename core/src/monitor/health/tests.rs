@@ -66,7 +66,7 @@ type Change = fn(&mut Status);
 
 /// Each case: its name, the change that is made to the status of a healthy node, the health
 /// expected, and the codes of the reasons.
-const CASES: [(&str, Change, Health, &[&str]); 42] = [
+const CASES: &[(&str, Change, Health, &[&str])] = &[
     ("all is well", |_| (), Healthy, &[]),
     (
         "somebody wants to join",
@@ -299,7 +299,7 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
 
 #[test]
 fn health_follows_from_facts() {
-    for (name, change, health, codes) in CASES {
+    for &(name, change, health, codes) in CASES {
         let mut status = healthy_status();
         change(&mut status);
         let verdict = judge(&status);
