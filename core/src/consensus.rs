@@ -264,7 +264,7 @@ impl Consensus {
         let step = open.proposal().filter(|it| {
             let is_late = it.vote.view >= FIRST_SINGLE_BLOCK_VIEW
                 && chain.rule_set().late_views_seal_one_block();
-            it.checkpoint.height == chain.newest_adopted_seal().height.next()
+            it.checkpoint.height == chain.seals().adopted().height.next()
                 && (is_late || chain.proposers_forge_at(now.wall))
         });
         let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
@@ -353,7 +353,7 @@ impl Consensus {
 
     /// Reports the newest seal and the progress of the voting on the next one.
     pub(crate) fn status(&self, now: Now, chain: &Chain) -> SealStatus {
-        let certified = chain.newest_round_seal();
+        let certified = chain.seals().certified_round_seal();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
         let round = self.network.clock.at(now.wall).map(|(round, _)| round);
         SealStatus {
@@ -367,7 +367,7 @@ impl Consensus {
                 .open
                 .as_ref()
                 .and_then(|open| open.status(now.mono, names, chain.rule_set())),
-            quick: Some(chain.newest_adopted_seal()).filter(|it| it.index > certified.index).map(
+            quick: Some(chain.seals().adopted()).filter(|it| it.index > certified.index).map(
                 |it| QuickSealStatus {
                     index: it.index,
                     height: it.height,
@@ -385,7 +385,7 @@ impl Consensus {
         inputs: &VoterInputs,
         signed: &SignState,
     ) {
-        let index = inputs.chain.newest_adopted_seal().index + 1;
+        let index = inputs.chain.seals().adopted().index + 1;
         let ready = !inputs.chain.awaits_seal();
         // Two changes of the sign state open the same instance anew. It may have become proven or
         // unproven, and with it we may vote or only look on. Or peers have shown us votes of ours
@@ -413,8 +413,11 @@ impl Consensus {
             open
         });
         let next = inputs.chain.certified_index() + 1;
-        let kept =
-            if inputs.chain.uses_quick_seals() { next + u64::from(ready)..next + 2 } else { 0..0 };
+        let kept = if inputs.chain.seals().uses_quick_seals() {
+            next + u64::from(ready)..next + 2
+        } else {
+            0..0
+        };
         if std::mem::replace(&mut self.next_instance_indices, kept.clone()) != kept {
             self.replay_buffered_messages(ctx.now.mono);
         }

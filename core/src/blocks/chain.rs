@@ -16,43 +16,48 @@
 //! 4. When voters have sealed a block, the best chain must go through it, and what conflicts with
 //!    it leaves (`finality.rs`).
 //!
-//! The other files: `path.rs` compares chains and walks between blocks; `sealed.rs` computes sealed
-//! states; `early.rs` takes back blocks from the future; `surplus.rs` limits the blocks of one
-//! slot; `quick.rs` supports quick seals; `proposed.rs` keeps proposers' blocks apart; `load.rs`
-//! opens the chain. What to fetch is decided in `fetch`, which marks the headers that it still
-//! needs (`pins.rs`).
+//! [`Chain`] does what concerns several of its parts. Read those first: `BlockStore` (`store.rs`)
+//! holds the blocks, `BestChain` (`best.rs`) the tip and its state, and `NewestSeals`
+//! (`finality/newest.rs`) the seals and their rules. None of the three knows of `Chain`.
+//!
+//! The other files: `sealed.rs` computes sealed states; `early.rs` takes back blocks from the
+//! future; `surplus.rs` limits the blocks of one slot; `proposed.rs` keeps proposers' blocks apart;
+//! `load.rs` opens the chain. What to fetch is decided in `fetch`, which marks the headers that it
+//! still needs (`pins.rs`).
 
 mod advance;
+mod best;
+mod conflicts;
 mod declined;
 mod demand;
 mod early;
 mod finality;
 mod load;
-mod path;
 mod pins;
+mod placement;
 mod proposed;
-mod quick;
 mod sealed;
+mod store;
 mod surplus;
 #[cfg(test)]
 mod tests;
 mod tree;
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader};
 use crate::finality::newest::NewestSeals;
 use crate::rules::chain::ChainWeight;
-use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
 use crate::rules::validity::{CLOCK_SKEW_MS_MAX, Parent, Rules, check_size};
 use crate::types::block::BlockBody;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Monotonic, Now, Round, Slot};
+use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
 use crate::types::evidence::Evidence;
+use crate::types::extension::reserve::Refused;
 use crate::types::hash::BlockHash;
 use crate::types::header::SignedHeader;
 use crate::types::key::Verifier;
@@ -60,20 +65,18 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
+use best::{BestChain, ForkPath};
 use declined::DeclinedBlocks;
 use early::FutureSlotBlocks;
 use finality::Finality;
 pub use finality::{Breach, Discarded};
-pub use path::previous_of;
-use pins::PinnedBlocks;
+use placement::Placement;
 use sealed::CachedStateBuilder;
+use store::BlockStore;
+pub use store::previous_of;
 use surplus::FirstHeadersPerSlot;
 pub use surplus::Unvouched;
-use tree::BlockTree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
-
-/// How many invalid blocks are remembered, so that they are not fetched again.
-const INVALID_BLOCKS_MAX: usize = 1024;
 
 /// The tip of a chain, mostly of the best one: its last block, and what the next block depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,30 +133,19 @@ pub struct Change {
 /// The tree, the best chain, and the state at its end.
 pub struct Chain {
     network: Rc<Network>,
-    plans: Rc<Plans>,
     verifier: Verifier,
-    tree: BlockTree,
-    tip: ChainTip,
-    state: ChainState,
+    store: BlockStore,
+    best: BestChain,
     /// The end of a full chain that is better than ours: `advance` goes there.
     reorg_target: Option<Point>,
-    /// The most recently rejected blocks, oldest first. There are at most `INVALID_BLOCKS_MAX`.
-    invalid_blocks: VecDeque<(BlockHash, Refusal)>,
     /// Which seals are certified and adopted.
     seals: NewestSeals,
     finality: Finality,
     /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
     cached_builder: RefCell<CachedStateBuilder>,
-    /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes
-    /// it.
-    equivocations: Vec<Evidence>,
     first_headers: FirstHeadersPerSlot,
     /// Counts the headers and bodies added, so that cached results can be invalidated.
     revision: u64,
-    pins: PinnedBlocks,
-    /// Bodies to be deleted from the database: they came before the blocks below them, and then
-    /// their headers, which were in memory only, left the tree.
-    orphan_bodies: BTreeSet<Point>,
     /// Blocks that we hold although their slots have not begun. They are in the database only, and
     /// come back in time (`early.rs`).
     early: Option<FutureSlotBlocks>,
@@ -175,28 +167,36 @@ impl ChainTip {
 impl Chain {
     /// The tip of the best chain.
     pub fn tip(&self) -> &ChainTip {
-        &self.tip
+        self.best.tip()
     }
 
     /// The state after the last block of the best chain.
     pub fn state(&self) -> &ChainState {
-        &self.state
+        self.best.state()
+    }
+
+    pub(crate) fn seals(&self) -> &NewestSeals {
+        &self.seals
+    }
+
+    pub(crate) fn store(&self) -> &BlockStore {
+        &self.store
     }
 
     /// The validity rules for headers and messages on this network.
     pub fn rules(&self) -> Rules<'_> {
-        Rules { network: &self.network, plans: &self.plans, verifier: &self.verifier }
+        Rules { network: &self.network, plans: self.seals.plans(), verifier: &self.verifier }
     }
 
     /// The tree's entry for a block, if the block is in memory.
     pub fn entry(&self, hash: &BlockHash) -> Option<&Entry> {
-        self.tree.get(hash)
+        self.store.tree.get(hash)
     }
 
     /// Whether a block is known, in memory or in the database.
     pub fn knows(&self, point: &Point, db: &dyn Reader) -> bool {
-        self.tree.get(&point.hash).is_some()
-            || *point == self.tree.genesis().point
+        self.entry(&point.hash).is_some()
+            || *point == self.store.tree.genesis().point
             || tables::header(db, point).is_some()
     }
 
@@ -213,7 +213,7 @@ impl Chain {
 
     /// How many chains are held: the best one and all forks.
     pub fn tip_count(&self) -> usize {
-        self.tree.tip_count()
+        self.store.tree.tip_count()
     }
 
     /// Whether `advance` has something to do.
@@ -225,29 +225,22 @@ impl Chain {
 
     /// The tip of the heaviest chain that outweighs ours and still lacks bodies.
     pub fn best_incomplete(&self) -> Option<&Entry> {
-        self.incomplete_tips()
-            .filter(|entry| entry.chain_weight() > self.tip.chain_weight())
+        let tips = self.store.incomplete_tips();
+        tips.filter(|entry| entry.chain_weight() > self.tip().chain_weight())
             .max_by_key(|entry| (entry.chain_weight(), std::cmp::Reverse(entry.point.hash)))
-    }
-
-    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below
-    /// it, so questions that come with every event look only here. A peer can fill the tree with
-    /// thousands of headers, but with few tips.
-    pub(crate) fn incomplete_tips(&self) -> impl Iterator<Item = &Entry> {
-        self.tree.tips().filter(|entry| !entry.full)
     }
 
     /// How many blocks up to this one are still to be fetched or applied. Full blocks count only
     /// while we are going over to a better chain: those of a lighter one may never be applied.
     pub fn ahead(&self, point: &Point) -> usize {
         let is_to_apply = |entry: &Entry| {
-            self.reorg_target.is_some() && entry.point.height > self.tip.point.height
+            self.reorg_target.is_some() && entry.point.height > self.tip().point.height
         };
         let mut count = 0;
-        let mut at = self.tree.get(&point.hash);
+        let mut at = self.entry(&point.hash);
         while let Some(entry) = at.filter(|entry| !entry.full || is_to_apply(entry)) {
             count += 1;
-            at = self.tree.get(&entry.header.header.previous);
+            at = self.entry(&entry.header.header.previous);
         }
         count
     }
@@ -264,15 +257,15 @@ impl Chain {
     /// Never wait for this without a deadline. A juror can keep the bodies back, and show a new
     /// header in every slot.
     pub fn expects_bodies(&self, now: Monotonic) -> bool {
-        let weight = self.tip.chain_weight();
-        self.incomplete_tips().any(|entry| {
+        let weight = self.tip().chain_weight();
+        self.store.incomplete_tips().any(|entry| {
             entry.chain_weight() > weight && now.since(entry.seen) < self.network.clock.slot_ms
         })
     }
 
     /// New evidence that jurors forged two blocks for one slot, since the last call.
     pub fn take_equivocations(&mut self) -> Vec<Evidence> {
-        std::mem::take(&mut self.equivocations)
+        std::mem::take(&mut self.first_headers.equivocations)
     }
 
     /// Checks a header and takes it into the tree. A third block of one juror for one slot is taken
@@ -289,7 +282,7 @@ impl Chain {
         if self.knows(&point, db) {
             return HeaderVerdict::Known;
         }
-        if self.why_invalid(&point.hash).is_some() {
+        if self.store.why_invalid(&point.hash).is_some() {
             return HeaderVerdict::Invalid;
         }
         let fields = &header.header;
@@ -297,46 +290,37 @@ impl Chain {
         {
             return HeaderVerdict::Future;
         }
-        let Some(parent) = self.parent_of(fields, db) else {
+        let Some(parent) = self.store.parent_of(fields, db) else {
             return HeaderVerdict::Orphan;
         };
-        if let Some(verdict) = self.check_against_seals(&point, fields, &parent.point, db) {
+        let place = Placement { chain: self, point: &point, header: fields, parent: &parent, db };
+        if let Some(verdict) = place.check_seals() {
             return verdict;
         }
-        if self.exceeds_unsealed_limit(point.height) && !self.pins.is_last_ancestor(point.hash) {
+        if self.seals.exceeds_unsealed_limit(point.height)
+            && !self.store.pins.is_last_ancestor(point.hash)
+        {
             return HeaderVerdict::Surplus;
         }
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
         }
-        if let Some(verdict) = self.check_place(&point, fields, &parent, db) {
+        if let Some(verdict) = place.check_parent() {
             return verdict;
         }
         let anchor = parent.as_parent().anchor_of(fields.round);
-        if !(fields.is_further() && self.is_by_proposers(&anchor)) {
+        if !(fields.is_further() && self.seals.is_by_proposers(&anchor)) {
             if self.is_surplus(&header) && !is_wanted {
                 return HeaderVerdict::Surplus;
             }
-            self.note_jurors_header(&header, point.hash);
+            self.first_headers.note(fields, point.hash, self.rule_set());
+            self.first_headers.find_equivocation(&header, &self.store.tree, self.rule_set());
         }
         self.insert(point, header, &parent, false, now.mono, db);
         if self.awaits_seal() {
             self.enforce_if_sealed(&point, db);
         }
         HeaderVerdict::Added
-    }
-
-    /// Counts a header against its juror's slot. If it is the second there, the two are evidence.
-    fn note_jurors_header(&mut self, header: &SignedHeader, hash: BlockHash) {
-        let fields = &header.header;
-        let slot = self.forged_slot(fields);
-        self.first_headers.note(slot, hash);
-        let same_slot = self.tree.forged_in_slot(&fields.forger, fields.round, fields.slot);
-        let same_slot: Vec<&Entry> =
-            same_slot.filter(|entry| self.forged_slot(&entry.header.header) == slot).collect();
-        if let [first] = same_slot[..] {
-            self.equivocations.extend(Evidence::of_blocks(&first.header, header));
-        }
     }
 
     /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or
@@ -352,42 +336,16 @@ impl Chain {
     ) {
         let fields = &header.header;
         let anchor = parent.as_parent().anchor_of(fields.round);
-        let is_duty = self.beat_schedule_at_seal(&anchor).has(fields.round)
+        let is_duty = self.seals.beats_at(&anchor).has(fields.round)
             && self.network.clock.is_forging(fields.slot);
         let counts = is_duty
-            && !self.is_marked(fields, &anchor)
-            && !self.forger_has_block_in_round(parent, fields, db);
+            && !self.seals.is_marked(fields, &anchor)
+            && !self.store.forger_has_block_in_round(parent, fields, &self.seals, db);
         let weight = parent.weight + u64::from(counts);
         let (stored, full) = (false, false);
         self.revision += 1;
-        self.tree.insert(Entry { point, header, weight, anchor, proven, stored, full, seen });
-        self.trim_tree();
-    }
-
-    /// Drops headers when the tree holds too many. The wanted block and the chains that are being
-    /// fetched stay, however light they are.
-    fn trim_tree(&mut self) {
-        let gone = self.pins.trim(&mut self.tree, self.tip.point.hash, self.seals.certified());
-        self.note_orphan_bodies(gone);
-    }
-
-    /// Drops a block and all its descendants from memory.
-    fn forget_branch(&mut self, hash: &BlockHash) {
-        let gone = self.tree.remove_branch(hash);
-        self.note_orphan_bodies(gone);
-    }
-
-    /// Schedules the deletion of bodies whose headers were only in memory and have been dropped.
-    /// Full blocks stay in the database until the next seal is adopted: voters may have signed one
-    /// of them, so it may still be sealed.
-    fn note_orphan_bodies(&mut self, gone: Vec<Entry>) {
-        let orphans = gone.into_iter().filter(|entry| entry.stored && !entry.full);
-        self.orphan_bodies.extend(orphans.map(|entry| entry.point));
-    }
-
-    /// Why a block was refused, if we remember it as invalid.
-    fn why_invalid(&self, hash: &BlockHash) -> Option<Refusal> {
-        self.invalid_blocks.iter().find(|(other, _)| other == hash).map(|(_, why)| *why)
+        self.store.tree.insert(Entry { point, header, weight, anchor, proven, stored, full, seen });
+        self.store.trim(self.best.tip(), &self.seals);
     }
 
     /// Stores the messages of a block whose header is in the tree. An error means that they are not
@@ -398,7 +356,7 @@ impl Chain {
         messages: &[Tx],
         db: &mut Overlay,
     ) -> Result<(), Refusal> {
-        if let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) {
+        if let Some(entry) = self.entry(hash).filter(|entry| !entry.stored) {
             // Other faults show only when the block joins the best chain, and until then it takes
             // room on the disk.
             check_size(messages)?;
@@ -411,24 +369,71 @@ impl Chain {
 
     /// Like `add_body`, but unchecked: the caller assembled the body from the ids in the header.
     pub fn store_body(&mut self, hash: &BlockHash, body: BlockBody, db: &mut Overlay) {
-        let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) else { return };
-        let (point, parent_is_full) = (entry.point, self.parent_is_full(&entry.header.header, db));
-        self.declined.decline_if_writer_refused(
-            point,
-            &body.messages,
-            self.seals.newest_required().height,
-        );
-        db.put_body(&point, body);
-        self.orphan_bodies.remove(&point);
+        let Some(entry) = self.entry(hash).filter(|entry| !entry.stored) else { return };
+        let (point, sealed) = (entry.point, self.seals.newest_required().height);
+        self.declined.decline_if_writer_refused(point, &body.messages, sealed);
         self.revision += 1;
-        for entry in self.tree.mark_body_stored(hash, parent_is_full) {
-            // The header is written only now, because a header in the database promises that all
-            // blocks below it are there.
-            let Entry { header, weight, anchor, .. } = &entry;
-            let (header, weight, anchor) = ((**header).clone(), *weight, *anchor);
-            let stored = tables::StoredHeader { header, weight, anchor };
-            db.put(Table::Headers, tables::point_key(&entry.point), &stored);
+        for entry in self.store.put_body(&point, body, db) {
             self.consider_as_target(entry.point, db);
+        }
+    }
+
+    /// Whether a block is on the best chain.
+    pub fn is_main(&self, point: &Point, db: &dyn Reader) -> bool {
+        self.best.contains(point, db)
+    }
+
+    /// The block of the best chain at a height.
+    pub fn main_at(&self, height: Height, db: &dyn Reader) -> Option<Point> {
+        self.best.at(height, db)
+    }
+
+    /// Whether the chain that ends in this block is better than ours.
+    pub fn is_better_than_ours(&self, entry: &Entry, db: &dyn Reader) -> bool {
+        self.store.is_better(&entry.as_tip(), self.best.tip(), db)
+    }
+
+    /// The round of a block, if the block is here with all blocks below it down to the newest seal.
+    pub fn round_of_full(&self, point: &Point, db: &dyn Reader) -> Option<Round> {
+        match self.entry(&point.hash) {
+            Some(entry) => {
+                (entry.full && entry.point == *point).then_some(entry.header.header.round)
+            }
+            // A header is written only when all blocks below it are there. But they may have been
+            // dropped since, while this one was left over: `path_to` looks.
+            None => {
+                let stored = tables::header(db, point)?;
+                self.path_to(point, db).map(|_| stored.header.header.round)
+            }
+        }
+    }
+
+    /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or
+    /// when it leaves the best chain below the newest adopted seal.
+    fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<ForkPath> {
+        let mut blocks = Vec::new();
+        let mut fork = *point;
+        while !self.is_main(&fork, db) {
+            if fork.height <= self.seals.adopted().height {
+                return None;
+            }
+            blocks.push(fork);
+            fork = previous_of(&self.store.header_at(&fork, db)?.header)?;
+        }
+        blocks.reverse();
+        Some(ForkPath { fork, blocks })
+    }
+
+    /// Whether this block itself is declined.
+    pub(crate) fn is_declined(&self, point: &Point) -> bool {
+        self.declined.contains_any([*point])
+    }
+
+    /// Declines the blocks that come with records of these writers from now on.
+    pub(crate) fn set_declined_writers(&mut self, writers: BTreeSet<Refused>, db: &dyn Reader) {
+        if self.declined.set_writers(writers) {
+            self.revision += 1;
+            self.choose_reorg_target(db);
         }
     }
 }

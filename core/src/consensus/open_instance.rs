@@ -134,7 +134,7 @@ impl OpenInstance {
         now: Now,
         db: &dyn Reader,
     ) -> OpenInstance {
-        let index = chain.newest_adopted_seal().index + 1;
+        let index = chain.seals().adopted().index + 1;
         let (may_vote, gossip) = (own.is_some(), VoteGossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let mut open = OpenInstance {

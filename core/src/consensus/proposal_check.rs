@@ -126,7 +126,8 @@ impl VerdictCacheKey {
     /// Returns a copy that takes into account whether another block is needed. That one must stand
     /// on a final block.
     pub(crate) fn with_need_for_block(self, is_needed: bool, chain: &Chain) -> VerdictCacheKey {
-        let is_tip_in_the_way = is_needed && chain.uses_quick_seals() && !chain.is_tip_final();
+        let is_tip_in_the_way =
+            is_needed && chain.seals().uses_quick_seals() && !chain.is_tip_final();
         VerdictCacheKey { is_tip_in_the_way, ..self }
     }
 
@@ -175,10 +176,10 @@ impl ProposalCheck {
         } else {
             // Skip a sealed round: finding its last block walks through the whole current round.
             let open =
-                cache_key.last_finished_round.filter(|it| !chain.newest_adopted_seal().closes(*it));
+                cache_key.last_finished_round.filter(|it| !chain.seals().adopted().closes(*it));
             let last = open.and_then(|it| chain.last_before(it.next(), db));
             let last = last.and_then(|it| Some((it.at?.0, it.point)));
-            match last.filter(|(round, _)| !chain.newest_adopted_seal().closes(*round)) {
+            match last.filter(|(round, _)| !chain.seals().adopted().closes(*round)) {
                 Some((round, point)) => self.round_seal_candidate(round, point, inputs),
                 None => quick::early_view_candidate(cache_key, inputs),
             }
@@ -219,7 +220,7 @@ impl ProposalCheck {
         chain: &Chain,
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
-        let index = chain.newest_adopted_seal().index + 1;
+        let index = chain.seals().adopted().index + 1;
         let is_same = |known: &&CachedCheckpoint| {
             let of = &known.checkpoint;
             of.index == index && of.point() == *point && known.new_registry.as_deref() == renewed
@@ -281,7 +282,7 @@ impl ProposalCheck {
     ) -> Verdict {
         let ProposalCheckInputs { now, chain, ledger, db } = inputs;
         let is_quick = checkpoint.is_quick();
-        if !chain.newest_adopted_seal().may_precede(checkpoint)
+        if !chain.seals().adopted().may_precede(checkpoint)
             || is_quick && !chain.rule_set().has_quick_seals()
         {
             return Verdict::Wrong;
@@ -292,7 +293,7 @@ impl ProposalCheck {
             // The proposer's clock may be a little ahead of ours, so that the round is over there
             // and not here. Then we wait until it is over here, too, and do not vote against an
             // honest proposer. No honest clock is more than 2 s ahead.
-            let end = chain.sealable_at(checkpoint.round);
+            let end = chain.seals().sealable_at(checkpoint.round);
             let soon = end <= now.wall.plus(CLOCK_SKEW_MS_MAX);
             return if soon { Verdict::Unknown } else { Verdict::Wrong };
         }
@@ -334,7 +335,7 @@ impl ProposalCheck {
 /// The last round whose forging slots are all over.
 fn last_finished_round(now: Now, chain: &Chain) -> Option<Round> {
     let (round, _) = chain.network().clock.at(now.wall)?;
-    if now.wall >= chain.sealable_at(round) {
+    if now.wall >= chain.seals().sealable_at(round) {
         return Some(round);
     }
     round.0.checked_sub(1).map(Round)

@@ -90,7 +90,7 @@ impl SealTiming {
         db: &dyn Reader,
     ) -> Monotonic {
         let chain = inputs.chain;
-        let seal = chain.newest_adopted_seal();
+        let seal = chain.seals().adopted();
         let ended = self.last_instance.take().filter(|(index, _)| *index == seal.index);
         if let Some((_, started)) = ended {
             if seal.is_quick() && chain.is_proposers_block(&seal.point(), db) {

@@ -31,15 +31,16 @@ impl Chain {
     ) -> Option<&Entry> {
         let stalled_at = |entry: &Entry| self.lacking(entry).first().and_then(&stalled_at);
         let mut found: Option<(Option<Monotonic>, &Entry)> = None;
-        for entry in self.incomplete_tips() {
+        for entry in self.store().incomplete_tips() {
             let chain = entry.as_tip();
-            if !self.is_better(&chain, self.tip(), db) {
+            if !self.store().is_better(&chain, self.tip(), db) {
                 continue;
             }
             // `None`, which is not stalled, sorts before every time.
             let at = stalled_at(entry);
             let first = found.is_none_or(|(other_at, other)| {
-                at < other_at || at == other_at && self.is_better(&chain, &other.as_tip(), db)
+                at < other_at
+                    || at == other_at && self.store().is_better(&chain, &other.as_tip(), db)
             });
             if first {
                 found = Some((at, entry));
@@ -76,7 +77,7 @@ impl Chain {
         let mut points = vec![ahead.first().copied().unwrap_or(self.tip().point)];
         let mut height = points[0].height.0;
         let mut distance = 1;
-        let lowest = self.newest_adopted_seal().point();
+        let lowest = self.seals().adopted().point();
         while height > lowest.height.0 + distance && points.len() < LOCATOR_MAX - 1 {
             height -= distance;
             distance *= 2;
@@ -95,7 +96,7 @@ impl Chain {
         let mut at = self.best_incomplete().map(|entry| entry.point);
         while let Some(point) = at.filter(|point| !self.is_main(point, db)) {
             points.push(point);
-            let header = self.header_at(&point, db);
+            let header = self.store().header_at(&point, db);
             at = header.and_then(|header| previous_of(&header.header));
         }
         points
@@ -119,7 +120,7 @@ impl Chain {
             && headers.len() < HEADERS_MAX
             && bytes < HEADERS_BYTES_MAX
         {
-            let header = self.header_at(&self.main_at(height, db)?, db)?;
+            let header = self.store().header_at(&self.main_at(height, db)?, db)?;
             bytes += codec::encode(&*header).len();
             headers.push((*header).clone());
             height = height.next();
@@ -133,10 +134,10 @@ impl Chain {
         let mut headers = Vec::new();
         let mut at = Some(*to);
         while let Some(point) = at.filter(|_| headers.len() < most) {
-            if point.height <= self.newest_adopted_seal().height {
+            if point.height <= self.seals().adopted().height {
                 break;
             }
-            let Some(header) = self.header_at(&point, db) else { break };
+            let Some(header) = self.store().header_at(&point, db) else { break };
             at = previous_of(&header.header);
             headers.push(header);
         }

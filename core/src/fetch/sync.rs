@@ -244,7 +244,7 @@ impl Sync {
             return;
         }
         (self.ticked_at, self.due) = (now, now.plus(60_000));
-        self.backoff.expire(now, inputs.chain.newest_adopted_seal().index);
+        self.backoff.expire(now, inputs.chain.seals().adopted().index);
         self.expire_late_requests(now, peers);
         // Before the headers: once the target is stalled, lighter chains are worth a request again.
         self.check_stall(now, inputs);
@@ -304,7 +304,7 @@ impl Sync {
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
         // After a jump our weights are unverified, so a tip that seems lighter may be better.
-        let is_unsealed = tip.point.height > inputs.chain.newest_adopted_seal().height;
+        let is_unsealed = tip.point.height > inputs.chain.seals().adopted().height;
         // Under rules 2 the weight of proven headers can be wrong, too.
         let is_off =
             || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;

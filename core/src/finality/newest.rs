@@ -1,5 +1,5 @@
 //! The newest certified seal and the newest adopted one. Whoever asks how far finality has come
-//! asks here.
+//! asks here. The states of adopted seals also say which rules hold for a block.
 //!
 //! A seal is *certified* when `certificates.rs` has verified and stored it. It is *adopted* when
 //! the best chain has reached its block and our own state there is the one that was signed. The
@@ -9,14 +9,23 @@
 use std::cmp::Ordering;
 use std::rc::Rc;
 
-use crate::contract::tables::{self, Reader};
-use crate::rules::sealed::Anchor;
+use crate::contract::tables::{self, Overlay, Reader, StoredSeal, Table};
+use crate::rules::beats::{Beats, BlockBeats};
+use crate::rules::pace::UNSEALED_ROUNDS_MAX;
+use crate::rules::plan::Plans;
+use crate::rules::sealed::{Anchor, SealedState};
+use crate::rules::state::ChainState;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Height;
+use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::header::Header;
 use crate::types::network::Network;
+use crate::types::point::{Point, SealRef};
 
 /// How far seals are certified and adopted. By index, `anchor <= adopted <= certified`.
 pub(crate) struct NewestSeals {
+    network: Rc<Network>,
+    /// Has the state of `anchor`, and the older ones that blocks may still name.
+    plans: Rc<Plans>,
     anchor: Rc<Anchor>,
     /// The checkpoint of `anchor`, or a quick seal after it.
     adopted: Checkpoint,
@@ -24,16 +33,11 @@ pub(crate) struct NewestSeals {
     next_to_adopt: Option<Checkpoint>,
     certified: Checkpoint,
     certified_round_seal: Checkpoint,
-    /// The newest checkpoint that the network file lists.
-    listed_in_network_file: Option<Checkpoint>,
 }
 
 impl NewestSeals {
-    pub(crate) fn new(anchor: Rc<Anchor>, network: &Network) -> NewestSeals {
-        let listed_in_network_file = network
-            .checkpoints
-            .last()
-            .map(|listed_in_network_file| listed_in_network_file.checkpoint);
+    pub(crate) fn new(anchor: Rc<Anchor>, network: Rc<Network>, plans: Rc<Plans>) -> NewestSeals {
+        plans.add(anchor.clone());
         let adopted = anchor.checkpoint;
         NewestSeals {
             anchor,
@@ -41,8 +45,29 @@ impl NewestSeals {
             next_to_adopt: None,
             certified: adopted,
             certified_round_seal: adopted,
-            listed_in_network_file,
+            network,
+            plans,
         }
+    }
+
+    /// Reads the states of adopted seals. The last one is that of the newest.
+    pub(crate) fn load(mut self, db: &dyn Reader) -> Result<NewestSeals, &'static str> {
+        for (key, value) in tables::entries(db, Table::States, Vec::new()) {
+            let state: SealedState = tables::parse(&value).ok_or("the state of a seal")?;
+            let seal = db.get(Table::Seals, &key).ok_or("the seal of a state")?;
+            let seal: StoredSeal = tables::parse(&seal).ok_or("the seal of a state")?;
+            let checkpoint = *seal.checkpoint();
+            if state.digest() != checkpoint.state {
+                return Err("the state of a seal");
+            }
+            let anchor = Rc::new(Anchor::new(checkpoint, state));
+            self = NewestSeals::new(anchor, self.network, self.plans);
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn plans(&self) -> &Rc<Plans> {
+        &self.plans
     }
 
     /// The newest adopted round seal, with its state.
@@ -70,7 +95,8 @@ impl NewestSeals {
 
     /// The newest listed checkpoint, as long as it is not adopted.
     pub(crate) fn unadopted_listed_seal(&self) -> Option<&Checkpoint> {
-        self.listed_in_network_file.as_ref().filter(|listed| listed.index > self.adopted.index)
+        let newest = self.network.checkpoints.last().map(|listed| &listed.checkpoint);
+        newest.filter(|listed| listed.index > self.adopted.index)
     }
 
     /// The newest seal that the chain must contain: certified or listed.
@@ -126,6 +152,7 @@ impl NewestSeals {
         debug_assert_eq!(self.next_to_adopt, Some(seal), "seals are adopted in order");
         (self.adopted, self.next_to_adopt) = (seal, self.certified_after(seal.index, db));
         if let Some(anchor) = anchor {
+            self.plans.add(anchor.clone());
             self.anchor = anchor;
         }
     }
@@ -134,5 +161,86 @@ impl NewestSeals {
     pub(crate) fn forget_unadopted(&mut self) {
         (self.certified, self.certified_round_seal) = (self.adopted, self.anchor.checkpoint);
         self.next_to_adopt = None;
+    }
+
+    /// Forgets the states of the seals below an index, also in the database.
+    pub(crate) fn forget_states(&mut self, below: u64, db: &mut Overlay) {
+        self.plans.retain_anchors_from(below);
+        let end = tables::index_key(below);
+        while let Some((key, _)) = db.next(Table::States, &[]).filter(|(key, _)| *key < end) {
+            db.delete(Table::States, key);
+        }
+    }
+
+    /// Whether a child of a sealed block may not stand there: because it is of the round that the
+    /// seal closes, or because a listed checkpoint brings new voters and the child names an older
+    /// seal, so that its forger did not know of them.
+    pub(crate) fn is_forbidden_child(&self, seal: &Checkpoint, child: &Header) -> bool {
+        let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
+        seal.closes(child.round) || listed && child.seal.index < seal.index
+    }
+
+    /// Whether a seal above the adopted one names this block.
+    pub(crate) fn is_certified(&self, point: &Point, db: &dyn Reader) -> bool {
+        self.at_height(point.height, db).is_some_and(|seal| seal.block == point.hash)
+    }
+
+    /// The state of a seal, or the newest state if that seal is not adopted yet.
+    pub(crate) fn anchor_or_newest(&self, seal: &SealRef) -> Rc<Anchor> {
+        self.plans.anchor(seal).unwrap_or_else(|| self.anchor.clone())
+    }
+
+    /// Whether a header has the mark, and the rules of its round's anchor give the mark a meaning.
+    /// Such a block adds no weight, and reveals no secret.
+    pub(crate) fn is_marked(&self, header: &Header, anchor: &SealRef) -> bool {
+        header.is_further()
+            && self.anchor_or_newest(anchor).state.rule_set().allows_many_blocks_per_slot()
+    }
+
+    /// Whether marked blocks are proposers' blocks in a round with this anchor.
+    pub(crate) fn is_by_proposers(&self, anchor: &SealRef) -> bool {
+        self.anchor_or_newest(anchor).state.proposers_forge()
+    }
+
+    /// The schedule of beats in a seal's state. If the seal is not adopted yet, the newest state is
+    /// used. All chains above a header that names it may then have the same error in weight.
+    pub(crate) fn beats_at(&self, seal: &SealRef) -> Beats {
+        Beats::of(&self.anchor_or_newest(seal).state, &self.network)
+    }
+
+    /// The schedules of beats for `round` and the round before, on the chain that has `state`.
+    pub(crate) fn block_beats(&self, state: &ChainState, round: Round) -> BlockBeats {
+        let [present, before] =
+            [round, round.previous()].map(|it| self.beats_at(&state.anchor_of(it)));
+        BlockBeats { round, present, before }
+    }
+
+    /// Whether a round with this anchor is a beat. `None` if the anchor's state is gone, since the
+    /// members can change the beats.
+    pub(crate) fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
+        let is_known =
+            !self.anchor.state.rule_set().has_idle_rounds() || self.plans.anchor(anchor).is_some();
+        is_known.then(|| self.beats_at(anchor).has(round))
+    }
+
+    /// Whether quick seals make records final at once, instead of at the end of the round.
+    pub(crate) fn uses_quick_seals(&self) -> bool {
+        self.anchor.state.min_block_interval_ms().is_some()
+    }
+
+    /// The earliest time to seal a round. With quick seals, blocks are forged until its very end.
+    pub(crate) fn sealable_at(&self, round: Round) -> Timestamp {
+        match self.uses_quick_seals() {
+            true => self.network.clock.start_of(round.next(), Slot(0)),
+            false => self.network.clock.end_of_forging(round),
+        }
+    }
+
+    /// Whether a block of this height is too far above the newest certified seal to be forged or
+    /// taken.
+    pub(crate) fn exceeds_unsealed_limit(&self, height: Height) -> bool {
+        let blocks = UNSEALED_ROUNDS_MAX * u64::from(self.network.clock.slots);
+        self.anchor.state.rule_set().bounds_unsealed_blocks()
+            && height.0 > self.certified().height.0.saturating_add(blocks)
     }
 }

@@ -416,7 +416,7 @@ impl Blocks {
         if self.offered_blocks.is_empty() {
             return;
         }
-        let certified = self.chain.seal_after(self.chain.newest_adopted_seal().index, &ctx.db);
+        let certified = self.chain.seal_after(self.chain.seals().adopted().index, &ctx.db);
         let named = certified.map(|it| it.point()).or(self.chain.wanted());
         if let Some(block) = named.and_then(|it| self.offered_blocks.take(&it)) {
             self.add_announced_block(ctx, peers, block);

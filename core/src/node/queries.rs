@@ -89,7 +89,7 @@ impl Node {
     /// Whether a round with this anchor is a beat, in which even an idle network forges. `None` if
     /// that is no longer known.
     pub fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
-        self.replica.chain().is_beat(anchor, round)
+        self.replica.chain().seals().is_beat(anchor, round)
     }
 
     /// Whether a past slot needed a block. `None` unless this node was connected at the time, and
@@ -100,7 +100,7 @@ impl Node {
 
     /// When the vote on the seal of a round begins, by the present rules.
     pub fn voting_starts_at(&self, round: Round) -> Timestamp {
-        self.replica.chain().sealable_at(round)
+        self.replica.chain().seals().sealable_at(round)
     }
 
     /// Messages waiting for a block, at most `limit`.
@@ -119,7 +119,7 @@ impl Node {
         proofs::prove(
             db,
             &self.replica.network,
-            self.replica.chain().newest_adopted_seal(),
+            self.replica.chain().seals().adopted(),
             (height, id),
         )
     }
@@ -127,11 +127,8 @@ impl Node {
     /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a
     /// time.
     pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
-        let first = proofs::first_seal_covering(
-            db,
-            height,
-            self.replica.chain().newest_adopted_seal().index,
-        );
+        let first =
+            proofs::first_seal_covering(db, height, self.replica.chain().seals().adopted().index);
         let timed = first.filter(|seal| seal.vouched_time().is_some());
         let proof =
             timed.and_then(|seal| proofs::prove(db, &self.replica.network, &seal, (height, id)));
@@ -257,7 +254,7 @@ impl Node {
         let stays = |hn: &Heard| {
             !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)
         };
-        let is_over = now.wall >= chain.sealable_at(round);
+        let is_over = now.wall >= chain.seals().sealable_at(round);
         is_over.then(|| chain.checkpoint_with_new_voters(point, stays, &[], db)).flatten()
     }
 

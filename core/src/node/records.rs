@@ -203,7 +203,7 @@ impl Records {
         let lacks_own = storage.backfill().last_record_before_gap(&replica.key.public()).is_some();
         // A node that seals alone may have forgotten keys while its clock was far ahead.
         let may_lack_key = orders.iter().any(|order| order.key.is_some())
-            && replica.chain().newest_adopted_seal().round > replica.voting_round(ctx.now).next();
+            && replica.chain().seals().adopted().round > replica.voting_round(ctx.now).next();
         if is_catching_up
             || lacks_own
             || may_lack_key
@@ -313,7 +313,7 @@ impl Records {
             self.scan_block(ctx, replica, block.point.height, at, &block.body.messages);
             // Adopting a quick seal writes nothing to disk. So the records that it has made final
             // are removed from our queue with the next block.
-            if replica.chain().newest_adopted_seal().is_quick()
+            if replica.chain().seals().adopted().is_quick()
                 && block.point.height <= replica.sealed_height().next()
             {
                 let first = block
@@ -396,7 +396,7 @@ impl Records {
     ) {
         let last =
             storage.backfill().last_record_before_gap(&replica.key.public()).unwrap_or(sealed);
-        let round = replica.chain().newest_adopted_seal().round;
+        let round = replica.chain().seals().adopted().round;
         let sealed_at = replica.network.clock.start_of(round.next(), Slot(0));
         let (own, in_chain) = (replica.key.public(), self.last_own_record_number(replica));
         self.own_records.forget_sealed(ctx, Some(&own), last, in_chain, sealed_at);

@@ -60,13 +60,13 @@ impl Replica {
 
     /// The height of the newest adopted seal. Blocks up to this height are final.
     pub(super) fn sealed_height(&self) -> Height {
-        self.blocks.chain().newest_adopted_seal().height
+        self.blocks.chain().seals().adopted().height
     }
 
     /// A time that has passed both by our clock and by the voters' clocks. Whatever is deleted for
     /// its age goes by this, so that a clock that is ahead deletes nothing.
     pub(super) fn sealed_time(&self, now: Now) -> Timestamp {
-        let round = self.blocks.chain().newest_adopted_seal().round;
+        let round = self.blocks.chain().seals().adopted().round;
         self.network.clock.start_of(round, Slot(0)).min(now.wall)
     }
 

@@ -118,7 +118,7 @@ impl Node {
     fn check_stall(&self, is_forced: bool, now: Now) -> Result<(), RestartRefusal> {
         let (replica, chain) = (&self.replica, self.replica.chain());
         let unfinished = self.first_unfinished_round(now);
-        if unfinished.0 <= chain.newest_certified().round.0 + UNSEALED_ROUNDS_MIN {
+        if unfinished.0 <= chain.seals().certified().round.0 + UNSEALED_ROUNDS_MIN {
             return Err(RestartRefusal::NotStalled);
         }
         if replica.blocks.halt().is_halted() || !self.signing.is_clock_trusted() {
@@ -175,7 +175,11 @@ impl Node {
 
     fn first_unfinished_round(&self, now: Now) -> Round {
         let round = self.replica.voting_round(now);
-        if now.wall >= self.replica.chain().sealable_at(round) { round.next() } else { round }
+        if now.wall >= self.replica.chain().seals().sealable_at(round) {
+            round.next()
+        } else {
+            round
+        }
     }
 }
 

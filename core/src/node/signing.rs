@@ -437,7 +437,7 @@ impl Signing {
         checkpoint: &Checkpoint,
     ) {
         if !checkpoint.is_quick() {
-            let end = replica.chain().sealable_at(checkpoint.round);
+            let end = replica.chain().seals().sealable_at(checkpoint.round);
             self.consensus.record_decision(checkpoint.index, ctx.now.wall.since(end));
         }
         self.apply_certificates(ctx, replica);
@@ -479,10 +479,10 @@ impl Signing {
         let newcomer = self.newcomer_seal(replica, ctx.now, confirmed_index);
         let inputs = ListeningInputs { built, distrust, can_hear_peers, is_behind, newcomer };
         let beats = Beats::of(replica.sealed_state(), &replica.network);
-        self.double_sign.set_rules(beats, replica.chain().uses_quick_seals());
+        self.double_sign.set_rules(beats, replica.chain().seals().uses_quick_seals());
         // A node that is behind cannot tell whether a later seal comes after the switch.
         let is_unguarded = replica.chain().rule_set().allows_double_proposals();
-        let open_index = replica.chain().newest_adopted_seal().index + 1;
+        let open_index = replica.chain().seals().adopted().index + 1;
         let last_guarded = if is_unguarded { 0 } else { open_index };
         self.double_sign.set_last_seal_with_guarded_proposals(last_guarded);
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);

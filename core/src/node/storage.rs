@@ -146,7 +146,7 @@ impl Storage {
             self.pruner.retention().keep == Keep::All || self.evicted_below.is_some();
         let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, avoids_jumps);
         let Some(landing) = landing
-            .filter(|it| it.lands_above_seal(replica.blocks.chain().newest_adopted_seal().index))
+            .filter(|it| it.lands_above_seal(replica.blocks.chain().seals().adopted().index))
         else {
             return false;
         };

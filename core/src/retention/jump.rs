@@ -233,7 +233,7 @@ impl Jump {
         chain: &Chain,
         peers: &Peers,
     ) {
-        let (now, adopted) = (ctx.now.mono, chain.newest_adopted_seal().index);
+        let (now, adopted) = (ctx.now.mono, chain.seals().adopted().index);
         let is_of_use = |peer: &&Peer| {
             let is_backed_off = peer
                 .key
@@ -335,7 +335,7 @@ impl Jump {
             return;
         };
         let seal = goal.certificate.checkpoint;
-        if seal.index < attempt.cause.min_target_seal_index(chain.newest_adopted_seal().index) {
+        if seal.index < attempt.cause.min_target_seal_index(chain.seals().adopted().index) {
             self.next_attempt = now.plus(self.answer_timeout_ms);
             return;
         }

@@ -388,7 +388,7 @@ impl DutyKeeper {
     ) -> Result<ForgedBlock, MissReason> {
         may_forge(ctx.now, inputs, (round, slot), &ctx.db)?;
         // The block before ours may be of this slot, by a proposer whose clock is ahead.
-        let parent_time = inputs.chain.timestamp_of(&inputs.chain.tip().point, &ctx.db);
+        let parent_time = inputs.chain.store().timestamp_of(&inputs.chain.tip().point, &ctx.db);
         let time = parent_time.map_or(ctx.now.wall, |it| it.max(ctx.now.wall));
         let (block, rejected_txs) = build_block(time, inputs, round, false)?;
         let point = block.header.point();
@@ -596,7 +596,7 @@ fn may_forge(
     // not adopted yet holds us up in both halves.
     let patient =
         now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * SYNC_WAIT_SLOT_PERCENT / 100);
-    let waits_for_seal = inputs.chain.exceeds_unsealed_limit(best.point.height.next());
+    let waits_for_seal = inputs.chain.seals().exceeds_unsealed_limit(best.point.height.next());
     if inputs.chain.is_behind()
         || waits_for_seal
         || (patient && inputs.chain.expects_bodies(now.mono))

@@ -50,7 +50,7 @@ impl NewcomerSeal {
             && !has_trace_of(own, &address, &sealed.state)
             && !has_unsealed_heartbeat
             && chain.state().last_record(own) == 0;
-        let adopted = chain.newest_adopted_seal().index;
+        let adopted = chain.seals().adopted().index;
         is_newcomer.then_some(NewcomerSeal {
             round: sealed.checkpoint.round,
             is_confirmed: confirmed_index.is_some_and(|index| index <= adopted),

@@ -13,19 +13,14 @@
 //! What comes first: a rollback that a seal demands, then the adoption of seals, then the better
 //! chain.
 
-use std::rc::Rc;
-
-use super::path::Reorg;
-use super::{Chain, ChainTip, Change, INVALID_BLOCKS_MAX, Moved};
-use crate::blocks::history;
+use super::best::Reorg;
+use super::{Chain, Change};
 use crate::contract::event_context::{SignatureBudget, SignatureConsumer};
-use crate::contract::tables::{self, MainRecord, Overlay, Reader, Table};
+use crate::contract::tables::{Overlay, Reader};
 use crate::rules::refusal::Refusal;
-use crate::rules::state::Undo;
 use crate::types::block::BlockBody;
 use crate::types::header::Header;
 use crate::types::point::Point;
-use crate::types::tx::Tx;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
 const BLOCKS_PER_EVENT_MAX: usize = 128;
@@ -35,7 +30,7 @@ impl Chain {
     pub fn advance(&mut self, db: &mut Overlay, budget: &mut SignatureBudget) -> Change {
         let mut change = Change::default();
         let mut reorg: Option<Reorg> = None;
-        self.delete_orphan_bodies(db);
+        self.store.delete_orphan_bodies(db);
         for _ in 0..BLOCKS_PER_EVENT_MAX {
             if let Some(to) = self.finality.pending_rollback_to {
                 if !self.roll_back(&to, db, &mut change) {
@@ -55,7 +50,7 @@ impl Chain {
             // The reorganisation is kept from step to step. To compute it each time would cost the
             // square of its length.
             let known = reorg.take().filter(|reorg| reorg.target == target);
-            let Some(next) = known.or_else(|| self.reorg_to(&target, db)) else {
+            let Some(next) = known.or_else(|| self.best.reorg_to(&target, &self.store, db)) else {
                 // A block on the way cannot be read, so the target cannot be reached. The next best
                 // chain may be.
                 self.reject_branch(target, None, db, &mut change);
@@ -65,11 +60,11 @@ impl Chain {
             if reorg.is_none() {
                 break;
             }
-            if self.reorg_target == Some(self.tip.point) {
+            if self.reorg_target == Some(self.tip().point) {
                 self.reorg_target = None;
             }
         }
-        self.tree.evict_old_blocks(&self.tip);
+        self.store.tree.evict_old_blocks(self.best.tip());
         change
     }
 
@@ -82,8 +77,8 @@ impl Chain {
         budget: &mut SignatureBudget,
         change: &mut Change,
     ) -> Option<Reorg> {
-        if self.tip.point != reorg.fork {
-            let Some(undone) = self.undo_tip_block(db) else {
+        if self.tip().point != reorg.fork {
+            let Some(undone) = self.best.undo_tip_block(&self.store, &self.seals, db) else {
                 // The database could not be read, which the driver notices after this event, or its
                 // record is damaged, or the block is sealed and must stay.
                 self.reorg_target = None;
@@ -92,19 +87,23 @@ impl Chain {
             change.undone.push(undone);
         } else if let Some(point) = reorg.to_apply.pop() {
             reorg.fork = point;
-            let block = (self.tip_at(&point, db), self.header_at(&point, db), db.body(&point));
+            let block =
+                (self.store.tip_at(&point, db), self.store.header_at(&point, db), db.body(&point));
             let (Some(tip), Some(header), Some(body)) = block else {
                 self.reject_branch(point, None, db, change);
                 return Some(reorg);
             };
             // A block that a certified seal proves by its hash is not validated again (§12).
-            let proven = self.tree.get(&point.hash).is_some_and(|entry| entry.proven);
+            let proven = self.entry(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
                 true => Ok(()),
                 false => self.check_body_within_budget(&header.header, &body, budget)?,
             };
             match verdict {
-                Ok(()) => change.applied.push(self.apply_block(tip, &header.header, body, db)),
+                Ok(()) => {
+                    let moved = self.best.apply_block(tip, &header.header, body, &self.seals, db);
+                    change.applied.push(moved);
+                }
                 Err(why) => self.reject_branch(point, Some(why), db, change),
             }
         }
@@ -114,13 +113,15 @@ impl Chain {
     /// One step of a rollback (`Finality::pending_rollback_to`): undoes the last block. False when
     /// the event must end, because the block cannot be read or is sealed.
     fn roll_back(&mut self, to: &Point, db: &mut Overlay, change: &mut Change) -> bool {
-        if self.tip.point == *to {
+        if self.tip().point == *to {
             self.finality.pending_rollback_to = None;
             self.reorg_target = None;
             self.choose_reorg_target(db);
             return true;
         }
-        let Some(undone) = self.undo_tip_block(db) else { return false };
+        let Some(undone) = self.best.undo_tip_block(&self.store, &self.seals, db) else {
+            return false;
+        };
         change.undone.push(undone);
         true
     }
@@ -135,7 +136,7 @@ impl Chain {
         budget: &mut SignatureBudget,
     ) -> Option<Result<(), Refusal>> {
         let rules = self.rules();
-        if let Err(why) = rules.check_body_content(header, body, &self.state) {
+        if let Err(why) = rules.check_body_content(header, body, self.best.state()) {
             return Some(Err(why));
         }
         for message in &body.messages {
@@ -153,50 +154,6 @@ impl Chain {
         Some(Ok(()))
     }
 
-    fn apply_block(
-        &mut self,
-        tip: ChainTip,
-        header: &Header,
-        body: Rc<BlockBody>,
-        db: &mut Overlay,
-    ) -> Moved {
-        let undo = self.apply_to_state(header, &body.messages);
-        let record = MainRecord { hash: tip.point.hash, undo };
-        db.put(Table::Main, tables::height_key(tip.point.height), &record);
-        history::add(db, tip.point.height);
-        self.tip = tip;
-        Moved { point: tip.point, body }
-    }
-
-    /// Moves the state on by the next block of the best chain.
-    pub(super) fn apply_to_state(&mut self, header: &Header, messages: &[Tx]) -> Undo {
-        let is_marked = self.is_marked(header, &self.state.anchor_of(header.round));
-        self.state.apply_with_mark(self.block_beats(header.round), header, messages, is_marked)
-    }
-
-    /// Undoes the last block of the best chain. `None` when that is sealed, or a record of it
-    /// cannot be read.
-    fn undo_tip_block(&mut self, db: &mut Overlay) -> Option<Moved> {
-        let point = self.tip.point;
-        if point == self.newest_adopted_seal().point() {
-            // A sealed block is never undone.
-            return None;
-        }
-        let record = tables::main_record(db, point.height)?;
-        let (header, body) = (self.header_at(&point, db)?, db.body(&point)?);
-        let parent = self.parent_of(&header.header, db)?;
-        self.state.undo_with_beats(
-            self.block_beats(header.header.round),
-            &header.header,
-            &body.messages,
-            record.undo,
-        );
-        db.delete(Table::Main, tables::height_key(point.height));
-        history::remove(db, point.height);
-        self.tip = parent;
-        Some(Moved { point, body })
-    }
-
     /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is
     /// `None` when the block is not invalid, but cannot be read: then it may be fetched again.
     fn reject_branch(
@@ -207,17 +164,9 @@ impl Chain {
         change: &mut Change,
     ) {
         if let Some(why) = why {
-            self.record_breach_if_sealed(&point, why, db);
+            self.finality.on_refused(&point, why, &self.store, db);
         }
-        for gone in self.tree.remove_branch(&point.hash) {
-            self.delete_block(&gone.point, db);
-            self.invalid_blocks.extend(why.map(|why| (gone.point.hash, why)));
-        }
-        self.invalid_blocks.extend(why.map(|why| (point.hash, why)));
-        while self.invalid_blocks.len() > INVALID_BLOCKS_MAX {
-            self.invalid_blocks.pop_front();
-        }
-        self.delete_block(&point, db);
+        self.store.delete_branch(point, why, db);
         change.refused.extend(why.map(|why| (point, why)));
         self.reorg_target = None;
         self.choose_reorg_target(db);
@@ -225,37 +174,26 @@ impl Chain {
 
     /// Looks for the best chain among all full blocks in memory.
     pub(super) fn choose_reorg_target(&mut self, db: &dyn Reader) {
-        for full in self.tree.full_block_points() {
+        for full in self.store.tree.full_block_points() {
             self.consider_as_target(full, db);
         }
-    }
-
-    /// Deletes the bodies of blocks whose headers were in memory only, and have left it.
-    fn delete_orphan_bodies(&mut self, db: &mut Overlay) {
-        for point in std::mem::take(&mut self.orphan_bodies) {
-            db.delete(Table::Bodies, tables::point_key(&point));
-        }
-    }
-
-    /// Deletes what the database holds of a block that is in no chain any more.
-    pub(super) fn delete_block(&self, point: &Point, db: &mut Overlay) {
-        db.delete(Table::Headers, tables::point_key(point));
-        db.delete(Table::Bodies, tables::point_key(point));
     }
 
     /// Makes a full block the target if its chain is better than the present target's, or than ours
     /// when there is none.
     pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn Reader) {
-        let Some(entry) = self.tree.get(&point.hash) else { return };
+        let Some(entry) = self.entry(&point.hash) else { return };
         if self.awaits_certificate(entry, db) {
             return;
         }
         let candidate = entry.as_tip();
         let other = match &self.reorg_target {
-            Some(target) => self.tip_at(target, db).unwrap_or(self.tip),
-            None => self.tip,
+            Some(target) => self.store.tip_at(target, db).unwrap_or(*self.tip()),
+            None => *self.tip(),
         };
-        if self.is_better(&candidate, &other, db) && !self.descends_from_declined(candidate, db) {
+        let fork = std::iter::successors(Some(candidate), |at| self.store.parent_tip(at, db));
+        let fork = fork.map(|at| at.point).take_while(|at| !self.is_main(at, db));
+        if self.store.is_better(&candidate, &other, db) && !self.declined.contains_any(fork) {
             self.reorg_target = Some(point);
         }
     }

@@ -7,8 +7,6 @@
 
 use std::collections::BTreeSet;
 
-use super::{Chain, ChainTip};
-use crate::contract::tables::Reader;
 use crate::rules::written::record_number;
 use crate::types::clock::Height;
 use crate::types::extension::reserve::Refused;
@@ -46,30 +44,17 @@ impl DeclinedBlocks {
         self.blocks.retain(|it| it.height > sealed);
         self.blocks.len() < before
     }
-}
 
-impl Chain {
-    /// Declines the blocks that come with records of these writers from now on.
-    pub(crate) fn set_declined_writers(&mut self, writers: BTreeSet<Refused>, db: &dyn Reader) {
+    /// Sets whose records are declined from now on. Returns whether that has released any block.
+    pub(super) fn set_writers(&mut self, writers: BTreeSet<Refused>) -> bool {
         let is_relaxed =
-            !writers.is_superset(&self.declined.writers) && !writers.contains(&Refused::Everybody);
-        self.declined.writers = writers;
-        if is_relaxed && !std::mem::take(&mut self.declined.blocks).is_empty() {
-            self.revision += 1;
-            self.choose_reorg_target(db);
-        }
+            !writers.is_superset(&self.writers) && !writers.contains(&Refused::Everybody);
+        self.writers = writers;
+        is_relaxed && !std::mem::take(&mut self.blocks).is_empty()
     }
 
-    /// Whether this block itself is declined.
-    pub(crate) fn is_declined(&self, point: &Point) -> bool {
-        self.declined.blocks.contains(point)
-    }
-
-    /// Whether the way from the best chain to this block leads through a declined one.
-    pub(super) fn descends_from_declined(&self, tip: ChainTip, db: &dyn Reader) -> bool {
-        !self.declined.blocks.is_empty()
-            && std::iter::successors(Some(tip), |at| self.parent_tip(at, db))
-                .take_while(|at| !self.is_main(&at.point, db))
-                .any(|at| self.is_declined(&at.point))
+    /// Whether one of these blocks is declined. While none is, the iterator is not run.
+    pub(super) fn contains_any(&self, blocks: impl IntoIterator<Item = Point>) -> bool {
+        !self.blocks.is_empty() && blocks.into_iter().any(|it| self.blocks.contains(&it))
     }
 }

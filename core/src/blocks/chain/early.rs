@@ -35,9 +35,9 @@ impl Chain {
         if let Some(early) =
             self.early.take_if(|early| has_slot_begun(&self.network, early.earliest_slot, now))
         {
-            self.load_tree(early.lowest_height.max(self.newest_adopted_seal().height.next()), db);
+            self.load_tree(early.lowest_height.max(self.seals.adopted().height.next()), db);
             self.forget_future_blocks(now);
-            self.trim_tree();
+            self.store.trim(self.best.tip(), &self.seals);
             self.choose_reorg_target(db);
         }
     }
@@ -50,7 +50,7 @@ impl Chain {
         if self.awaits_seal() || self.has_work() {
             return;
         }
-        if self.tip.at.is_none_or(|at| has_slot_begun(&self.network, at, now)) {
+        if self.tip().at.is_none_or(|at| has_slot_begun(&self.network, at, now)) {
             return;
         }
         let Some(parent) = self.last_block_not_in_future(now, db) else { return };
@@ -60,7 +60,7 @@ impl Chain {
         // turns out to be invalid.
         self.load_tree(self.lowest_rival_tip_height(&parent, db), db);
         self.forget_future_blocks(now);
-        self.trim_tree();
+        self.store.trim(self.best.tip(), &self.seals);
     }
 
     /// Leaves out early blocks when the node starts. They are in the database, and often make the
@@ -68,11 +68,11 @@ impl Chain {
     /// itself is early, the clock may be wrong, and they stay.
     pub fn skip_early(&mut self, now: Timestamp, db: &dyn Reader) {
         let is_early = |at| !has_slot_begun(&self.network, at, now);
-        if self.awaits_seal() || self.tip.at.is_some_and(is_early) {
+        if self.awaits_seal() || self.tip().at.is_some_and(is_early) {
             return;
         }
         // An early block may be lower than all that are in memory.
-        for (point, stored) in tables::headers(db, self.newest_adopted_seal().height.next()) {
+        for (point, stored) in tables::headers(db, self.seals.adopted().height.next()) {
             self.note_if_future_slot(point.height, &stored.header.header, now);
         }
         if self.early.is_some() {
@@ -99,10 +99,10 @@ impl Chain {
     /// Drops all early blocks from memory, and remembers where to find them.
     fn forget_future_blocks(&mut self, now: Timestamp) {
         let all: Vec<_> =
-            self.tree.entries().map(|entry| (entry.point, entry.header.clone())).collect();
+            self.store.tree.entries().map(|entry| (entry.point, entry.header.clone())).collect();
         for (point, header) in all {
             if self.note_if_future_slot(point.height, &header.header, now) {
-                self.forget_branch(&point.hash);
+                self.store.forget_branch(&point.hash);
             }
         }
         self.reorg_target = None;
@@ -111,12 +111,12 @@ impl Chain {
     /// The last block of the best chain whose slot has begun. `None` when the newest sealed block
     /// is too early, too.
     fn last_block_not_in_future(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
-        let mut tip = self.tip;
+        let mut tip = *self.tip();
         while tip.at.is_some_and(|at| !has_slot_begun(&self.network, at, now)) {
-            if tip.point == self.newest_adopted_seal().point() {
+            if tip.point == self.seals.adopted().point() {
                 return None;
             }
-            tip = self.parent_tip(&tip, db)?;
+            tip = self.store.parent_tip(&tip, db)?;
         }
         Some(tip)
     }
@@ -173,7 +173,10 @@ mod tests {
         let (mut node, present, _) = ahead();
         clock_says(&mut node, 2);
         let tip = present.header.hash();
-        assert!(node.chain.tree.get(&tip).is_some(), "only what is in memory is looked at then");
+        assert!(
+            node.chain.store.tree.get(&tip).is_some(),
+            "only what is in memory is looked at then"
+        );
     }
 
     #[test]
@@ -197,7 +200,7 @@ mod tests {
         let now = node.builder.network.clock.start_of(Round(7), Slot(0));
         node.event(1_000, |it, db| it.chain.skip_early(now, db));
         clock_says(&mut node, EARLY);
-        assert!(node.chain.tree.get(&early[0].header.hash()).is_some());
+        assert!(node.chain.store.tree.get(&early[0].header.hash()).is_some());
     }
 
     #[test]

@@ -20,14 +20,6 @@
 //!
 //! Blocks that left the tree stay in the database until the seal is adopted.
 //!
-//! These blocks conflict with a seal:
-//!
-//! - another block at the height of the sealed one;
-//! - a lower block that is no ancestor of the sealed one, which is known only once the headers up
-//!   to the sealed block are here;
-//! - a higher block that does not descend from the sealed one;
-//! - a child of the sealed block in the same round, because a seal closes its round.
-//!
 //! A certificate that is not adopted yet can still be discarded (§2, §12): when the network file
 //! contradicts it, or when it is below a listed checkpoint and a peer shows another one. Keys of
 //! former voters may have signed it.
@@ -38,16 +30,18 @@ mod tests;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::path::{ForkPath, previous_of};
-use super::{Chain, ChainTip, Change, Entry, HeaderVerdict};
+use super::best::ForkPath;
+use super::conflicts::SealConflicts;
+use super::store::{BlockStore, previous_of};
+use super::{Chain, Change};
 use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
-use crate::rules::state::ChainState;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};
+use crate::types::extension::reserve::Refused;
 use crate::types::hash::{BlockHash, Hash};
-use crate::types::header::{Header, SignedHeader};
+use crate::types::header::SignedHeader;
 use crate::types::network::{Listed, Source};
 use crate::types::point::{Point, SealRef};
 
@@ -118,19 +112,36 @@ impl Finality {
             self.pending_rollback_to = Some(to);
         }
     }
+
+    /// Whether the best chain's block of this height is not about to be rolled back.
+    pub(super) fn keeps(&self, height: Height) -> bool {
+        self.pending_rollback_to.is_none_or(|to| height <= to.height)
+    }
+
+    /// Called for each block that our rules refuse. When it is an ancestor of a certified block, or
+    /// that block itself, the voters have made final what we hold to be invalid, and the node
+    /// cannot go on.
+    pub(super) fn on_refused(
+        &mut self,
+        point: &Point,
+        why: Refusal,
+        store: &BlockStore,
+        db: &dyn Reader,
+    ) {
+        let newest_known = self.newest_seal_with_header;
+        let mut at = newest_known.point();
+        while at.height > point.height {
+            let below = store.header_at(&at, db).and_then(|header| previous_of(&header.header));
+            let Some(below) = below else { return };
+            at = below;
+        }
+        if at == *point {
+            self.record_breach(Breach::Refused { index: newest_known.index, why });
+        }
+    }
 }
 
 impl Chain {
-    /// The newest certified seal that this chain has been told of.
-    pub(crate) fn newest_certified(&self) -> &Checkpoint {
-        self.seals.certified()
-    }
-
-    /// The newest certified round seal. Quick seals do not count.
-    pub(crate) fn newest_round_seal(&self) -> &Checkpoint {
-        self.seals.certified_round_seal()
-    }
-
     /// Index of the newest certified seal that this chain has been told of.
     pub fn certified_index(&self) -> u64 {
         self.seals.certified().index
@@ -150,7 +161,7 @@ impl Chain {
     /// Whether a certified or listed seal is not adopted yet. Until it is, this node does not
     /// forge, and it cannot check headers that name the seal.
     pub fn awaits_seal(&self) -> bool {
-        self.newest_adopted_seal().index < self.awaited_seal().index
+        self.seals.adopted().index < self.awaited_seal().index
     }
 
     /// Whether the best chain is being rolled back. Until that is done, our tip may not go through
@@ -171,7 +182,7 @@ impl Chain {
         if !self.seals.add_certified(seal) {
             return;
         }
-        if let Some(why) = self.why_invalid(&seal.block) {
+        if let Some(why) = self.store.why_invalid(&seal.block) {
             self.finality.record_breach(Breach::Refused { index: seal.index, why });
         }
         self.enforce_seal(seal, db);
@@ -198,7 +209,7 @@ impl Chain {
         match self.knows(&self.finality.newest_seal_with_header.point(), db) {
             true => self.finality.newest_seal_with_header,
             // The block was dropped, so start again from the adopted seal, whose block stays.
-            false => *self.newest_adopted_seal(),
+            false => *self.seals.adopted(),
         }
     }
 
@@ -214,17 +225,17 @@ impl Chain {
         for header in headers {
             let point = header.point();
             if self.knows(&point, db) {
-                if self.tree.mark_proven(&point.hash) {
+                if self.store.tree.mark_proven(&point.hash) {
                     self.consider_as_target(point, db);
                 }
                 continue;
             }
-            if let Some(why) = self.why_invalid(&point.hash) {
+            if let Some(why) = self.store.why_invalid(&point.hash) {
                 let Some((_, next)) = self.unproven(db) else { return };
                 self.finality.record_breach(Breach::Refused { index: next.index, why });
                 return;
             }
-            let Some(parent) = self.parent_of(&header.header, db) else { return };
+            let Some(parent) = self.store.parent_of(&header.header, db) else { return };
             self.insert(point, Rc::new(header), &parent, true, now, db);
         }
         while let Some(seal) = self.seal_after(self.finality.newest_seal_with_header.index, db) {
@@ -248,86 +259,15 @@ impl Chain {
         }
     }
 
-    /// Checks a header against the seals, before its other checks. Returns a verdict when it cannot
-    /// be taken, and nothing when no seal is against it.
-    pub(super) fn check_against_seals(
-        &self,
-        point: &Point,
-        header: &Header,
-        parent: &Point,
-        db: &dyn Reader,
-    ) -> Option<HeaderVerdict> {
-        let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
-        let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
-        let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
-        if point.height <= self.newest_adopted_seal().height || listed.into_iter().any(unlisted) {
-            return conflicting;
-        }
-        if !self.awaits_seal() {
-            return None;
-        }
-        if self.seals.at_height(point.height, db).is_some_and(|seal| seal.block != point.hash) {
-            return conflicting;
-        }
-        let below = self.seals.at_height(parent.height, db);
-        if below.is_some_and(|seal| seal.point() == *parent && seal.closes(header.round)) {
-            return Some(HeaderVerdict::Refused(Refusal::RoundSealed));
-        }
-        if self.tree.get(&parent.hash).is_some() {
-            return None;
-        }
-        // A parent in memory is good: whatever conflicts with a seal leaves the memory when the
-        // seal is certified. A parent that is only in the database may be left over from a chain
-        // that was dropped. It is good when it is on the best chain and is not about to be rolled
-        // back.
-        let kept = self.finality.pending_rollback_to.is_none_or(|to| parent.height <= to.height);
-        match self.is_main(parent, db) {
-            true if kept => None,
-            true => conflicting,
-            false => Some(HeaderVerdict::Orphan),
-        }
-    }
-
-    /// Corrects which seal a block names. The block of a listed checkpoint that brings voters was
-    /// forged before anybody listed it, but counts as naming that checkpoint (§2), so that the next
-    /// round is planned with the new voters.
-    pub(super) fn with_listed_seal(&self, mut tip: ChainTip) -> ChainTip {
-        let mut listed = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
-        if let Some(found) = listed.find(|it| it.checkpoint.point() == tip.point) {
-            tip.seal = found.checkpoint.seal();
-        }
-        tip
-    }
-
     /// Replays at start the stored seals that are certified but not adopted.
     pub(super) fn load_finality(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        let adopted = *self.newest_adopted_seal();
-        if !self.is_main(&adopted.point(), db) {
-            return Err("the newest sealed block is not on the best chain");
-        }
-        self.finality = Finality::new(adopted);
+        let adopted = *self.seals.adopted();
         let last = tables::last_seal(db)?.map_or(0, |stored| stored.checkpoint().index);
         for index in adopted.index + 1..=last {
             let seal = tables::seal(db, index).ok_or("a record of table seals")?;
             self.certified(seal.checkpoint(), db);
         }
         Ok(())
-    }
-
-    /// Called for each block that our rules refuse. When it is an ancestor of a certified block, or
-    /// that block itself, the voters have made final what we hold to be invalid, and the node
-    /// cannot go on.
-    pub(super) fn record_breach_if_sealed(&mut self, point: &Point, why: Refusal, db: &dyn Reader) {
-        let newest_known = self.finality.newest_seal_with_header;
-        let mut at = newest_known.point();
-        while at.height > point.height {
-            let below = self.header_at(&at, db).and_then(|header| previous_of(&header.header));
-            let Some(below) = below else { return };
-            at = below;
-        }
-        if at == *point {
-            self.finality.record_breach(Breach::Refused { index: newest_known.index, why });
-        }
     }
 
     /// Drops the blocks that conflict with a certified seal, and sets how far the best chain is
@@ -339,14 +279,15 @@ impl Chain {
             // The sealed block is on the best chain. Cancel a rollback that would undo it as early.
             self.finality.pending_rollback_to.take_if(|to| to.height < seal.height);
         }
-        if let Some(to) = self.rollback_target(seal, path.as_ref(), db) {
+        let conflicts = SealConflicts { chain: self, seal, path: path.as_ref(), db };
+        if let Some(to) = conflicts.rollback_target() {
             self.finality.schedule_rollback(to);
         }
         if let Some(path) = &path {
             self.finality.mark_header_known(seal);
-            let has_left = self.tree.get(&seal.block).is_none() && path.fork != seal.point();
+            let has_left = self.entry(&seal.block).is_none() && path.fork != seal.point();
             let is_cut_short = is_followed && self.is_rolling_back();
-            if self.tree.take_trimmed_flag() || has_left || is_cut_short {
+            if self.store.tree.take_trimmed_flag() || has_left || is_cut_short {
                 // The sealed block, or blocks above it, may be in the database only: they left the
                 // memory while other chains were better, or were too old to be read at the last
                 // start. They are candidates for the best chain now.
@@ -359,19 +300,19 @@ impl Chain {
         }
         // Trim only after the conflicting blocks are gone: the sealed block's chain may have been
         // the lightest of all.
-        self.trim_tree();
+        self.store.trim(self.best.tip(), &self.seals);
     }
 
     /// Drops the blocks in memory that conflict with a seal, and all their descendants.
     fn drop_conflicting(&mut self, seal: &Checkpoint, path: Option<&ForkPath>, db: &dyn Reader) {
-        let conflicting = |entry: &&Entry| self.conflicts_with_seal(entry, seal, path, db);
-        let roots: Vec<BlockHash> =
-            self.tree.entries().filter(conflicting).map(|entry| entry.point.hash).collect();
+        let conflicts = SealConflicts { chain: self, seal, path, db };
+        let conflicting = self.store.tree.entries().filter(|entry| conflicts.contains(entry));
+        let roots: Vec<BlockHash> = conflicting.map(|entry| entry.point.hash).collect();
         if roots.is_empty() {
             return;
         }
         for root in roots {
-            self.forget_branch(&root);
+            self.store.forget_branch(&root);
         }
         self.reorg_target = None;
         if self.finality.pending_rollback_to.is_none() {
@@ -379,91 +320,12 @@ impl Chain {
         }
     }
 
-    /// The block to which the best chain has to be rolled back, if it leaves out the sealed block,
-    /// or goes on from there with a block that may not follow the seal.
-    fn rollback_target(
-        &self,
-        seal: &Checkpoint,
-        path: Option<&ForkPath>,
-        db: &dyn Reader,
-    ) -> Option<Point> {
-        let tip = &self.tip.point;
-        let Some(path) = path else {
-            // The sealed block is unknown, so the block that we have at its height is another one.
-            // Those below may be right.
-            let below = Height(seal.height.0.checked_sub(1)?);
-            return (tip.height >= seal.height).then(|| self.main_at(below, db)).flatten();
-        };
-        if path.fork != seal.point() {
-            return (tip.height > path.fork.height).then_some(path.fork);
-        }
-        self.has_forbidden_child(seal, db).then_some(path.fork)
-    }
-
     /// Whether the best chain, which holds a sealed block, goes on from it with a block that may
     /// not follow the seal.
-    fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
+    pub(super) fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
         let child = self.main_at(seal.height.next(), db);
-        let header = child.and_then(|child| self.header_at(&child, db));
-        header.is_some_and(|header| self.is_forbidden_child(seal, &header.header))
-    }
-
-    /// Whether a block in memory conflicts with a seal. False also for a block whose parent is in
-    /// memory and conflicts: it leaves with its parent.
-    fn conflicts_with_seal(
-        &self,
-        entry: &Entry,
-        seal: &Checkpoint,
-        path: Option<&ForkPath>,
-        db: &dyn Reader,
-    ) -> bool {
-        let height = entry.point.height;
-        if height == seal.height {
-            return entry.point.hash != seal.block;
-        }
-        let header = &entry.header.header;
-        if height < seal.height {
-            let Some(path) = path else { return false };
-            let below = height <= path.fork.height && self.is_main(&entry.point, db);
-            return !below && !path.contains(&entry.point);
-        }
-        if header.previous == seal.block {
-            return self.is_forbidden_child(seal, header);
-        }
-        // A parent in memory gets its own check. Otherwise follow the ancestors down to the seal.
-        let below = previous_of(header).filter(|_| self.tree.get(&header.previous).is_none());
-        below.is_some_and(|below| !self.descends_from_seal(below, seal, db))
-    }
-
-    /// Whether a block descends from the sealed block, and is not about to be rolled back.
-    fn descends_from_seal(&self, mut point: Point, seal: &Checkpoint, db: &dyn Reader) -> bool {
-        while point.height > seal.height {
-            if self.is_main(&point, db) {
-                let kept =
-                    self.finality.pending_rollback_to.is_none_or(|to| point.height <= to.height);
-                return kept && self.is_main(&seal.point(), db);
-            }
-            let below = self.header_at(&point, db).and_then(|header| previous_of(&header.header));
-            let Some(below) = below else { return false };
-            point = below;
-        }
-        point == seal.point()
-    }
-
-    /// Whether a child of a sealed block may not stand there: because it is of the round that the
-    /// seal closes, or because a listed checkpoint brings new voters and the child names an older
-    /// seal, so that its forger did not know of them.
-    fn is_forbidden_child(&self, seal: &Checkpoint, child: &Header) -> bool {
-        let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
-        seal.closes(child.round) || listed && child.seal.index < seal.index
-    }
-
-    /// The block of the best chain at a height.
-    pub fn main_at(&self, height: Height, db: &dyn Reader) -> Option<Point> {
-        if height == Height(0) {
-            return Some(self.tree.genesis().point);
-        }
-        tables::main_record(db, height).map(|record| Point { height, hash: record.hash })
+        let header = child.and_then(|child| self.store.header_at(&child, db));
+        header.is_some_and(|header| self.seals.is_forbidden_child(seal, &header.header))
     }
 
     /// Whether we have all headers up to the block of the newest listed checkpoint. Also true
@@ -477,13 +339,13 @@ impl Chain {
     /// Whether a seal is below the newest listed checkpoint, not adopted, and not listed itself.
     pub fn is_unconfirmed(&self, index: u64) -> bool {
         let below = self.seals.unadopted_listed_seal().is_some_and(|listed| index < listed.index);
-        below && index > self.newest_adopted_seal().index && self.network.listed(index).is_none()
+        below && index > self.seals.adopted().index && self.network.listed(index).is_none()
     }
 
     /// Forgets all certified seals above the adopted one. `is_shown` marks them as proven false.
     pub fn discard(&mut self, is_shown: bool) {
         self.seals.forget_unadopted();
-        let adopted = *self.newest_adopted_seal();
+        let adopted = *self.seals.adopted();
         self.finality.newest_seal_with_header = adopted;
         self.finality.discarded_seals = Some(Discarded { index: adopted.index + 1, is_shown });
     }
@@ -506,7 +368,7 @@ impl Chain {
     /// adopting it.
     pub(super) fn is_adoption_due(&self) -> bool {
         let finality = &self.finality;
-        let height = self.tip.point.height;
+        let height = self.tip().point.height;
         let held_up = finality.has_adoption_failed
             || finality.breach.is_some()
             || self.is_rolling_back()
@@ -525,7 +387,7 @@ impl Chain {
             self.finality.has_adoption_failed = true;
             return false;
         };
-        let (before, from) = (self.sealed().clone(), self.newest_adopted_seal().height);
+        let (before, from) = (self.sealed().clone(), self.seals.adopted().height);
         if seal.is_quick() {
             return self.adopt_quick_seal(&seal, db);
         }
@@ -565,7 +427,7 @@ impl Chain {
             self.finality.record_breach(Breach::State { index: seal.index, ours });
             return false;
         }
-        let from = self.newest_adopted_seal().height;
+        let from = self.seals.adopted().height;
         self.seals.adopt(*seal, None, db);
         self.finality.mark_header_known(seal);
         self.delete_conflicting_blocks(from, db);
@@ -574,9 +436,9 @@ impl Chain {
         // memory.
         let old = tables::main_hash(db, Height(seal.height.0.saturating_sub(FURTHER_BLOCKS_KEPT)));
         let is_further =
-            |hash: &BlockHash| self.tree.get(hash).is_some_and(|it| it.header.header.is_further());
+            |hash: &BlockHash| self.entry(hash).is_some_and(|it| it.header.header.is_further());
         if let Some(hash) = old.filter(is_further) {
-            self.tree.evict_one(hash, &self.tip);
+            self.store.tree.evict_one(hash, self.best.tip());
         }
         true
     }
@@ -587,29 +449,18 @@ impl Chain {
         let (seal, anchor) = (anchor.checkpoint, Rc::new(anchor));
         db.put(Table::States, tables::index_key(seal.index), &anchor.state);
         db.put(Table::Figures, seal.round.0.to_be_bytes().to_vec(), &anchor.state.figures);
-        self.plans.add(anchor.clone());
         self.seals.adopt(seal, Some(anchor), db);
         self.first_headers.forget_before(seal.round);
-        if let Some(block) = self.tip_at(&seal.point(), db) {
+        if let Some(block) = self.store.tip_at(&seal.point(), db) {
             // No later block may name an older seal than this one does. The oldest state still
             // needed is that of the seal on which the round of this block stands: its messages are
             // judged by it.
-            self.forget_states(block.anchor.index, db);
-            if block.point == self.tip.point {
-                let (named, present) = (block.seal, block.anchor);
-                self.state = ChainState::from_sealed(&self.sealed().state, named, present);
-                self.tip = block;
+            self.seals.forget_states(block.anchor.index, db);
+            if block.point == self.tip().point {
+                self.best.reset_to_sealed(block, &self.seals.anchor().state);
             }
         }
         self.finality.mark_header_known(&seal);
-    }
-
-    fn forget_states(&mut self, below: u64, db: &mut Overlay) {
-        self.plans.retain_anchors_from(below);
-        let end = tables::index_key(below);
-        while let Some((key, _)) = db.next(Table::States, &[]).filter(|(key, _)| *key < end) {
-            db.delete(Table::States, key);
-        }
     }
 
     /// Deletes the blocks that conflict with the seal just adopted: up to its height all that are
@@ -617,7 +468,7 @@ impl Chain {
     /// from its block. Otherwise the adoption of the later seals deletes them. `from` is the height
     /// of the seal before, below which this has been done already.
     fn delete_conflicting_blocks(&mut self, from: Height, db: &mut Overlay) {
-        let seal = *self.newest_adopted_seal();
+        let seal = *self.seals.adopted();
         let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
         // A round seal can be of the block of the quick seal before it.
         let at_height = (from == seal.height).then_some(seal.block).into_iter().collect();
@@ -632,15 +483,17 @@ impl Chain {
             survivors.advance_to(point.height);
             let stays = match point.height <= seal.height {
                 true => self.main_at(point.height, db) == Some(point),
-                false => self.header_survives_seal(&value, &survivors.at_previous_height, &seal),
+                false => tables::parse(&value).is_some_and(|stored: StoredHeader| {
+                    let header = &stored.header.header;
+                    let is_closed = header.previous == seal.block
+                        && self.seals.is_forbidden_child(&seal, header);
+                    survivors.at_previous_height.contains(&header.previous) && !is_closed
+                }),
             };
             if stays {
                 survivors.at_height.insert(point.hash);
             } else {
-                self.delete_block(&point, db);
-                for gone in self.tree.remove_branch(&point.hash) {
-                    self.delete_block(&gone.point, db);
-                }
+                self.store.delete_branch(point, None, db);
             }
             key = found;
             key.push(0);
@@ -649,20 +502,6 @@ impl Chain {
             self.reorg_target = None;
             self.choose_reorg_target(db);
         }
-    }
-
-    /// Whether a stored header above the sealed block is a child of one of these blocks, and may
-    /// follow the seal.
-    fn header_survives_seal(
-        &self,
-        value: &[u8],
-        parents: &BTreeSet<BlockHash>,
-        seal: &Checkpoint,
-    ) -> bool {
-        let Some(StoredHeader { header, .. }) = tables::parse(value) else { return false };
-        let header = &header.header;
-        let closed = header.previous == seal.block && self.is_forbidden_child(seal, header);
-        parents.contains(&header.previous) && !closed
     }
 }
 

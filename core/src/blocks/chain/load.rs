@@ -12,24 +12,22 @@
 //! damaged what was written last. An error here means that the database cannot be used.
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use super::best::BestChain;
+use super::declined::DeclinedBlocks;
 use super::finality::Finality;
-use super::path::previous_of;
 use super::sealed::CachedStateBuilder;
+use super::store::{BlockStore, previous_of};
 use super::surplus::FirstHeadersPerSlot;
-use super::tree::BlockTree;
 use super::{Chain, ChainTip, Entry};
 use crate::contract::pruned::Floor;
-use crate::contract::tables::{self, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, Reader, Table};
 use crate::finality::newest::NewestSeals;
 use crate::rules::plan::Plans;
-use crate::rules::sealed::{Anchor, SealedState};
-use crate::rules::state::ChainState;
+use crate::rules::sealed::Anchor;
 use crate::types::block::BlockBody;
 use crate::types::clock::{Height, Monotonic, Round};
-use crate::types::header::Header;
 use crate::types::key::Verifier;
 use crate::types::network::Network;
 use crate::types::point::Point;
@@ -44,8 +42,7 @@ impl Chain {
         db: &dyn Reader,
     ) -> Result<(Chain, Vec<BlockBody>), &'static str> {
         let anchor = Rc::new(Anchor::genesis(&network));
-        plans.add(anchor.clone());
-        let genesis_seal = anchor.checkpoint;
+        let seals = NewestSeals::new(anchor.clone(), network.clone(), plans).load(db)?;
         let genesis = ChainTip {
             point: anchor.checkpoint.point(),
             at: None,
@@ -54,66 +51,39 @@ impl Chain {
             anchor: anchor.seal,
         };
         let mut chain = Chain {
-            tree: BlockTree::new(genesis),
-            tip: genesis,
-            state: ChainState::genesis(&anchor),
-            cached_builder: RefCell::new(CachedStateBuilder::new(anchor.clone())),
-            seals: NewestSeals::new(anchor, &network),
+            store: BlockStore::new(network.clone(), genesis),
+            best: BestChain::new(genesis, &anchor),
+            finality: Finality::new(*seals.adopted()),
+            cached_builder: RefCell::new(CachedStateBuilder::new(anchor)),
+            seals,
             network,
-            plans,
             verifier,
             reorg_target: None,
-            invalid_blocks: VecDeque::new(),
-            equivocations: Vec::new(),
             revision: 0,
-            pins: super::PinnedBlocks::default(),
             first_headers: FirstHeadersPerSlot::default(),
-            orphan_bodies: BTreeSet::new(),
             early: None,
-            declined: super::DeclinedBlocks::default(),
-            finality: Finality::new(genesis_seal),
+            declined: DeclinedBlocks::default(),
         };
         let recent = chain.load(db)?;
         Ok((chain, recent))
     }
 
-    /// Restores seals, best chain and tree, and returns the bodies of the last two rounds.
+    /// Restores best chain and tree, and returns the bodies of the last two rounds.
     fn load(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
-        self.load_seals(db)?;
+        // This comes first, because loading puts the tip on the sealed block without asking.
+        if !self.is_main(&self.seals.adopted().point(), db) {
+            return Err("the newest sealed block is not on the best chain");
+        }
         let recent = self.load_best_chain(db)?;
         let lowest_recent = recent.last().map_or(Height(1), |(point, _)| point.height);
-        self.load_tree(lowest_recent.min(self.lowest_rival_tip_height(&self.tip, db)), db);
-        self.trim_tree();
+        self.load_tree(lowest_recent.min(self.lowest_rival_tip_height(self.best.tip(), db)), db);
+        self.store.trim(self.best.tip(), &self.seals);
         for (point, stored) in tables::headers(db, self.sealed().checkpoint.height.next()) {
-            self.first_headers.note(self.forged_slot(&stored.header.header), point.hash);
+            self.first_headers.note(&stored.header.header, point.hash, self.rule_set());
         }
         self.load_finality(db)?;
-        self.orphan_bodies = self.find_orphan_bodies(db);
+        self.store.find_orphan_bodies(self.sealed().checkpoint.height, db);
         Ok(recent.into_iter().rev().map(|(_, body)| body).collect())
-    }
-
-    /// The lowest height at which a stored chain may end that is better than the one up to `tip`
-    /// (§9). One of the same weight must be at least as high. A heavier one may be far lower:
-    /// blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows
-    /// on without them.
-    pub(super) fn lowest_rival_tip_height(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
-        let unsealed = self.sealed().checkpoint.height.next();
-        let height = tip.point.height.max(unsealed);
-        let mut lower =
-            tables::headers(db, unsealed).take_while(|(point, _)| point.height < height);
-        lower
-            .find(|(_, stored)| stored.weight > tip.weight)
-            .map_or(height, |(point, _)| point.height)
-    }
-
-    /// Bodies without a header in the database. They came before the bodies below them, so their
-    /// headers were in memory only. They are deleted, unless the same block comes again before
-    /// that.
-    fn find_orphan_bodies(&self, db: &dyn Reader) -> BTreeSet<Point> {
-        let from = tables::height_key(self.sealed().checkpoint.height);
-        let keys = tables::entries(db, Table::Bodies, from).map(|(key, _)| key);
-        let orphans = keys.filter(|key| db.get(Table::Headers, key).is_none());
-        orphans.filter_map(|key| tables::parse_point_key(&key)).collect()
     }
 
     /// Reads the best chain and its state, and returns the bodies of its last two rounds, newest
@@ -127,48 +97,38 @@ impl Chain {
         let record: tables::MainRecord =
             tables::parse(&value).ok_or("the last record of table main")?;
         let tip = Point { height: Height(height), hash: record.hash };
-        self.tip = self.tip_at(&tip, db).ok_or("the header of the last block")?;
-        let (round, _) = self.tip.at.ok_or("a block of height 0")?;
+        let last = self.store.tip_at(&tip, db).ok_or("the header of the last block")?;
+        let (round, _) = last.at.ok_or("a block of height 0")?;
         let recent = self.load_recent_bodies(tip, Round(round.0.saturating_sub(1)), db)?;
-        self.load_state(round, db)?;
+        self.load_state(tip.height, round, db)?;
         Ok(recent)
-    }
-
-    /// Reads the states of adopted seals. The last one is that of the newest.
-    fn load_seals(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        for (key, value) in tables::entries(db, Table::States, Vec::new()) {
-            let state: SealedState = tables::parse(&value).ok_or("the state of a seal")?;
-            let seal = db.get(Table::Seals, &key).ok_or("the seal of a state")?;
-            let seal: StoredSeal = tables::parse(&seal).ok_or("the seal of a state")?;
-            let checkpoint = *seal.checkpoint();
-            if state.digest() != checkpoint.state {
-                return Err("the state of a seal");
-            }
-            let anchor = Rc::new(Anchor::new(checkpoint, state));
-            self.plans.add(anchor.clone());
-            self.seals = NewestSeals::new(anchor, &self.network);
-        }
-        Ok(())
     }
 
     /// Computes the state at the end of the best chain: that of the newest adopted seal, and all
     /// blocks since.
-    fn load_state(&mut self, last: Round, db: &dyn Reader) -> Result<(), &'static str> {
+    fn load_state(
+        &mut self,
+        end: Height,
+        last: Round,
+        db: &dyn Reader,
+    ) -> Result<(), &'static str> {
         let checkpoint = self.sealed().checkpoint;
         if checkpoint.index > 0 {
-            let sealed = self.tip_at(&checkpoint.point(), db).ok_or("a sealed block")?;
-            self.state = ChainState::from_sealed(&self.sealed().state, sealed.seal, sealed.anchor);
+            let sealed = self.store.tip_at(&checkpoint.point(), db).ok_or("a sealed block")?;
+            self.best.reset_to_sealed(sealed, &self.seals.anchor().state);
         }
         let mut cached = CachedStateBuilder::new(self.sealed().clone());
         let mut listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let listed = listed.find(|listed| listed.index > checkpoint.index).copied();
         let mut height = checkpoint.height;
-        while height < self.tip.point.height {
+        while height < end {
             height = height.next();
             let point = self.main_at(height, db).ok_or("a record of table main")?;
-            let (signed, body) = self.read_block(&point, db).ok_or("a block of the best chain")?;
+            let (signed, body) =
+                self.store.read_block(&point, db).ok_or("a block of the best chain")?;
             let header = &signed.header;
-            self.apply_to_state(header, &body);
+            let tip = self.store.tip_at(&point, db).ok_or("a block of the best chain")?;
+            self.best.extend(tip, header, &body, &self.seals);
             // The builder cannot go back, and will first be asked for the end of a finished round.
             // So the last round, which may still go on, is left out.
             //
@@ -193,8 +153,9 @@ impl Chain {
         let mut recent = Vec::new();
         let mut point = tip;
         let floor = Floor::of(db);
-        while point != self.tree.genesis().point && !floor.is_above(point.height) {
+        while point != self.store.tree.genesis().point && !floor.is_above(point.height) {
             let (signed, body) = self
+                .store
                 .read_block(&point, db)
                 .map(|(signed, messages)| (signed, BlockBody::from(messages)))
                 .filter(|(signed, body)| {
@@ -216,15 +177,15 @@ impl Chain {
     /// many: the caller trims.
     pub(super) fn load_tree(&mut self, from: Height, db: &dyn Reader) {
         for (point, stored) in tables::headers(db, from) {
-            if self.tree.get(&point.hash).is_some() {
+            if self.entry(&point.hash).is_some() {
                 continue;
             }
-            let full = self.parent_is_full_at_load(&stored.header.header, from, db);
+            let full = self.store.parent_is_full_at_load(&stored.header.header, from, db);
             if !full {
                 // Left over from a chain that has been dropped.
                 continue;
             }
-            self.tree.insert(Entry {
+            self.store.tree.insert(Entry {
                 point,
                 header: Rc::new(stored.header),
                 weight: stored.weight,
@@ -238,16 +199,17 @@ impl Chain {
         }
     }
 
-    fn parent_is_full_at_load(&self, header: &Header, from: Height, db: &dyn Reader) -> bool {
-        let Some(parent) = previous_of(header) else { return false };
-        if parent.height < from {
-            // The parent is below what we read, so it is looked up. Otherwise a fork that begins
-            // there would be forgotten, and we may have been on the way to it.
-            let is_below_floor = || Floor::of(db).height == header.height;
-            return parent == self.tree.genesis().point
-                || tables::header(db, &parent).is_some()
-                || is_below_floor();
-        }
-        self.tree.get(&parent.hash).is_some_and(|entry| entry.full)
+    /// The lowest height at which a stored chain may end that is better than the one up to `tip`
+    /// (§9). One of the same weight must be at least as high. A heavier one may be far lower:
+    /// blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows
+    /// on without them.
+    pub(super) fn lowest_rival_tip_height(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
+        let unsealed = self.sealed().checkpoint.height.next();
+        let height = tip.point.height.max(unsealed);
+        let mut lower =
+            tables::headers(db, unsealed).take_while(|(point, _)| point.height < height);
+        lower
+            .find(|(_, stored)| stored.weight > tip.weight)
+            .map_or(height, |(point, _)| point.height)
     }
 }

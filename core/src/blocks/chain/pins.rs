@@ -61,33 +61,32 @@ impl Chain {
     /// Sets the block that has the highest prepare quorum: its body is fetched although it may be
     /// on no better chain. Returns whether it is another one than before.
     pub fn want(&mut self, point: Option<Point>) -> bool {
-        std::mem::replace(&mut self.pins.prepared_block, point) != point
+        std::mem::replace(&mut self.store.pins.prepared_block, point) != point
     }
 
     /// The block that has the highest prepare quorum, as set by `want`.
     pub fn wanted(&self) -> Option<Point> {
-        self.pins.prepared_block
+        self.store.pins.prepared_block
     }
 
     /// The wanted block in the tree. While its header is missing, the last of its ancestors that we
     /// have fetched.
     pub fn wanted_entry(&self) -> Option<&Entry> {
-        self.tree
-            .get(&self.pins.prepared_block?.hash)
-            .or_else(|| self.tree.get(&self.pins.last_fetched_ancestor?))
+        self.entry(&self.store.pins.prepared_block?.hash)
+            .or_else(|| self.entry(&self.store.pins.last_fetched_ancestor?))
     }
 
     /// Notes which tips the connected members show. These are the last to leave a tree that is too
     /// full. A hostile juror can make many heavy forks, but it can show only one at a time.
     pub fn set_member_tips(&mut self, tips: BTreeSet<BlockHash>) {
-        self.pins.member_tips = tips;
+        self.store.pins.member_tips = tips;
     }
 
     /// Whether the chains that members show have not all fitted into the tree, at some time since
     /// our newest certificate came. It stays so when there is room again, because a hostile juror
     /// can fill the tree again within seconds.
     pub fn was_overfull(&self) -> bool {
-        self.pins.member_tip_trimmed_at_seal == Some(self.certified_index())
+        self.store.pins.member_tip_trimmed_at_seal == Some(self.certified_index())
     }
 
     /// Like `add_header`, for a block that has a prepare quorum or is an ancestor of such a block.
@@ -98,7 +97,7 @@ impl Chain {
         header: Rc<SignedHeader>,
         db: &Overlay,
     ) -> HeaderVerdict {
-        self.pins.last_fetched_ancestor = Some(header.hash());
+        self.store.pins.last_fetched_ancestor = Some(header.hash());
         self.add_header(now, header, true, db)
     }
 }

@@ -14,13 +14,14 @@
 use std::rc::Rc;
 
 use super::{Chain, ChainTip};
+use crate::blocks::history;
 use crate::contract::tables::Reader;
 use crate::rules::beats::BlockBeats;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, Heard, SealedState};
 use crate::rules::sealed_state_builder::SealedStateBuilder;
-use crate::types::checkpoint::{Registered, Voter};
-use crate::types::clock::Round;
+use crate::types::checkpoint::{Checkpoint, Registered, Voter};
+use crate::types::clock::{Round, Timestamp};
 use crate::types::header::Header;
 use crate::types::network::{Listed, Parameter, RECORD_QUOTA_CEILING};
 use crate::types::point::{Point, SealRef};
@@ -59,11 +60,12 @@ impl CachedStateBuilder {
         db: &dyn Reader,
     ) -> Option<()> {
         if !self.builder.is_in_round(header.round) {
-            let (round, parent) = (header.round, chain.parent_of(header, db)?.as_parent());
-            let anchors = [chain.tip_at(&point, db)?.anchor, parent.anchor_of(round.previous())];
-            let plan = chain.plans.at(&anchors[0], round)?;
-            let plan_before = chain.plans.at(&anchors[1], round.previous())?;
-            let [present, before] = anchors.map(|anchor| chain.beat_schedule_at_seal(&anchor));
+            let (round, parent) = (header.round, chain.store.parent_of(header, db)?.as_parent());
+            let anchors =
+                [chain.store.tip_at(&point, db)?.anchor, parent.anchor_of(round.previous())];
+            let plan = chain.seals.plans().at(&anchors[0], round)?;
+            let plan_before = chain.seals.plans().at(&anchors[1], round.previous())?;
+            let [present, before] = anchors.map(|anchor| chain.seals.beats_at(&anchor));
             self.builder.begin_round_with_beats(
                 BlockBeats { round, present, before },
                 &chain.network,
@@ -85,7 +87,9 @@ impl Chain {
 
     /// The index of the oldest seal whose state is in use: the anchor of the sealed round.
     pub(crate) fn oldest_state_index(&self, db: &dyn Reader) -> u64 {
-        self.tip_at(&self.sealed().checkpoint.point(), db).map_or(0, |block| block.anchor.index)
+        self.store
+            .tip_at(&self.sealed().checkpoint.point(), db)
+            .map_or(0, |block| block.anchor.index)
     }
 
     /// Whether the newest adopted seal brings a parameter that this version does not know. Then it
@@ -98,29 +102,29 @@ impl Chain {
     /// The anchor of a round on the best chain. For a round after the last block this may still
     /// change: the next block may name a later seal.
     pub fn anchor_of(&self, round: Round) -> Rc<Anchor> {
-        let seal = self.state.anchor_of(round);
+        let seal = self.state().anchor_of(round);
         // States are kept from the anchor of the last sealed round on. Nobody needs the plan of an
         // older round, so any will do.
-        self.plans.anchor(&seal).unwrap_or_else(|| self.sealed().clone())
+        self.seals.anchor_or_newest(&seal)
     }
 
     /// The plan of a round on the best chain. For a round to come it may still change, like its
     /// anchor.
     pub fn plan(&self, round: Round) -> Rc<Plan> {
-        self.plans.of(&self.anchor_of(round), round)
+        self.seals.plans().of(&self.anchor_of(round), round)
     }
 
     /// The plan that a round would have with this seal as its anchor. `None` when the state of the
     /// seal is not here.
     pub fn plan_from(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
-        self.plans.at(seal, round)
+        self.seals.plans().at(seal, round)
     }
 
     /// The last block before a round on the best chain, or genesis.
     pub fn last_before(&self, round: Round, db: &dyn Reader) -> Option<ChainTip> {
-        let mut tip = self.tip;
+        let mut tip = *self.tip();
         while tip.at.is_some_and(|(of, _)| of >= round) {
-            tip = self.parent_tip(&tip, db)?;
+            tip = self.store.parent_tip(&tip, db)?;
         }
         Some(tip)
     }
@@ -183,9 +187,9 @@ impl Chain {
         settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
         let parameters = (!settings.is_empty()).then_some(parameters);
         state.bring((&voters, parameters), &self.sealed().state, &self.network);
-        let checkpoint = state.checkpoint(self.newest_adopted_seal().index + 1, height, hash);
+        let checkpoint = state.checkpoint(self.seals.adopted().index + 1, height, hash);
         let listed = Listed { checkpoint, voters: Some(voters), parameters };
-        self.newest_adopted_seal().may_precede(&checkpoint).then_some(listed)
+        self.seals.adopted().may_precede(&checkpoint).then_some(listed)
     }
 
     /// Like `state_at`, for a seal that brings a new ledger registry, sorted by address.
@@ -219,10 +223,33 @@ impl Chain {
             } else {
                 path.at(height)?
             };
-            let (header, messages) = self.read_block(&next, db)?;
+            let (header, messages) = self.store.read_block(&next, db)?;
             cached.apply(self, next, &header.header, &messages, db)?;
         }
         (cached.last_applied == *point).then(|| cached.builder.build(&self.network, renewed))
+    }
+
+    /// The checkpoint that a quick seal of this block would have as the next seal, if the rules
+    /// allow one. The block must be on the best chain, or a child of the last final block.
+    pub(crate) fn quick_seal_checkpoint(
+        &self,
+        point: &Point,
+        time: Option<Timestamp>,
+        db: &dyn Reader,
+    ) -> Option<Checkpoint> {
+        let (last, header) = (self.seals.adopted(), self.store.header_at(point, db)?);
+        let round = header.header.round;
+        let is_of_one_round = header.header.previous == last.block
+            || self.is_main(point, db) && self.first_unsealed(db)?.at?.0 == round;
+        let history = history::inclusion(db, point.height, point.height.0)?.root(point.hash.0)?;
+        let seal = last.next_quick_seal(round, *point, history, time);
+        (self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal))
+            .then_some(seal)
+    }
+
+    /// The first block of the best chain that is not final.
+    pub(crate) fn first_unsealed(&self, db: &dyn Reader) -> Option<ChainTip> {
+        self.store.tip_at(&self.main_at(self.seals.adopted().height.next(), db)?, db)
     }
 }
 

@@ -1,49 +1,40 @@
-//! Walking through the tree of blocks: parents, forks, and the better of two chains.
+//! The blocks that we hold, on whatever chain: finding, comparing and dropping them.
 //!
 //! A block is in memory or in the database, and most walks cross from one to the other. So they go
-//! through `tip_at` and `header_at`, which look in both. Whether a block is on the best chain is in
-//! table `main` of the database (`is_main`); from any other block we follow the parents down until
-//! we meet the best chain. That is what a [`Reorg`] and a [`ForkPath`] are made of.
+//! through `tip_at` and `header_at`, which look in both.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use super::{Chain, ChainTip, Entry};
-use crate::contract::tables::{self, Reader, StoredHeader};
+use super::pins::PinnedBlocks;
+use super::tree::BlockTree;
+use super::{ChainTip, Entry};
+use crate::contract::pruned::Floor;
+use crate::contract::tables::{self, Overlay, Reader, StoredHeader, Table};
+use crate::finality::newest::NewestSeals;
 use crate::rules::chain::{FirstDivergentBlock, compare_forks};
-use crate::types::clock::{Height, Round};
+use crate::rules::refusal::Refusal;
+use crate::types::block::BlockBody;
+use crate::types::clock::{Height, Timestamp};
+use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
+use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
-/// A reorganisation: what has to be done to make another chain ours. `advance` uses it up step by
-/// step.
-pub(crate) struct Reorg {
-    pub target: Point,
-    /// The last block that both chains have: ours is undone down to here.
-    pub fork: Point,
-    /// The blocks to apply above the fork, highest first.
-    pub to_apply: Vec<Point>,
-}
+/// How many invalid blocks are remembered, so that they are not fetched again.
+const INVALID_BLOCKS_MAX: usize = 1024;
 
-/// The blocks that connect some block with the best chain.
-pub(crate) struct ForkPath {
-    /// The last block that is on the best chain, too: the block itself when it is there.
-    pub fork: Point,
-    /// The blocks after the fork up to the block, lowest first.
-    pub blocks: Vec<Point>,
-}
-
-impl ForkPath {
-    /// The block of this height above the fork.
-    pub(crate) fn at(&self, height: Height) -> Option<Point> {
-        let above = height.0.checked_sub(self.fork.height.next().0)?;
-        self.blocks.get(usize::try_from(above).ok()?).copied()
-    }
-
-    /// Whether a block is one of those above the fork.
-    pub(crate) fn contains(&self, point: &Point) -> bool {
-        self.at(point.height) == Some(*point)
-    }
+/// The blocks in memory and in the database. A header in the database has its body there, too.
+pub(crate) struct BlockStore {
+    network: Rc<Network>,
+    pub(super) tree: BlockTree,
+    pub(super) pins: PinnedBlocks,
+    /// The most recently rejected blocks, oldest first. There are at most `INVALID_BLOCKS_MAX`.
+    invalid_blocks: VecDeque<(BlockHash, Refusal)>,
+    /// Bodies to be deleted from the database: they came before the blocks below them, and then
+    /// their headers, which were in memory only, left the tree.
+    orphan_bodies: BTreeSet<Point>,
 }
 
 /// The point of a header's parent. `None` for a height of 0, which only genesis has.
@@ -51,7 +42,17 @@ pub fn previous_of(header: &Header) -> Option<Point> {
     Some(Point { height: Height(header.height.0.checked_sub(1)?), hash: header.previous })
 }
 
-impl Chain {
+impl BlockStore {
+    pub(super) fn new(network: Rc<Network>, genesis: ChainTip) -> BlockStore {
+        BlockStore {
+            network,
+            tree: BlockTree::new(genesis),
+            pins: PinnedBlocks::default(),
+            invalid_blocks: VecDeque::new(),
+            orphan_bodies: BTreeSet::new(),
+        }
+    }
+
     /// A block from memory or the database, as the tip of the chain that ends there.
     pub(super) fn tip_at(&self, point: &Point, db: &dyn Reader) -> Option<ChainTip> {
         if *point == self.tree.genesis().point {
@@ -81,7 +82,7 @@ impl Chain {
         self.tip_at(&previous_of(header)?, db)
     }
 
-    pub(super) fn parent_is_full(&self, header: &Header, db: &dyn Reader) -> bool {
+    fn parent_is_full(&self, header: &Header, db: &dyn Reader) -> bool {
         let Some(point) = previous_of(header) else { return false };
         if point == self.tree.genesis().point {
             return true;
@@ -99,13 +100,14 @@ impl Chain {
         &self,
         parent: &ChainTip,
         header: &Header,
+        seals: &NewestSeals,
         db: &dyn Reader,
     ) -> bool {
         let mut point = parent.point;
         let (mut at, anchor) = (parent.at, parent.anchor);
         while at.is_some_and(|(round, _)| round == header.round) {
             let Some(below) = self.header_at(&point, db) else { return false };
-            if below.header.forger == header.forger && !self.is_marked(&below.header, &anchor) {
+            if below.header.forger == header.forger && !seals.is_marked(&below.header, &anchor) {
                 return true;
             }
             let Some(parent) = self.parent_of(&below.header, db) else { return false };
@@ -135,64 +137,9 @@ impl Chain {
         false
     }
 
-    /// Whether the chain that ends in this block is better than ours.
-    pub fn is_better_than_ours(&self, entry: &Entry, db: &dyn Reader) -> bool {
-        self.is_better(&entry.as_tip(), &self.tip, db)
-    }
-
     pub(super) fn parent_tip(&self, tip: &ChainTip, db: &dyn Reader) -> Option<ChainTip> {
         let header = self.header_at(&tip.point, db)?;
         self.parent_of(&header.header, db)
-    }
-
-    /// Whether a block is on the best chain.
-    pub fn is_main(&self, point: &Point, db: &dyn Reader) -> bool {
-        *point == self.tip.point
-            || *point == self.tree.genesis().point
-            || tables::main_hash(db, point.height) == Some(point.hash)
-    }
-
-    /// What has to be undone and applied to come to a full block. `None` when a block on the way
-    /// cannot be read.
-    pub(super) fn reorg_to(&self, target: &Point, db: &dyn Reader) -> Option<Reorg> {
-        let mut at = self.tip_at(target, db)?;
-        let mut to_apply = Vec::new();
-        while !self.is_main(&at.point, db) {
-            to_apply.push(at.point);
-            at = self.parent_tip(&at, db)?;
-        }
-        Some(Reorg { target: *target, fork: at.point, to_apply })
-    }
-
-    /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or
-    /// when it leaves the best chain below the newest adopted seal.
-    pub(super) fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<ForkPath> {
-        let mut blocks = Vec::new();
-        let mut fork = *point;
-        while !self.is_main(&fork, db) {
-            if fork.height <= self.newest_adopted_seal().height {
-                return None;
-            }
-            blocks.push(fork);
-            fork = previous_of(&self.header_at(&fork, db)?.header)?;
-        }
-        blocks.reverse();
-        Some(ForkPath { fork, blocks })
-    }
-
-    /// The round of a block, if the block is here with all blocks below it down to the newest seal.
-    pub fn round_of_full(&self, point: &Point, db: &dyn Reader) -> Option<Round> {
-        match self.tree.get(&point.hash) {
-            Some(entry) => {
-                (entry.full && entry.point == *point).then_some(entry.header.header.round)
-            }
-            // A header is written only when all blocks below it are there. But they may have been
-            // dropped since, while this one was left over: `path_to` looks.
-            None => {
-                let stored = tables::header(db, point)?;
-                self.path_to(point, db).map(|_| stored.header.header.round)
-            }
-        }
     }
 
     /// A block with its messages, which are in the database only.
@@ -202,5 +149,123 @@ impl Chain {
         db: &dyn Reader,
     ) -> Option<(Rc<SignedHeader>, Vec<Tx>)> {
         Some((self.header_at(point, db)?, tables::body(db, point)?))
+    }
+
+    pub(crate) fn timestamp_of(&self, point: &Point, db: &dyn Reader) -> Option<Timestamp> {
+        Some(self.header_at(point, db)?.header.timestamp)
+    }
+
+    /// Corrects which seal a block names. The block of a listed checkpoint that brings voters was
+    /// forged before anybody listed it, but counts as naming that checkpoint (§2), so that the next
+    /// round is planned with the new voters.
+    fn with_listed_seal(&self, mut tip: ChainTip) -> ChainTip {
+        let mut listed = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
+        if let Some(found) = listed.find(|it| it.checkpoint.point() == tip.point) {
+            tip.seal = found.checkpoint.seal();
+        }
+        tip
+    }
+
+    pub(super) fn parent_is_full_at_load(
+        &self,
+        header: &Header,
+        from: Height,
+        db: &dyn Reader,
+    ) -> bool {
+        let Some(parent) = previous_of(header) else { return false };
+        if parent.height < from {
+            // The parent is below what we read, so it is looked up. Otherwise a fork that begins
+            // there would be forgotten, and we may have been on the way to it.
+            let is_below_floor = || Floor::of(db).height == header.height;
+            return parent == self.tree.genesis().point
+                || tables::header(db, &parent).is_some()
+                || is_below_floor();
+        }
+        self.tree.get(&parent.hash).is_some_and(|entry| entry.full)
+    }
+
+    /// Writes the body of a block in the tree. Returns the blocks that are full now, parents first.
+    pub(super) fn put_body(
+        &mut self,
+        point: &Point,
+        body: BlockBody,
+        db: &mut Overlay,
+    ) -> Vec<Entry> {
+        let entry = self.tree.get(&point.hash);
+        let parent_is_full = entry.is_some_and(|it| self.parent_is_full(&it.header.header, db));
+        db.put_body(point, body);
+        self.orphan_bodies.remove(point);
+        let filled = self.tree.mark_body_stored(&point.hash, parent_is_full);
+        for Entry { point, header, weight, anchor, .. } in &filled {
+            // The header is written only now, because a header in the database promises that all
+            // blocks below it are there.
+            let (header, weight, anchor) = ((**header).clone(), *weight, *anchor);
+            let stored = StoredHeader { header, weight, anchor };
+            db.put(Table::Headers, tables::point_key(point), &stored);
+        }
+        filled
+    }
+
+    /// Drops headers when the tree holds too many. The wanted block and the chains that are being
+    /// fetched stay, however light they are.
+    pub(super) fn trim(&mut self, tip: &ChainTip, seals: &NewestSeals) {
+        let gone = self.pins.trim(&mut self.tree, tip.point.hash, seals.certified());
+        self.note_orphan_bodies(gone);
+    }
+
+    /// Drops a block and all its descendants from memory.
+    pub(super) fn forget_branch(&mut self, hash: &BlockHash) {
+        let gone = self.tree.remove_branch(hash);
+        self.note_orphan_bodies(gone);
+    }
+
+    /// Deletes a block and its descendants in memory, also from the database. With a reason, they
+    /// are remembered as invalid.
+    pub(super) fn delete_branch(&mut self, root: Point, why: Option<Refusal>, db: &mut Overlay) {
+        let gone = self.tree.remove_branch(&root.hash);
+        for point in gone.iter().map(|entry| entry.point).chain([root]) {
+            db.delete(Table::Headers, tables::point_key(&point));
+            db.delete(Table::Bodies, tables::point_key(&point));
+            self.invalid_blocks.extend(why.map(|why| (point.hash, why)));
+        }
+        while self.invalid_blocks.len() > INVALID_BLOCKS_MAX {
+            self.invalid_blocks.pop_front();
+        }
+    }
+
+    /// Why a block was refused, if we remember it as invalid.
+    pub(super) fn why_invalid(&self, hash: &BlockHash) -> Option<Refusal> {
+        self.invalid_blocks.iter().find(|(other, _)| other == hash).map(|(_, why)| *why)
+    }
+
+    /// Schedules the deletion of bodies whose headers were only in memory and have been dropped.
+    /// Full blocks stay in the database until the next seal is adopted: voters may have signed one
+    /// of them, so it may still be sealed.
+    fn note_orphan_bodies(&mut self, gone: Vec<Entry>) {
+        let orphans = gone.into_iter().filter(|entry| entry.stored && !entry.full);
+        self.orphan_bodies.extend(orphans.map(|entry| entry.point));
+    }
+
+    /// Finds the bodies that the last run left without a header, from the `sealed` height on. They
+    /// are deleted, unless the same block comes again before that.
+    pub(super) fn find_orphan_bodies(&mut self, sealed: Height, db: &dyn Reader) {
+        let from = tables::height_key(sealed);
+        let keys = tables::entries(db, Table::Bodies, from).map(|(key, _)| key);
+        let orphans = keys.filter(|key| db.get(Table::Headers, key).is_none());
+        self.orphan_bodies = orphans.filter_map(|key| tables::parse_point_key(&key)).collect();
+    }
+
+    /// Deletes the bodies of blocks whose headers were in memory only, and have left it.
+    pub(super) fn delete_orphan_bodies(&mut self, db: &mut Overlay) {
+        for point in std::mem::take(&mut self.orphan_bodies) {
+            db.delete(Table::Bodies, tables::point_key(&point));
+        }
+    }
+
+    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below
+    /// it, so questions that come with every event look only here. A peer can fill the tree with
+    /// thousands of headers, but with few tips.
+    pub(crate) fn incomplete_tips(&self) -> impl Iterator<Item = &Entry> {
+        self.tree.tips().filter(|entry| !entry.full)
     }
 }

@@ -37,14 +37,17 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use super::tree::BlockTree;
 use super::{Chain, HeaderVerdict, INCOMPLETE_MAX};
 use crate::contract::tables::Overlay;
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Now, Round, Slot};
+use crate::types::evidence::Evidence;
 use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::PublicKey;
+use crate::types::network::RuleSet;
 
 /// Blocks of one juror for one slot that we take without a voucher. Two prove that it has signed
 /// twice.
@@ -67,7 +70,11 @@ type ForgedSlot = (Round, Slot, PublicKey, Option<Height>);
 /// The first two valid headers that we have taken for each slot and juror, from the last sealed
 /// round on.
 #[derive(Default)]
-pub(crate) struct FirstHeadersPerSlot(BTreeMap<ForgedSlot, Vec<BlockHash>>);
+pub(crate) struct FirstHeadersPerSlot {
+    first: BTreeMap<ForgedSlot, Vec<BlockHash>>,
+    /// Evidence of jurors that forged two blocks for one slot, until the node takes it.
+    pub equivocations: Vec<Evidence>,
+}
 
 /// The last headers of a peer's chain, from a new surplus one on, while there are too few vouchers
 /// among them.
@@ -80,39 +87,44 @@ pub struct Unvouched {
 
 impl FirstHeadersPerSlot {
     /// Notes a valid header, unless its slot has two already.
-    pub(crate) fn note(&mut self, slot: ForgedSlot, hash: BlockHash) {
-        let first = self.0.entry(slot).or_default();
+    pub(crate) fn note(&mut self, header: &Header, hash: BlockHash, rules: RuleSet) {
+        let first = self.first.entry(forged_slot(header, rules)).or_default();
         if first.len() < UNVOUCHED_PER_SLOT_MAX && !first.contains(&hash) {
             first.push(hash);
         }
     }
 
+    /// Keeps evidence if the tree has exactly one header in the slot of this new one.
+    pub(super) fn find_equivocation(
+        &mut self,
+        new: &SignedHeader,
+        tree: &BlockTree,
+        rules: RuleSet,
+    ) {
+        let slot = forged_slot(&new.header, rules);
+        let mut same_slot = tree
+            .forged_in_slot(&new.header.forger, new.header.round, new.header.slot)
+            .filter(|entry| forged_slot(&entry.header.header, rules) == slot);
+        if let (Some(first), None) = (same_slot.next(), same_slot.next()) {
+            self.equivocations.extend(Evidence::of_blocks(&first.header, new));
+        }
+    }
+
     /// Forgets the rounds before that of a seal. No block of them can be added any more.
     pub(crate) fn forget_before(&mut self, sealed: Round) {
-        self.0.retain(|(round, ..), _| *round >= sealed);
+        self.first.retain(|(round, ..), _| *round >= sealed);
     }
 
     /// Forgets the further blocks that a seal covers.
     pub(crate) fn forget_up_to(&mut self, seal: &Checkpoint) {
-        self.0.retain(|(.., height), _| height.is_none_or(|height| height > seal.height));
+        self.first.retain(|(.., height), _| height.is_none_or(|height| height > seal.height));
     }
 }
 
 impl Chain {
-    /// The slot that a header occupies. A juror may sign only one header for each.
-    pub(super) fn forged_slot(&self, header: &Header) -> ForgedSlot {
-        let (round, slot, height) = header.signing_position();
-        (
-            round,
-            slot,
-            header.forger,
-            height.filter(|_| self.rule_set().allows_many_blocks_per_slot()),
-        )
-    }
-
     /// Whether we have taken two other headers of the same juror for the same slot before this one.
     pub fn is_surplus(&self, header: &SignedHeader) -> bool {
-        let first = self.first_headers.0.get(&self.forged_slot(&header.header));
+        let first = self.first_headers.first.get(&forged_slot(&header.header, self.rule_set()));
         first.is_some_and(|first| {
             first.len() == UNVOUCHED_PER_SLOT_MAX && !first.contains(&header.hash())
         })
@@ -177,17 +189,23 @@ impl Chain {
         let (mut verdict, mut lowest_added) = (HeaderVerdict::Known, None);
         for header in headers {
             let hash = header.hash();
-            self.pins.pin_fetched(hash);
+            self.store.pins.pin_fetched(hash);
             verdict = self.add_header(now, header, true, db);
             if verdict == HeaderVerdict::Added {
                 lowest_added.get_or_insert(hash);
             } else if verdict != HeaderVerdict::Known {
                 if let Some(lowest) = lowest_added {
-                    self.forget_branch(&lowest);
+                    self.store.forget_branch(&lowest);
                 }
                 break;
             }
         }
         verdict
     }
+}
+
+/// The slot that a header occupies. A juror may sign only one header for each.
+fn forged_slot(header: &Header, rules: RuleSet) -> ForgedSlot {
+    let (round, slot, height) = header.signing_position();
+    (round, slot, header.forger, height.filter(|_| rules.allows_many_blocks_per_slot()))
 }

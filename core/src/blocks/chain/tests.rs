@@ -7,12 +7,15 @@ use std::rc::Rc;
 use super::{Chain, ChainTip, Change, HeaderVerdict, INCOMPLETE_MAX};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{Overlay, Table, main_record, parse_point_key, point_key};
+use crate::finality::newest::NewestSeals;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::rules::refusal::Refusal;
+use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
 use crate::types::block::Block;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
+use crate::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use crate::types::rng::Rng;
 
 const FOUNDERS: u8 = 4;
@@ -386,4 +389,15 @@ fn fork_of_two_jurors_loses_against_a_quiet_round_of_the_main_network() {
     }
     assert_eq!(hostile.chain.tip().weight, 2);
     assert_eq!(honest.chain.tip().point, honest_tip);
+}
+
+impl Chain {
+    /// Gives a chain without seals rules 2 and a pace.
+    pub(crate) fn enable_quick_seals(&mut self, pace_ms: u64) {
+        let mut anchor = Anchor::genesis(&self.network);
+        let setting = |(parameter, value)| Setting { parameter, value };
+        anchor.state.later_parameters = [(BEAT_ROUNDS, 1), (PACE_MS, pace_ms)].map(setting).into();
+        let (network, plans) = (self.network.clone(), self.seals.plans().clone());
+        self.seals = NewestSeals::new(Rc::new(anchor), network, plans);
+    }
 }

@@ -65,7 +65,7 @@ impl OpenInstance {
             return;
         }
         if let Some((header, body)) =
-            inputs.chain.header_at(&point, &ctx.db).zip(ctx.db.body(&point))
+            inputs.chain.store().header_at(&point, &ctx.db).zip(ctx.db.body(&point))
         {
             let (header, ids) = ((*header).clone(), body.ids().to_vec());
             ctx.out.broadcast(peers, Message::NewBlock { header, ids });

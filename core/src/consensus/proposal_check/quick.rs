@@ -13,11 +13,12 @@ mod tests;
 use super::{ProposalCheck, ProposalCheckInputs, SealCandidate, VerdictCacheKey};
 use crate::blocks::chain::Chain;
 use crate::consensus::proposals::Verdict;
-use crate::contract::tables::Reader;
+use crate::contract::tables::{self, Reader};
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
+use crate::rules::written::record_number;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Now, Timestamp};
+use crate::types::clock::{Height, Now, Timestamp};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
 
@@ -42,7 +43,7 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
-        let last = Some(inputs.chain.newest_adopted_seal())
+        let last = Some(inputs.chain.seals().adopted())
             .filter(|it| it.is_quick() && Some(it.round) <= cache_key.last_finished_round)?;
         self.round_seal_candidate(last.round, last.point(), inputs)
     }
@@ -58,7 +59,7 @@ impl ProposalCheck {
     ) -> Verdict {
         let ProposalCheckInputs { now, chain, db, .. } = inputs;
         let point = seal.point();
-        let Some(forged) = chain.timestamp_of(&point, db) else { return Verdict::Unknown };
+        let Some(forged) = chain.store().timestamp_of(&point, db) else { return Verdict::Unknown };
         let slot_ms = chain.network().clock.slot_ms;
         if forged > now.wall.plus(CLOCK_SKEW_MS_MAX + slot_ms) {
             return Verdict::Unknown;
@@ -73,7 +74,7 @@ impl ProposalCheck {
                         && self.is_valid_step(point, chain, db)
                 }
                 false if cache_key.is_late_view => self.is_valid_step(point, chain, db),
-                false => chain.uses_quick_seals() && chain.is_main(&point, db),
+                false => chain.seals().uses_quick_seals() && chain.is_main(&point, db),
             };
         match is_ours {
             true => Verdict::Acceptable,
@@ -85,7 +86,7 @@ impl ProposalCheck {
 
     /// Whether a block is a valid child of the final one, and has no record that we refuse.
     fn is_valid_step(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
-        if child.height != chain.newest_adopted_seal().height.next() || chain.is_declined(&child) {
+        if child.height != chain.seals().adopted().height.next() || chain.is_declined(&child) {
             return false;
         }
         let known = self.last_validated.filter(|(of, _)| *of == child);
@@ -104,7 +105,7 @@ fn may_prepare_proposers_block(
     inputs: ProposalCheckInputs,
 ) -> bool {
     let ProposalCheckInputs { now, chain, db, .. } = inputs;
-    let Some(block) = chain.header_at(point, db) else { return false };
+    let Some(block) = chain.store().header_at(point, db) else { return false };
     let forged = block.header.timestamp;
     let latest = chain.next_block_time(now.wall.plus(CLOCK_SKEW_MS_MAX), db);
     Some(block.header.forger) == proposer
@@ -121,8 +122,9 @@ pub(super) fn early_view_candidate(
 ) -> Option<SealCandidate> {
     let ProposalCheckInputs { now, chain, db, .. } = inputs;
     let point = chain
+        .seals()
         .uses_quick_seals()
-        .then(|| chain.quick_seal_candidate(cache_key.is_tip_in_the_way, db))??;
+        .then(|| quick_seal_candidate(chain, cache_key.is_tip_in_the_way, db))??;
     let present = chain.quick_seal_checkpoint(&point, fresh_time(&point, now, chain, db), db)?;
     Some(SealCandidate { present, with_new_registry: None })
 }
@@ -143,10 +145,23 @@ pub(in crate::consensus) fn proposers_block_checkpoint(
 /// vouch for it then.
 fn fresh_time(point: &Point, now: Now, chain: &Chain, db: &dyn Reader) -> Option<Timestamp> {
     chain
+        .store()
         .timestamp_of(point, db)
         .filter(|it| is_within(chain.network().clock.slot_ms / 2, *it, now))
 }
 
 fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {
     time.0.abs_diff(now.wall.0) <= ms
+}
+
+/// The highest block that a quick seal can cover, if a record in the covered blocks or a
+/// waiting record needs the seal. A juror forges again in its slot only on a final block.
+fn quick_seal_candidate(chain: &Chain, record_waits: bool, db: &dyn Reader) -> Option<Point> {
+    let last = chain.last_before(chain.first_unsealed(db)?.at?.0.next(), db)?.point;
+    let has_record = |height: u64| {
+        let body = chain.main_at(Height(height), db).and_then(|it| tables::body(db, &it));
+        body.iter().flatten().any(|message| record_number(message).is_some())
+    };
+    (record_waits || (chain.seals().adopted().height.0 + 1..=last.height.0).rev().any(has_record))
+        .then_some(last)
 }

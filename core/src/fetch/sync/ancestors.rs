@@ -160,7 +160,7 @@ impl Sync {
         search.ask_at = ctx.now.mono;
         let is_step = |it: &&Entry| {
             chain.rule_set().late_views_seal_one_block()
-                && it.point.height == chain.newest_adopted_seal().height.next()
+                && it.point.height == chain.seals().adopted().height.next()
         };
         let step = chain.wanted_entry().filter(is_step).filter(|it| !it.stored);
         if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {

@@ -74,7 +74,7 @@ impl EarlyBlocks {
 
     /// Whether a block waits for the seal of its parent, which has come.
     pub(super) fn has_child_of_final_block(&self, now: Now, chain: &Chain) -> bool {
-        let parent = Some(chain.newest_adopted_seal().point());
+        let parent = Some(chain.seals().adopted().point());
         let round_seal = chain.sealed().checkpoint.index;
         self.blocks.iter().any(|it| {
             let header = &it.header.header;
@@ -95,8 +95,8 @@ impl EarlyBlocks {
         self.blocks.retain(|it| it.header.header.round.next() >= round);
         let (ready, waiting) = std::mem::take(&mut self.blocks).into_iter().partition(|block| {
             let (header, seen) = (&block.header.header, block.seal_index_at_last_check);
-            let lacks_parent = block.awaits_parent_seal
-                && header.height > chain.newest_adopted_seal().height.next();
+            let lacks_parent =
+                block.awaits_parent_seal && header.height > chain.seals().adopted().height.next();
             let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;
             !lacks_parent && self.has_slot_begun(block, now) && may_have_seal
         });

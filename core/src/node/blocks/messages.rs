@@ -84,7 +84,10 @@ impl Blocks {
         peers: &Peers,
         records: Vec<Tx>,
     ) {
-        if records.is_empty() || !self.chain.uses_quick_seals() || !self.is_masternode(peers) {
+        if records.is_empty()
+            || !self.chain.seals().uses_quick_seals()
+            || !self.is_masternode(peers)
+        {
             return;
         }
         let (state, voters) = (&self.chain.sealed().state, self.certificates.electorate());
@@ -237,7 +240,7 @@ impl Blocks {
     /// Whether a record may be needed at once by a member to which its writer has not pushed it.
     fn must_announce_records_at_once(&self, peers: &Peers) -> bool {
         let (index, voters) = (self.chain.certified_index() + 1, self.certificates.electorate());
-        self.chain.uses_quick_seals()
+        self.chain.seals().uses_quick_seals()
             && (!self.chain.rule_set().writers_push_records()
                 || peers.members_out_of_reach(index, voters.voters().len()).next().is_some())
     }

@@ -66,7 +66,7 @@ impl Blocks {
         state: Option<Rc<SealedState>>,
     ) -> bool {
         let checkpoint = certificate.checkpoint;
-        let before = *self.chain.newest_certified();
+        let before = *self.chain.seals().certified();
         if before == checkpoint || self.halt.is_halted() {
             return false;
         }
@@ -159,9 +159,7 @@ impl Blocks {
             return;
         }
         let contradiction = self.certificates.find_contradiction(&ctx.db);
-        if contradiction
-            .is_some_and(|(_, held)| held.index > self.chain.newest_adopted_seal().index)
-        {
+        if contradiction.is_some_and(|(_, held)| held.index > self.chain.seals().adopted().index) {
             // We have not adopted the contradicted seal, and its block may even be lost for good.
             // So we follow the network file instead of halting.
             self.chain.discard(false);

@@ -91,7 +91,7 @@ impl Blocks {
         // A tip promises that the chain goes through the seal that it shows. During a rollback ours
         // may not: then we show the last seal that is on it for sure.
         let seal = match self.chain.is_rolling_back() {
-            true => self.chain.newest_adopted_seal().seal(),
+            true => self.chain.seals().adopted().seal(),
             false => self.chain.certified_seal(),
         };
         let (point, weight) = (best.point, best.weight);
@@ -133,7 +133,7 @@ impl Blocks {
         // A juror forges on a proposer's block in the very event in which that becomes final, and
         // the voters wait only briefly for its block (§24).
         let follows_proposers = entry.point != self.announced_tip
-            && parent == self.chain.newest_adopted_seal().block
+            && parent == self.chain.seals().adopted().block
             && self.chain.proposers_forge_in(entry.header.header.round);
         let step = parent == self.announced_tip.hash || follows_proposers;
         (step && self.is_masternode(peers) && !self.is_offer(&entry.header))

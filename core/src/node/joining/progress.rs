@@ -204,7 +204,7 @@ impl Joining {
         let forecast =
             AdmissionForecast::new(&replica.network, replica.sealed_state(), next, &coming);
         let can_seal = !monitoring.lacks_online_quorum(replica);
-        let sealed_at = |round| can_seal.then(|| replica.chain().sealable_at(round));
+        let sealed_at = |round| can_seal.then(|| replica.chain().seals().sealable_at(round));
         let own = replica.key.public();
         keys.iter().map(|key| forecast.report(key, &self.join_requests, &own, sealed_at)).collect()
     }

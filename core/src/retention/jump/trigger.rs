@@ -50,7 +50,7 @@ impl JumpTrigger {
         is_archive: bool,
         answer_ms: u64,
     ) -> Option<(JumpCause, Monotonic)> {
-        let sealed = chain.newest_adopted_seal();
+        let sealed = chain.seals().adopted();
         let is_pruned = |peer: &Peer| {
             peer.has_blocks_from.is_some_and(|it| pruned::may_lack_block(it, sealed.height))
         };

@@ -73,7 +73,7 @@ impl Voter {
     }
 
     fn seal(&self, block: &ChainTip, has_time: bool) -> Checkpoint {
-        let time = self.chain.timestamp_of(&block.point, &self.disk).filter(|_| has_time);
+        let time = self.chain.store().timestamp_of(&block.point, &self.disk).filter(|_| has_time);
         self.chain.quick_seal_checkpoint(&block.point, time, &self.disk).unwrap()
     }
 

@@ -1,0 +1,89 @@
+//! Whether a new header may stand on its parent now. Unlike its validity, that depends on what this
+//! node has seen of seals and votes (`finality.rs`, `proposed.rs`).
+
+use super::{Chain, ChainTip, HeaderVerdict};
+use crate::contract::tables::Reader;
+use crate::rules::refusal::Refusal;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::header::Header;
+use crate::types::point::Point;
+
+/// A header that is not in the tree yet, with its parent.
+pub(super) struct Placement<'a> {
+    pub chain: &'a Chain,
+    pub point: &'a Point,
+    pub header: &'a Header,
+    pub parent: &'a ChainTip,
+    pub db: &'a dyn Reader,
+}
+
+impl Placement<'_> {
+    /// Checks a header against the seals, before its other checks. Returns a verdict when it cannot
+    /// be taken, and nothing when no seal is against it.
+    pub(super) fn check_seals(&self) -> Option<HeaderVerdict> {
+        let Placement { chain, point, header, db, .. } = *self;
+        let parent = &self.parent.point;
+        let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
+        let listed = chain.network.checkpoints.iter().map(|listed| &listed.checkpoint);
+        let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
+        if point.height <= chain.seals.adopted().height || listed.into_iter().any(unlisted) {
+            return conflicting;
+        }
+        if !chain.awaits_seal() {
+            return None;
+        }
+        if chain.seals.at_height(point.height, db).is_some_and(|seal| seal.block != point.hash) {
+            return conflicting;
+        }
+        let below = chain.seals.at_height(parent.height, db);
+        if below.is_some_and(|seal| seal.point() == *parent && seal.closes(header.round)) {
+            return Some(HeaderVerdict::Refused(Refusal::RoundSealed));
+        }
+        if chain.entry(&parent.hash).is_some() {
+            return None;
+        }
+        // A parent in memory is good: whatever conflicts with a seal leaves the memory when the
+        // seal is certified. A parent that is only in the database may be left over from a chain
+        // that was dropped. It is good when it is on the best chain and is not about to be rolled
+        // back.
+        let kept = chain.finality.keeps(parent.height);
+        match chain.is_main(parent, db) {
+            true if kept => None,
+            true => conflicting,
+            false => Some(HeaderVerdict::Orphan),
+        }
+    }
+
+    /// Checks whether a valid header may stand on its parent now. `None` means no objection.
+    pub(super) fn check_parent(&self) -> Option<HeaderVerdict> {
+        let Placement { chain, point, header, parent, db } = *self;
+        let is_parent_final = parent.point == chain.seals.adopted().point();
+        let is_parent_proposed = chain.is_proposers_block(&parent.point, db);
+        if is_parent_proposed && !is_parent_final {
+            return Some(HeaderVerdict::Orphan);
+        }
+        if !chain.seals.is_by_proposers(&parent.as_parent().anchor_of(header.round)) {
+            return self.check_same_slot_block();
+        }
+        if Some(header.timestamp) < chain.store.timestamp_of(&parent.point, db) {
+            return Some(HeaderVerdict::Refused(Refusal::Timestamp));
+        }
+        if header.is_further() {
+            let is_named = chain.wanted() == Some(*point) || chain.seals.is_certified(point, db);
+            return (!is_parent_final || !is_named).then_some(HeaderVerdict::Orphan);
+        }
+        let is_slot_taken = parent.at == Some((header.round, header.slot)) && !is_parent_proposed;
+        is_slot_taken.then_some(HeaderVerdict::Refused(Refusal::Slot))
+    }
+
+    /// Checks a further block, one in the same slot as its parent. `None` means no objection.
+    fn check_same_slot_block(&self) -> Option<HeaderVerdict> {
+        let Placement { chain, header, parent, db, .. } = *self;
+        parent.at.filter(|at| *at == (header.round, header.slot))?;
+        let pace_ms = chain.seals.plans().anchor(&parent.anchor)?.state.min_block_interval_ms()?;
+        if header.timestamp < chain.store.timestamp_of(&parent.point, db)?.plus(pace_ms) {
+            return Some(HeaderVerdict::Refused(Refusal::Timestamp));
+        }
+        (parent.point != chain.seals.adopted().point()).then_some(HeaderVerdict::Orphan)
+    }
+}
