@@ -15,6 +15,7 @@ use crate::contract::event::{Effect, Outbox, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
 use crate::contract::tables::{Batch, Overlay, Reader, Table};
+use crate::node::Setup;
 use crate::p2p::peers::Peers;
 use crate::rules::plan::{Plan, Plans};
 use crate::rules::quorum::Electorate;
@@ -121,6 +122,25 @@ pub(crate) fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
         text += &format!("\n[[founders]]\npublic_key = \"{key}\"\nendpoint = \"{endpoint}\"\n");
     }
     Rc::new(Network::parse(&text).expect("the network is valid"))
+}
+
+/// The setup of the node with this key on this disk. Its verifier knows no signature yet.
+pub(crate) fn setup(network: &Rc<Network>, number: u8, seed: Hash, disk: &Disk) -> Setup {
+    Setup {
+        network: network.clone(),
+        key: key(number),
+        seed,
+        built: Timestamp(0),
+        signed: disk.signed,
+        seen: disk.signed,
+        verifier: Verifier::default(),
+        limits: Limits::default(),
+        listen: endpoint(number),
+        public: None,
+        entry_points: Vec::new(),
+        contact: None,
+        is_metered: false,
+    }
 }
 
 /// Builds blocks, certificates and messages for a network.

@@ -175,11 +175,16 @@ impl InvariantChecker {
         }
     }
 
+    /// Reports a violation by one host.
+    pub(crate) fn blame(&mut self, time: u64, host: usize, what: impl Into<String>) {
+        self.report_violation(time, Some(host), what);
+    }
+
     /// Reports an honest node that stops itself. It has no reason to, since no key runs on two
     /// hosts.
     pub(crate) fn on_stopped(&mut self, time: u64, index: usize, host: &Host, reason: StopReason) {
         if host.honest {
-            self.report_violation(time, Some(index), format!("stops: {reason:?}"));
+            self.blame(time, index, format!("stops: {reason:?}"));
         }
     }
 
@@ -240,11 +245,7 @@ impl InvariantChecker {
             *self.honest_blocks_by_slot.entry((header.forger, round, slot, height)).or_insert(hash);
         let name = format!("block {hash} of round {round} slot {slot}");
         if other != hash {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("{name} is the second, after {other}"),
-            );
+            self.blame(time, index, format!("{name} is the second, after {other}"));
         }
         // The sender may be another host, which fetched the block before its forger crashed.
         let Some(forger) = self.participants.host_of(&header.forger).map(|host| &hosts[host])
@@ -253,21 +254,13 @@ impl InvariantChecker {
         };
         let guarded = !forger.disk.signed.is_free(round, slot);
         if !guarded {
-            self.report_violation(time, Some(index), format!("{name} is sent and was not guarded"));
+            self.blame(time, index, format!("{name} is sent and was not guarded"));
         }
         if header.is_further() && !self.seals.is_certified(&header.previous) {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("{name} is on an unsealed one of its slot"),
-            );
+            self.blame(time, index, format!("{name} is on an unsealed one of its slot"));
         }
         if tables::header(&hosts[index].disk, &signed.point()).is_none() {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("{name} is sent before it is on disk"),
-            );
+            self.blame(time, index, format!("{name} is sent before it is on disk"));
         }
     }
 
@@ -278,7 +271,7 @@ impl InvariantChecker {
         self.honest_proposers_blocks.insert(hash);
         if !self.seals.is_certified(parent) && !self.oracle.has_listed_checkpoint() {
             let what = format!("the proposer's block {hash} is on a block that is not final");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
@@ -302,11 +295,11 @@ impl InvariantChecker {
         let recent = host.clock_jump_seen_at.is_some_and(|at| time < at + clock.slot_ms * 9 / 10);
         if recent {
             let what = format!("signs {name} less than a slot after its clock was set");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
         if clock.at(host.clock.now(time).wall) != Some((record.round, record.slot)) {
             let what = format!("signs {name}, which its clock does not show");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
@@ -337,7 +330,7 @@ impl InvariantChecker {
             },
             Note::SignState { protection: ProtectionState::Unproven(_), .. } => {
                 if hosts[index].honest && !self.unproven_sign_state_hosts.contains(&index) {
-                    self.report_violation(time, Some(index), format!("{note:?}"));
+                    self.blame(time, index, format!("{note:?}"));
                 }
             }
             Note::SealConflict { ruling: Ruling::Halts, .. } => {
@@ -397,7 +390,7 @@ impl InvariantChecker {
         let closed = closed && self.held[index].is_excluded_by_seal(point, &self.oracle);
         if is_honest && hosts[index].honest && whole && !parted && !closed {
             let what = format!("refuses block {} of an honest HN: {why}", point.hash);
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
@@ -416,15 +409,11 @@ impl InvariantChecker {
         let clock = self.participants.network.clock;
         let now = clock.at(host.clock.now(time).wall).map_or(Round(0), |(round, _)| round);
         if !self.registered.contains(&sender) {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("takes a message of a stranger: {key:?}"),
-            );
+            self.blame(time, index, format!("takes a message of a stranger: {key:?}"));
         }
         if round.next() < now || round > now.next() {
             let what = format!("takes a message out of its time: {key:?} in round {now}");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
@@ -443,7 +432,7 @@ impl InvariantChecker {
         };
         if is_misbehaviour(reason) {
             let what = format!("blames honest host {other}: {reason}");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
@@ -459,11 +448,7 @@ impl InvariantChecker {
         let Answer::Submitted(Ok(id)) = answer else { return };
         let is_pooled = host.disk.get(tables::Table::Pool, &tables::pool_key(round, id)).is_some();
         if !is_pooled && !self.chain_holds(host, id) {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("answers for {id}, which is not on disk"),
-            );
+            self.blame(time, index, format!("answers for {id}, which is not on disk"));
         }
     }
 
@@ -509,11 +494,7 @@ impl InvariantChecker {
         ];
         for (what, found, most) in bounds {
             if found > most {
-                self.report_violation(
-                    time,
-                    Some(index),
-                    format!("{found} {what}, at most {most} may be"),
-                );
+                self.blame(time, index, format!("{found} {what}, at most {most} may be"));
             }
         }
     }

@@ -67,7 +67,7 @@ impl World {
             let says_so = |reason: &Reason| reason.code == code || reason.code == "clock";
             if !reasons.is_some_and(|it| it.iter().any(says_so)) {
                 let what = format!("does not say why it waits ({code})");
-                self.checks.report_violation(self.now, Some(index), what);
+                self.checks.blame(self.now, index, what);
             }
         }
     }
@@ -96,7 +96,7 @@ impl World {
         let honest: Vec<usize> = self.honest_hosts().collect();
         for index in &honest {
             if self.hosts[*index].node().is_none() {
-                self.checks.report_violation(self.now, Some(*index), "does not run after healing");
+                self.checks.blame(self.now, *index, "does not run after healing");
             }
         }
         // A host that has signed future slots stays on its own blocks until their time comes.
@@ -120,7 +120,7 @@ impl World {
             {
                 let better = self.checks.oracle.describe(&better);
                 let what = format!("holds {better}, which is better than its tip");
-                self.checks.report_violation(self.now, Some(*index), what);
+                self.checks.blame(self.now, *index, what);
             }
         }
         // If all hosts wait for future slots, nobody forges.
@@ -236,7 +236,7 @@ impl World {
             }
         }
         for (host, what) in wrong.into_iter().take(3) {
-            self.checks.report_violation(self.now, Some(host), what);
+            self.checks.blame(self.now, host, what);
         }
     }
 
@@ -268,7 +268,7 @@ impl World {
                     None if self.has_duty(host, round, slot) => {}
                     None => {
                         let what = format!("says nothing of its slot {slot} in round {round}");
-                        self.checks.report_violation(self.now, Some(host), what);
+                        self.checks.blame(self.now, host, what);
                     }
                 }
             }
@@ -324,7 +324,7 @@ impl World {
                 ),
             };
             if let Some(what) = what {
-                self.checks.report_violation(self.now, Some(index), what);
+                self.checks.blame(self.now, index, what);
             }
         }
     }
@@ -365,7 +365,7 @@ impl World {
                 |it| format!("seal {} of round {}", it.index, it.round),
             );
             let what = format!("has {newest}, and not one of round {round}");
-            self.checks.report_violation(self.now, Some(index), what);
+            self.checks.blame(self.now, index, what);
         }
     }
 
@@ -384,7 +384,7 @@ impl World {
         }
         for host in on {
             let what = "goes on with two checkpoints for its last seal";
-            self.checks.report_violation(self.now, Some(host), what);
+            self.checks.blame(self.now, host, what);
         }
     }
 

@@ -204,7 +204,7 @@ impl BusyNetwork {
         for host in 0..world.hosts.len() {
             let status = world.status(host).filter(|_| world.hosts[host].frozen_inputs.is_none());
             if status.is_some_and(|it| judge(&it).health == Health::Healthy) {
-                world.checks.report_violation(world.now, Some(host), "is healthy without a quorum");
+                world.checks.blame(world.now, host, "is healthy without a quorum");
             }
         }
     }

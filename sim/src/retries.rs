@@ -218,7 +218,7 @@ impl Run {
                 (facts.last_record_number, facts.may_be_recovering) = (number, false);
             } else if !std::mem::replace(&mut facts.may_be_recovering, true) {
                 let what = "takes its database for a restored one";
-                self.world.checks.report_violation(self.world.now, Some(host), what);
+                self.world.checks.blame(self.world.now, host, what);
             }
         }
     }

@@ -7,6 +7,7 @@
 use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, Event, PeerId};
 use hypernode_core::types::clock::Now;
+use hypernode_core::types::message::Message;
 
 use super::disk::Disk;
 use super::network::Net;
@@ -15,21 +16,14 @@ use super::participants::Participants;
 
 /// Changes what a host receives and sends, to play the attacker of a scenario.
 pub(crate) trait Script {
-    /// Whether to keep an event from the node. For example, a node that saw a signature made by its
-    /// script would conclude that its key is in use elsewhere.
-    fn hides(&mut self, _event: &Event, _scene: &ScriptContext) -> bool {
+    /// Whether to keep a message from the node. For example, a node that saw a signature made by
+    /// its script would conclude that its key is in use elsewhere.
+    fn hides(&mut self, _from: PeerId, _message: &Message, _context: &ScriptContext) -> bool {
         false
     }
 
-    /// Replaces the node's effects with those that the host carries out.
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        effects: Vec<Effect>,
-        _scene: &ScriptContext,
-    ) -> Vec<Effect> {
-        effects
-    }
+    /// Changes the node's effects into those that the host carries out.
+    fn tamper(&mut self, _: &mut Vec<Effect>, _context: &ScriptContext) {}
 }
 
 /// What a Byzantine wrapper or a script can read of its host and of the world.
@@ -48,6 +42,8 @@ pub(crate) struct ScriptContext<'a> {
     pub view: HostView<'a>,
     /// The peers that have proven who they are.
     pub ready: Vec<PeerId>,
+    /// The message of this event, and its sender.
+    pub received: Option<(PeerId, &'a Message)>,
 }
 
 /// What an event observer sees: an event of a host, and what the host is about to do.
@@ -64,3 +60,8 @@ pub(crate) struct ObservedEvent<'a> {
 
 /// A callback that sees every event of every host.
 pub(crate) type EventObserver = Box<dyn FnMut(&ObservedEvent)>;
+
+/// Drops the effects that send a message for which `is_dropped` holds.
+pub(crate) fn drop_sends(effects: &mut Vec<Effect>, mut is_dropped: impl FnMut(&Message) -> bool) {
+    effects.retain(|it| !matches!(it, Effect::Send { message, .. } if is_dropped(message)));
+}

@@ -45,7 +45,7 @@ use super::trace::Trace;
 use super::traffic::Traffic;
 use super::watch_client::WatchClient;
 
-pub(crate) use controls::VoteDropRule;
+use controls::VoteDropRule;
 use cut::VotePartition;
 use link::ConnectionOrigin;
 use relay::{IssuedRelayTicket, TicketHolder};
@@ -133,7 +133,7 @@ pub(crate) struct World {
     /// The partitions that wait for a voting step, or were triggered by one and still last.
     vote_partitions: Vec<VotePartition>,
     /// The votes that a scenario drops.
-    pub vote_drop_rules: Vec<VoteDropRule>,
+    vote_drop_rules: Vec<VoteDropRule>,
     /// The votes that `vote_drop_rules` has dropped, or that were in flight on a lost connection.
     pub votes_lost: u64,
     /// When the operators have restarted all hosts at once, to list a checkpoint.
@@ -286,8 +286,13 @@ impl World {
     }
 
     /// What a host's script sees.
-    fn context(&self, host: usize) -> ScriptContext<'_> {
-        ScriptContext { view: self.host_view(host), ready: self.ready_peers(host) }
+    fn context<'a>(&'a self, host: usize, event: &'a Event) -> ScriptContext<'a> {
+        let received = if let Event::Received { peer, message, .. } = event {
+            Some((*peer, &**message))
+        } else {
+            None
+        };
+        ScriptContext { view: self.host_view(host), ready: self.ready_peers(host), received }
     }
 
     fn perform_task(&mut self, task: Task) {
@@ -338,7 +343,7 @@ impl World {
                     let oracle = &self.checks.oracle;
                     let [worse, better] = [than.hash, better].map(|hash| oracle.describe(&hash));
                     let what = format!("follows {worse} and holds the better {better}");
-                    self.checks.report_violation(self.now, Some(host), what);
+                    self.checks.blame(self.now, host, what);
                 }
             }
         }

@@ -418,7 +418,7 @@ impl Chain {
                 return None;
             }
             blocks.push(fork);
-            fork = previous_of(&self.store.header_at(&fork, db)?.header)?;
+            fork = self.store.parent_point(&fork, db)?;
         }
         blocks.reverse();
         Some(ForkPath { fork, blocks })

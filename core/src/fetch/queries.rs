@@ -96,8 +96,7 @@ impl Chain {
         let mut at = self.best_incomplete().map(|entry| entry.point);
         while let Some(point) = at.filter(|point| !self.is_main(point, db)) {
             points.push(point);
-            let header = self.store().header_at(&point, db);
-            at = header.and_then(|header| previous_of(&header.header));
+            at = self.store().parent_point(&point, db);
         }
         points
     }

@@ -53,80 +53,57 @@ fn strip_unchanged_member_lists(db: &dyn Reader, seal: &mut Seal) {
     }
 }
 
-/// Sends one part of the encoded state at a seal.
-pub(crate) fn send_state_part(
-    ctx: &mut EventContext,
-    peer: PeerId,
-    request: u32,
-    index: u64,
-    part: u32,
-) {
-    let state = ctx.db.get(Table::States, &tables::index_key(index));
+/// Answers with one part of the encoded state at a seal.
+pub(crate) fn state_part(db: &dyn Reader, request: u32, index: u64, part: u32) -> Message {
+    let state = db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
-    let answer = match state.as_deref().and_then(|state| Some((state, state.get(from..)?))) {
+    match state.as_deref().and_then(|state| Some((state, state.get(from..)?))) {
         Some((state, rest)) if !rest.is_empty() => {
             let bytes = rest[..rest.len().min(STATE_PART_BYTES)].to_vec();
             let bytes_total = u32::try_from(state.len()).expect("values are at most 4 MiB");
             Message::State { request, bytes_total, bytes }
         }
         _ => Message::Gone { request },
-    };
-    ctx.out.send(peer, answer);
+    }
 }
 
 /// Answers with the first point of a peer's locator that is on our best chain.
-pub(crate) fn send_common_point(
-    ctx: &mut EventContext,
-    peer: PeerId,
+pub(crate) fn common_point(
+    db: &dyn Reader,
     request: u32,
     locator: &[Point],
     chain: &Chain,
-) {
-    let answer = match chain.intersect(locator, &ctx.db) {
+) -> Message {
+    match chain.intersect(locator, db) {
         Some(point) => Message::Intersect { request, point },
         None => Message::Gone { request },
-    };
-    ctx.out.send(peer, answer);
+    }
 }
 
-/// Sends the headers of our best chain above a point.
-pub(crate) fn send_headers(
-    ctx: &mut EventContext,
-    peer: PeerId,
-    request: u32,
-    above: &Point,
-    chain: &Chain,
-) {
-    let answer = match chain.headers_above(above, &ctx.db) {
+/// Answers with the headers of our best chain above a point.
+pub(crate) fn headers(db: &dyn Reader, request: u32, above: &Point, chain: &Chain) -> Message {
+    match chain.headers_above(above, db) {
         Some(headers) => Message::Headers { request, headers },
         None => Message::Gone { request },
-    };
-    ctx.out.send(peer, answer);
+    }
 }
 
 /// The headers up to a block of any fork, as far as they are above the newest seal.
-pub(crate) fn send_ancestors(
-    ctx: &mut EventContext,
-    peer: PeerId,
-    request: u32,
-    of: &Point,
-    chain: &Chain,
-) {
-    let branch = chain.branch(of, ANCESTORS_MAX, &ctx.db);
+pub(crate) fn ancestors(db: &dyn Reader, request: u32, of: &Point, chain: &Chain) -> Message {
+    let branch = chain.branch(of, ANCESTORS_MAX, db);
     let headers: Vec<_> = branch.iter().map(|header| (**header).clone()).collect();
-    let answer = match headers.last().is_some_and(|last| last.point() == *of) {
+    match headers.last().is_some_and(|last| last.point() == *of) {
         true => Message::Headers { request, headers },
         false => Message::Gone { request },
-    };
-    ctx.out.send(peer, answer);
+    }
 }
 
 /// Bodies of blocks of any fork: those of the first points, as many as fit and as we have.
-pub(crate) fn send_bodies(ctx: &mut EventContext, peer: PeerId, request: u32, points: &[Point]) {
+pub(crate) fn bodies(db: &dyn Reader, request: u32, points: &[Point]) -> Message {
     let mut bodies = Vec::new();
     let mut bytes = 0;
     for point in points {
-        let Some(body) = tables::body(&ctx.db, point) else { break };
+        let Some(body) = tables::body(db, point) else { break };
         let length = codec::encode(&body).len();
         // This body is invalid but not yet validated, and might overflow the frame.
         if length > BODY_BYTES_MAX {
@@ -138,10 +115,5 @@ pub(crate) fn send_bodies(ctx: &mut EventContext, peer: PeerId, request: u32, po
             break;
         }
     }
-    let answer = if bodies.is_empty() {
-        Message::Gone { request }
-    } else {
-        Message::Bodies { request, bodies }
-    };
-    ctx.out.send(peer, answer);
+    if bodies.is_empty() { Message::Gone { request } } else { Message::Bodies { request, bodies } }
 }

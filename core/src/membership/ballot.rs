@@ -217,7 +217,7 @@ impl BallotKeeper {
             .position(is_for_rules_2)
             .filter(|_| self.ballot.is_none() && !state.has_rules_2())
         {
-            self.upgrade.vote_on_rules_2(&mut ctx.db, true, votes.remove(at).since, network);
+            self.upgrade.vote(&mut ctx.db, state, true, votes.remove(at).since, network);
             self.store(ctx, votes.clone(), None);
         }
         if !state.may_send(&network.address_of(&self.own), network) {

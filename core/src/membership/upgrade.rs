@@ -47,30 +47,23 @@ impl UpgradeVotes {
         }
     }
 
-    /// Stores the operator's vote for or against rules 2.
-    pub(crate) fn vote_on_rules_2(
+    /// Stores the operator's vote for or against the upgrade that follows `state`: rules 2, or else
+    /// the switch.
+    pub(crate) fn vote(
         &mut self,
         db: &mut Overlay,
+        state: &SealedState,
         is_for: bool,
         round: Round,
         network: &Network,
     ) {
         let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
-        db.put(Table::OwnRecords, RowKind::Upgrade.key(&[]), &until);
-        self.rules_2_vote_expiry = Some(until);
-    }
-
-    /// Stores the operator's vote for or against the switch.
-    pub(crate) fn vote_on_switch(
-        &mut self,
-        db: &mut Overlay,
-        is_for: bool,
-        round: Round,
-        network: &Network,
-    ) {
-        let until = if is_for { decisions::vote_expiry(round, network) } else { Round(0) };
-        db.put(Table::OwnRecords, RowKind::Upgrade.key(SWITCH_VOTE_KEY_SUFFIX), &until);
-        self.switch_vote_expiry = Some(until);
+        let (suffix, expiry) = match state.has_rules_2() {
+            true => (SWITCH_VOTE_KEY_SUFFIX, &mut self.switch_vote_expiry),
+            false => (&[][..], &mut self.rules_2_vote_expiry),
+        };
+        db.put(Table::OwnRecords, RowKind::Upgrade.key(suffix), &until);
+        *expiry = Some(until);
     }
 
     /// Our vote for the switch, if it is open and we are for it.

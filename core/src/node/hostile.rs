@@ -3,18 +3,17 @@
 
 use std::rc::Rc;
 
-use super::{Node, Setup};
+use super::Node;
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Event, Fault, PeerId, Request, RequestId};
 use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
-use crate::contract::limits::Limits;
 use crate::contract::tables;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::hash::{BlockHash, Hash, TxId};
-use crate::types::key::{Signature, Verifier};
+use crate::types::key::Signature;
 use crate::types::message::{ByeReason, Message, Tip};
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
@@ -47,22 +46,7 @@ struct Fixture {
 
 /// Opens the node of founder 1 on this disk.
 pub(super) fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
-    let setup = Setup {
-        network: builder.network.clone(),
-        key: fixture::key(1),
-        seed: Hash([1; 32]),
-        built: Timestamp(0),
-        signed: disk.signed,
-        seen: disk.signed,
-        // The verifier's cache starts empty, so that each signature is verified.
-        verifier: Verifier::default(),
-        limits: Limits::default(),
-        listen: fixture::endpoint(1),
-        public: None,
-        entry_points: Vec::new(),
-        contact: None,
-        is_metered: false,
-    };
+    let setup = fixture::setup(&builder.network, 1, Hash([1; 32]), disk);
     Node::open(setup, now, disk).expect("the disk is whole")
 }
 

@@ -307,21 +307,21 @@ impl Node {
         let mut unread_bytes = 0;
         match request {
             Message::Find { request, locator } => {
-                serve::send_common_point(ctx, to, *request, locator, replica.chain());
+                ctx.out.send(to, serve::common_point(&ctx.db, *request, locator, replica.chain()));
             }
             Message::WantHeaders { request, above } => {
                 replica.blocks.serve_headers(ctx, &replica.peers, to, *request, above);
             }
             Message::WantAncestors { request, of } => {
-                serve::send_ancestors(ctx, to, *request, of, replica.chain());
+                ctx.out.send(to, serve::ancestors(&ctx.db, *request, of, replica.chain()));
                 unread_bytes = ctx.out.frame_bytes_from_output(sent_before);
             }
             Message::WantBodies { request, points } => {
-                serve::send_bodies(ctx, to, *request, points)
+                ctx.out.send(to, serve::bodies(&ctx.db, *request, points))
             }
             Message::WantSeals { request, after } => serve::send_seals(ctx, to, *request, *after),
             Message::WantState { request, index, part } => {
-                serve::send_state_part(ctx, to, *request, *index, *part);
+                ctx.out.send(to, serve::state_part(&ctx.db, *request, *index, *part));
             }
             Message::WantPast { request, question } => {
                 self.storage.answer_history_request(ctx, replica, to, *request, question)

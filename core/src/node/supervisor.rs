@@ -165,32 +165,14 @@ mod tests {
     use std::rc::Rc;
 
     use super::*;
-    use crate::contract::limits::Limits;
     use crate::contract::tables::Batch;
     use crate::fixture::{self, Disk};
-    use crate::node::Setup;
     use crate::types::clock::{Now, Timestamp};
     use crate::types::hash::Hash;
-    use crate::types::key::Verifier;
     use crate::types::message::Message;
-    use crate::types::sign::SignState;
 
     fn node() -> Node {
-        let setup = Setup {
-            network: fixture::network(1, &[]),
-            key: fixture::key(1),
-            seed: Hash::default(),
-            built: Timestamp(0),
-            signed: SignState::default(),
-            seen: SignState::default(),
-            verifier: Verifier::default(),
-            limits: Limits::default(),
-            listen: fixture::endpoint(1),
-            public: None,
-            entry_points: Vec::new(),
-            contact: None,
-            is_metered: false,
-        };
+        let setup = fixture::setup(&fixture::network(1, &[]), 1, Hash::default(), &Disk::default());
         let now = Now { wall: Timestamp(0), mono: Monotonic(0), synchronised: true };
         Node::open(setup, now, &Disk::default()).expect("an empty disk is a new node")
     }

@@ -17,7 +17,6 @@ use std::rc::Rc;
 use super::{Node, Setup};
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Event, PeerId};
-use crate::contract::limits::Limits;
 use crate::contract::note::Note;
 use crate::fixture::{self, Disk};
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
@@ -98,21 +97,10 @@ impl World {
     }
 
     fn open(&self, index: usize) -> Node {
-        let setup = Setup {
-            network: self.network.clone(),
-            key: fixture::key(u8::try_from(index).expect("few nodes") + 1),
-            seed: hash("test", &[&[u8::try_from(index).expect("few nodes")]]),
-            built: Timestamp(0),
-            signed: self.disks[index].signed,
-            seen: self.disks[index].signed,
-            verifier: self.verifier.clone(),
-            limits: Limits::default(),
-            listen: fixture::LOOPBACK,
-            public: None,
-            entry_points: Vec::new(),
-            contact: None,
-            is_metered: false,
-        };
+        let byte = u8::try_from(index).expect("few nodes");
+        let seed = hash("test", &[&[byte]]);
+        let setup = fixture::setup(&self.network, byte + 1, seed, &self.disks[index]);
+        let setup = Setup { verifier: self.verifier.clone(), listen: fixture::LOOPBACK, ..setup };
         Node::open(setup, self.now(), &self.disks[index]).expect("the disk is whole")
     }
 

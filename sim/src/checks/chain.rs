@@ -147,34 +147,22 @@ impl InvariantChecker {
     pub(crate) fn on_tip_changed(&mut self, time: u64, index: usize, host: &Host, tip: Point) {
         self.tips[index] = tip;
         if let Err(missing) = self.add_to_oracle(&host.disk, &tip) {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("block {} is not on disk", missing.hash),
-            );
+            self.blame(time, index, format!("block {} is not on disk", missing.hash));
         }
         let fault = self.oracle.get(&tip.hash).and_then(|checked| checked.fault);
         if let Some(fault) = fault.filter(|_| host.honest) {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("chain with a block {fault}: {}", tip.hash),
-            );
+            self.blame(time, index, format!("chain with a block {fault}: {}", tip.hash));
         }
         let held = &self.held[index];
         if host.honest && !held.is_quick_seal_new && held.conflicts_with_seal(&tip, &self.oracle) {
             let tip = self.oracle.describe(&tip.hash);
-            self.report_violation(
-                time,
-                Some(index),
-                format!("follows {tip}, which is beside its seal"),
-            );
+            self.blame(time, index, format!("follows {tip}, which is beside its seal"));
         }
         let block = self.oracle.get(&tip.hash).filter(|_| host.honest);
         if block.is_some_and(|block| self.held[index].has_uncertified_proposers_block(block)) {
             let tip = self.oracle.describe(&tip.hash);
             let what = format!("follows {tip} through a proposer's block without a certificate");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 

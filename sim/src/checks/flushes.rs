@@ -38,7 +38,7 @@ impl InvariantChecker {
             | Effect::Note(_)
             | Effect::Stop(_) => return,
         };
-        self.report_violation(time, Some(index), format!("{what} before its disk is flushed"));
+        self.blame(time, index, format!("{what} before its disk is flushed"));
     }
 
     /// Checks the messages that a host sends, whether it was asked for them or pushes them.
@@ -50,7 +50,7 @@ impl InvariantChecker {
         list: &[Tx],
     ) {
         if host.honest && has_unflushed_record(host, list) {
-            self.report_violation(time, Some(index), "sends a record before its disk is flushed");
+            self.blame(time, index, "sends a record before its disk is flushed");
         }
     }
 }

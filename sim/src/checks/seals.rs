@@ -127,7 +127,7 @@ impl InvariantChecker {
 
     fn on_seal_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         let Some(stored) = tables::parse::<StoredSeal>(value) else {
-            return self.report_violation(time, Some(index), "writes a seal that cannot be read");
+            return self.blame(time, index, "writes a seal that cannot be read");
         };
         let checkpoint = *stored.checkpoint();
         let (number, id) = (checkpoint.index, checkpoint.id());
@@ -135,7 +135,7 @@ impl InvariantChecker {
         let newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
         let other = held.insert(number, checkpoint).filter(|other| *other != checkpoint);
         if other.is_some() && host.honest {
-            self.report_violation(time, Some(index), format!("replaces seal {number}"));
+            self.blame(time, index, format!("replaces seal {number}"));
         }
         if stored.is_certified() {
             self.check_certificate(time, index, host, &stored.seal);
@@ -162,7 +162,7 @@ impl InvariantChecker {
         self.seals.stored_by_host.entry(index).or_default().remove(&number);
         let is_kept = host.honest && number >= Floor::of(&host.disk).seal;
         if is_kept && (number <= adopted || !host.has_trusted_checkpoint_after(adopted)) {
-            self.report_violation(time, Some(index), format!("deletes seal {number}"));
+            self.blame(time, index, format!("deletes seal {number}"));
         }
     }
 
@@ -179,7 +179,7 @@ impl InvariantChecker {
         self.seals.certified_blocks.insert(seal.certificate.checkpoint.block);
         let conflict = first && ids.len() > 1;
         if conflict && !self.seals.may_break_agreement {
-            self.report_violation(time, Some(index), format!("two checkpoints for seal {number}"));
+            self.blame(time, index, format!("two checkpoints for seal {number}"));
         }
         if first {
             if let CertificateVerdict::No(why) = self.oracle.add_certificate(&seal.certificate) {
@@ -210,7 +210,7 @@ impl InvariantChecker {
         let Some(checkpoint) = checkpoint.filter(|_| host.honest) else { return };
         if hash("state", &[value]) != checkpoint.state {
             let what = format!("keeps another state than that of seal {number}");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
         if let Some(sealed) = self.oracle.seal_by_id(&checkpoint.id()) {
             let penalties = &sealed.state.penalties;
@@ -221,7 +221,7 @@ impl InvariantChecker {
             let innocent: Vec<_> = self.honest.iter().filter(is_penalised).copied().collect();
             for key in innocent {
                 let what = format!("seal {number} has a penalty for the honest {key}");
-                self.report_violation(time, Some(index), what);
+                self.blame(time, index, what);
             }
         }
         let newest =
@@ -262,7 +262,7 @@ impl InvariantChecker {
             chained.zip(record).is_some_and(|(block, record)| block.point.hash == record.hash);
         if !same {
             let what = format!("takes back height {height}, which seal {} covers", floor.index);
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
@@ -273,19 +273,19 @@ impl InvariantChecker {
             && evidence.is_signed(&self.participants.network, &self.participants.verifier);
         if host.honest && (!good || self.honest.contains(&offence.offender)) {
             let what = format!("keeps evidence of {} against an honest HN", offence.kind);
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
     }
 
     fn on_halted(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         self.seals.halted.insert(index);
         if host.honest && !self.is_proven_halt(value) {
-            self.report_violation(time, Some(index), "halts without a proof");
+            self.blame(time, index, "halts without a proof");
         }
         let broken =
             self.seals.conflicting_indices().next().is_some() || self.seals.may_break_agreement;
         if host.honest && !broken && !self.hosts_allowed_to_halt.contains(&index) {
-            self.report_violation(time, Some(index), "halts");
+            self.blame(time, index, "halts");
         }
     }
 
@@ -332,7 +332,7 @@ impl InvariantChecker {
             self.seals.restore_counts.insert(index, host.disk.restore_count).unwrap_or_default();
         let restored = restores != host.disk.restore_count;
         if !restored && before.iter().any(|(number, seal)| now.get(number) != Some(seal)) {
-            self.report_violation(time, Some(index), "has lost a seal over a restart");
+            self.blame(time, index, "has lost a seal over a restart");
         }
         let adopted = host.disk.rows(Table::States).filter_map(|(key, _)| {
             let number = u64::from_be_bytes(key.as_slice().try_into().ok()?);

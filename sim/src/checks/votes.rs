@@ -115,14 +115,10 @@ impl InvariantChecker {
         let name = format!("a vote for seal {} view {}", vote.index, vote.view);
         if !self.has_valid_signature(vote) {
             let what = format!("passes on {name} that its voter has not signed");
-            self.report_violation(time, Some(index), what);
+            self.blame(time, index, what);
         }
         if !is_for_open_or_older_seal(vote, self.seals.next_seal_index(index)) {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("passes on {name}, which is not open"),
-            );
+            self.blame(time, index, format!("passes on {name}, which is not open"));
         }
     }
 
@@ -156,28 +152,24 @@ impl InvariantChecker {
         if let Some(held) = before.and_then(|before| before.lock) {
             let kept = record.lock.is_some_and(|lock| lock == held || lock.view > held.view);
             if !kept {
-                self.report_violation(time, Some(index), format!("forgets its lock with {name}"));
+                self.blame(time, index, format!("forgets its lock with {name}"));
             }
         }
         let position = (key, record.index, record.view, record.step);
         match self.votes.in_sign_state.insert(position, *record) {
             Some(other) if other.value != record.value => {
-                self.report_violation(
-                    time,
-                    Some(index),
-                    format!("notes a second value for {name}"),
-                );
+                self.blame(time, index, format!("notes a second value for {name}"));
             }
             // The vote is a repetition. Its quorum may have been lost with a restored backup.
             Some(_) => {}
             None if record.step == Step::Commit && !has_stored_quorum(host, record) => {
                 let what = format!("notes {name} without the quorum on its disk");
-                self.report_violation(time, Some(index), what);
+                self.blame(time, index, what);
             }
             // The vote replaces the lock of the instance before, which can then never run again.
             None if record.index > 1 && tables::seal(&host.disk, record.index - 1).is_none() => {
                 let what = format!("notes {name} without the seal before on its disk");
-                self.report_violation(time, Some(index), what);
+                self.blame(time, index, what);
             }
             None => {}
         }
@@ -243,19 +235,11 @@ impl InvariantChecker {
         }
         let name = format!("the {:?} of seal {} view {}", vote.step, vote.index, vote.view);
         if votes > 1 {
-            self.report_violation(
-                time,
-                Some(index),
-                format!("{name} has two values of one honest voter"),
-            );
+            self.blame(time, index, format!("{name} has two values of one honest voter"));
         }
         let record = self.votes.in_sign_state.get(&position).copied();
         let Some(record) = record.filter(|record| record.value == vote.value) else {
-            return self.report_violation(
-                time,
-                Some(index),
-                format!("{name} is sent and not guarded"),
-            );
+            return self.blame(time, index, format!("{name} is sent and not guarded"));
         };
         let Some(voter) = hosts.iter().position(|host| host.public_key() == vote.voter) else {
             return;
@@ -267,7 +251,7 @@ impl InvariantChecker {
             Step::Commit => self.may_commit(&hosts[voter], &record, value),
         };
         if let Err(why) = allowed {
-            self.report_violation(time, Some(voter), format!("votes in {name} {why}"));
+            self.blame(time, voter, format!("votes in {name} {why}"));
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::JumpState;
 use hypernode_core::retention::item::ITEM_BYTES_MAX;
@@ -33,22 +33,15 @@ type Notes = Rc<RefCell<Vec<(usize, Note)>>>;
 struct Liar<F>(F);
 
 impl<F: FnMut(&PastQuestion, &mut PastAnswer, &ScriptContext)> Script for Liar<F> {
-    fn tamper(
-        &mut self,
-        event: &Event,
-        mut effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let Event::Received { message: asked, .. } = event else { return effects };
-        let Message::WantPast { question, .. } = &**asked else { return effects };
-        for effect in &mut effects {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        let Some((_, Message::WantPast { question, .. })) = context.received else { return };
+        for effect in effects.iter_mut() {
             if let Effect::Send { message, .. } = effect {
                 if let Message::Past { answer, .. } = Rc::make_mut(message) {
                     self.0(question, answer, context);
                 }
             }
         }
-        effects
     }
 }
 

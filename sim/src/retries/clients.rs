@@ -130,7 +130,7 @@ impl Clients {
             wrong.push((host, format!("{text:?} is sealed a second time, as record {number}")));
         }
         for (host, what) in wrong.into_iter().take(3) {
-            world.checks.report_violation(world.now, Some(host), what);
+            world.checks.blame(world.now, host, what);
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Effect, Event, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Effect, PeerId, Request, WriteOrder};
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::FreshReadFailure;
@@ -31,13 +31,12 @@ use crate::world::World;
 struct Liar(fn(&mut Message));
 
 impl Script for Liar {
-    fn tamper(&mut self, _: &Event, mut effects: Vec<Effect>, _: &ScriptContext) -> Vec<Effect> {
-        for effect in &mut effects {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, _: &ScriptContext) {
+        for effect in effects.iter_mut() {
             if let Effect::Send { message, .. } = effect {
                 self.0(Rc::make_mut(message));
             }
         }
-        effects
     }
 }
 
@@ -104,9 +103,9 @@ struct DeafHost {
 }
 
 impl Script for DeafHost {
-    fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
-        matches!(event, Event::Received { message, .. } if !message.votes().is_empty()
-            || self.ignores_seals && matches!(**message, Message::Seals { .. }))
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+        !message.votes().is_empty()
+            || self.ignores_seals && matches!(message, Message::Seals { .. })
     }
 }
 

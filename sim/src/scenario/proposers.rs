@@ -19,7 +19,7 @@ use crate::byzantine::{Byzantine, ProposerAttack};
 use crate::honest_network::{all_sealed_round, run_while, state_of};
 use crate::oracle::CheckedBlock;
 use crate::pruning::{export, import};
-use crate::world::{VoteDropRule, World};
+use crate::world::World;
 
 const SLOT_MS: u64 = 10_000;
 const ROUNDS_PER_BEAT: u64 = 3;
@@ -138,8 +138,7 @@ fn lock_that_is_older_than_a_slot_is_still_decided() {
     let index = last_seal(&world, 0).index + 1;
     // Only hosts 0 and 1 hear the prepares, and lock. No other value can get a quorum without them.
     let to = (0..world.hosts.len()).map(|host| host >= 2).collect();
-    let (step, for_ms) = (Step::Prepare, SLOT_MS);
-    world.vote_drop_rules.push(VoteDropRule { index, step, to, for_ms, since: None });
+    world.drop_votes(index, Step::Prepare, to, SLOT_MS);
     world.write_texts(0, world.round().unwrap(), 1);
     let until = world.now + 1_000;
     let lock = |world: &World, host: usize| {
@@ -210,8 +209,7 @@ fn answered_write_survives_when_its_writer_and_the_quorum_are_gone_for_good() {
     // The two who stay lock on the block, but never hear the commits.
     let index = last_seal(&world, 0).index + 1;
     let to = (0..world.hosts.len()).map(|host| stayers.contains(&host)).collect();
-    let (step, for_ms) = (Step::Commit, SLOT_MS);
-    world.vote_drop_rules.push(VoteDropRule { index, step, to, for_ms, since: None });
+    world.drop_votes(index, Step::Commit, to, SLOT_MS);
     time_write_ms(&mut world, writer);
     let answered = last_seal(&world, writer);
     (stayers.end..NODES).for_each(|host| world.switch_off(host));

@@ -3,7 +3,7 @@
 //!
 //! May import: `quiet`.
 
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::tables;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::retention::policy::Keep;
@@ -226,8 +226,8 @@ fn chain_ends_at_the_bound_until_the_voters_return() {
 struct IgnoresForks;
 
 impl Script for IgnoresForks {
-    fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
-        matches!(event, Event::Received { message, .. } if matches!(**message, Message::NewBlock { .. } | Message::Intersect { .. }))
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+        matches!(message, Message::NewBlock { .. } | Message::Intersect { .. })
     }
 }
 

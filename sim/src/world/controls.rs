@@ -153,6 +153,11 @@ impl World {
         self.heal_paths(&paths_across(sides));
     }
 
+    /// Drops the votes of one step to the hosts in `to`, for `for_ms` from the first vote on.
+    pub(crate) fn drop_votes(&mut self, index: u64, step: Step, to: Vec<bool>, for_ms: u64) {
+        self.vote_drop_rules.push(VoteDropRule { index, step, to, for_ms, since: None });
+    }
+
     /// Whether a scenario drops this message on the connection `peer`.
     pub(super) fn should_drop(&mut self, message: &Message, peer: PeerId) -> bool {
         if self.vote_drop_rules.is_empty() {

@@ -80,7 +80,7 @@ impl World {
             }
             Err(error) => {
                 host.supervisor = None;
-                self.checks.report_violation(self.now, Some(index), format!("{error}"));
+                self.checks.blame(self.now, index, format!("{error}"));
             }
         }
         self.set_timer(index);
@@ -98,7 +98,10 @@ impl World {
         // Scripts and wrappers know only events.
         let event = if let Input::Event(event) = &input { event } else { &Event::Wake };
         let mut script = self.hosts[index].script.take();
-        let hidden = script.as_mut().is_some_and(|it| it.hides(event, &self.context(index)));
+        let hidden = script.as_mut().is_some_and(|script| {
+            let context = self.context(index, event);
+            context.received.is_some_and(|(from, message)| script.hides(from, message, &context))
+        });
         let host = &mut self.hosts[index];
         host.script = script;
         host.on_clock_read();
@@ -151,7 +154,7 @@ impl World {
             }
         }
         if let Some(mut script) = self.hosts[index].script.take() {
-            effects = script.tamper(event, effects, &self.context(index));
+            script.tamper(&mut effects, &self.context(index, event));
             self.hosts[index].script = Some(script);
         }
         effects.into_iter().map(Output::Effect).chain(rest).collect()
@@ -179,7 +182,7 @@ impl World {
             return false;
         }
         *events = 0;
-        self.checks.report_violation(self.now, Some(index), "spins");
+        self.checks.blame(self.now, index, "spins");
         self.kill(index, false);
         true
     }

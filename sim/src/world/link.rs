@@ -264,7 +264,7 @@ impl World {
         let read = ExtensionMessage::from_body(kind, &bytes[FRAME_HEAD..]);
         if self.hosts[index].honest && !read.is_ok_and(|read| read.as_ref() == Some(&message)) {
             let what = format!("sends a frame of kind {kind} that no peer reads");
-            self.checks.report_violation(self.now, Some(index), what);
+            self.checks.blame(self.now, index, what);
         }
         self.checks.on_extension_sent(self.now, index, &self.hosts[index], &message);
         let frame = self.make_traced_frame(index, peers, Content::Extension(message), &bytes);
@@ -296,7 +296,7 @@ impl World {
         let same = Message::from_body(kind, body).is_ok_and(|read| read.as_ref() == Some(message));
         if !fits || !same {
             let what = format!("sends a frame of kind {kind} that no peer reads");
-            self.checks.report_violation(self.now, Some(index), what);
+            self.checks.blame(self.now, index, what);
         }
     }
 

@@ -182,7 +182,6 @@ mod tests {
 
     use super::*;
     use crate::honest_network::{adopted_seal_index, honest_network, round_ms, small_spec};
-    use crate::world::VoteDropRule;
 
     /// A network of one member in round 5, whose database has lost `seals` seals after the second
     /// one.
@@ -244,13 +243,7 @@ mod tests {
         world.hosts[0].disk.back_up();
         // Only host 0 sees both prepares, and locks the checkpoint.
         let to = vec![false, true];
-        world.vote_drop_rules.push(VoteDropRule {
-            index: 3,
-            step: Step::Prepare,
-            to,
-            for_ms: 10_000,
-            since: None,
-        });
+        world.drop_votes(3, Step::Prepare, to, 10_000);
         world.run_until(world.end_of_forging(2) + 3_000);
         world.switch_off(0);
         world.hosts[0].disk.restore();

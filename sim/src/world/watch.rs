@@ -175,7 +175,7 @@ impl World {
         let Some(what) = what.filter(|_| self.hosts[host].honest) else { return };
         let last = self.checks.violations.iter().rfind(|it| it.host == Some(host));
         if last.is_none_or(|last| last.what != what) {
-            self.checks.report_violation(self.now, Some(host), what);
+            self.checks.blame(self.now, host, what);
         }
     }
 }

@@ -70,9 +70,7 @@ impl SealConflicts<'_> {
             if chain.is_main(&point, db) {
                 return chain.finality.keeps(point.height) && chain.is_main(&seal.point(), db);
             }
-            let below =
-                chain.store.header_at(&point, db).and_then(|header| previous_of(&header.header));
-            let Some(below) = below else { return false };
+            let Some(below) = chain.store.parent_point(&point, db) else { return false };
             point = below;
         }
         point == seal.point()

@@ -32,14 +32,13 @@ use std::rc::Rc;
 
 use super::best::ForkPath;
 use super::conflicts::SealConflicts;
-use super::store::{BlockStore, previous_of};
+use super::store::BlockStore;
 use super::{Chain, Change};
 use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};
-use crate::types::extension::reserve::Refused;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::SignedHeader;
 use crate::types::network::{Listed, Source};
@@ -131,8 +130,7 @@ impl Finality {
         let newest_known = self.newest_seal_with_header;
         let mut at = newest_known.point();
         while at.height > point.height {
-            let below = store.header_at(&at, db).and_then(|header| previous_of(&header.header));
-            let Some(below) = below else { return };
+            let Some(below) = store.parent_point(&at, db) else { return };
             at = below;
         }
         if at == *point {

@@ -70,7 +70,7 @@ impl Chain {
 
     /// Restores best chain and tree, and returns the bodies of the last two rounds.
     fn load(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
-        // This comes first, because loading puts the tip on the sealed block without asking.
+        // Check this first: loading moves the tip to the sealed block, and a tip counts as main.
         if !self.is_main(&self.seals.adopted().point(), db) {
             return Err("the newest sealed block is not on the best chain");
         }

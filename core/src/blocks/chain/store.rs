@@ -77,6 +77,10 @@ impl BlockStore {
         }
     }
 
+    pub(crate) fn parent_point(&self, point: &Point, db: &dyn Reader) -> Option<Point> {
+        previous_of(&self.header_at(point, db)?.header)
+    }
+
     /// The parent of a header, if it is known here.
     pub(super) fn parent_of(&self, header: &Header, db: &dyn Reader) -> Option<ChainTip> {
         self.tip_at(&previous_of(header)?, db)

@@ -123,14 +123,16 @@ fn full_mempool_refuses_new_messages_and_makes_room_for_those_of_blocks() {
     assert_eq!(test.accept(&late, test.start_of(6)), Err(Refusal::PoolFull), "bytes count too");
 }
 
+/// Room for 100 messages: by their number, and by their bytes.
+fn limits_of_100_messages() -> [Limits; 2] {
+    let message_bytes = 100 * codec::encode(&unchecked(1, 5)).len();
+    [Limits { messages: 100, ..Limits::default() }, Limits { message_bytes, ..Limits::default() }]
+}
+
 /// Otherwise members that make thousands of pieces of evidence could crowd out all heartbeats.
 #[test]
 fn heartbeats_take_the_place_of_other_messages_and_come_first_in_a_block() {
-    let bytes = codec::encode(&unchecked(1, 5)).len();
-    for limits in [
-        Limits { messages: 100, ..Limits::default() },
-        Limits { message_bytes: 100 * bytes, ..Limits::default() },
-    ] {
+    for limits in limits_of_100_messages() {
         let mut test = Fixture::new();
         test.mempool = Mempool::new(limits);
         for number in 0..100 {
@@ -284,11 +286,7 @@ fn counts_match_a_recount_after_random_changes() {
 
 #[test]
 fn messages_that_the_chain_holds_make_room_for_new_ones() {
-    let bytes = codec::encode(&unchecked(1, 5)).len();
-    for limits in [
-        Limits { messages: 100, ..Limits::default() },
-        Limits { message_bytes: 100 * bytes, ..Limits::default() },
-    ] {
+    for limits in limits_of_100_messages() {
         let mut test = Fixture::new();
         test.mempool = Mempool::new(limits);
         for number in 0..100 {

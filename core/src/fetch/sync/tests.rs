@@ -183,41 +183,7 @@ impl Fixture {
             Message::Gone { request } => {
                 test.sync.on_not_found(ctx.now, from, *request, &mut test.peers);
             }
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::Messages(_)
-            | Message::NewBlock { .. }
-            | Message::Proposal(_)
-            | Message::Vote(_)
-            | Message::WantVotes { .. }
-            | Message::Votes(_)
-            | Message::Prepared(_)
-            | Message::WantSeals { .. }
-            | Message::Seals { .. }
-            | Message::WantState { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::Past { .. }
-            | Message::WantPast { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_)
-            | Message::WantBodies { .. }
-            | Message::Find { .. }
-            | Message::WantAncestors { .. }
-            | Message::WantHeaders { .. } => panic!("{message:?} is no answer"),
+            _ => panic!("{message:?} is no answer"),
         });
     }
 
@@ -286,42 +252,7 @@ fn answer(first: Point, behaviour: &Behaviour, message: &Message) -> Option<Mess
                 false => Message::Bodies { request: *request, bodies },
             }
         }
-        Message::Hello(_)
-        | Message::Ping { .. }
-        | Message::Pong { .. }
-        | Message::Proposal(_)
-        | Message::Vote(_)
-        | Message::WantVotes { .. }
-        | Message::Votes(_)
-        | Message::Prepared(_)
-        | Message::WantSeals { .. }
-        | Message::Seals { .. }
-        | Message::WantState { .. }
-        | Message::State { .. }
-        | Message::Addresses(_)
-        | Message::Join(_)
-        | Message::Joined { .. }
-        | Message::Sending(_)
-        | Message::Revoked(_)
-        | Message::Recoveries(_)
-        | Message::Floor(_)
-        | Message::Space(_)
-        | Message::Cold(_)
-        | Message::Past { .. }
-        | Message::WantPast { .. }
-        | Message::Watch(_)
-        | Message::Test(_)
-        | Message::Tip(_)
-        | Message::Have(_)
-        | Message::Want(_)
-        | Message::Messages(_)
-        | Message::NewBlock { .. }
-        | Message::Bye(_)
-        | Message::Bodies { .. }
-        | Message::Intersect { .. }
-        | Message::Headers { .. }
-        | Message::WantAncestors { .. }
-        | Message::Gone { .. } => return None,
+        _ => return None,
     })
 }
 

@@ -450,7 +450,8 @@ fn sealed_state_is_served_in_parts() {
     let whole: Vec<u8> = (0..=255).cycle().take(STATE_PART_BYTES + 10).collect();
     test.disk.entries.insert((Table::States, index_key(7)), whole.clone());
     let mut part = |index, part| {
-        let (_, sent) = test.event(|_, ctx| serve::send_state_part(ctx, PeerId(2), 1, index, part));
+        let (_, sent) = test
+            .event(|_, ctx| ctx.out.send(PeerId(2), serve::state_part(&ctx.db, 1, index, part)));
         sent.into_iter().next().expect("an answer").1
     };
     let mut got = Vec::new();

@@ -80,7 +80,7 @@ impl Blocks {
             }
             ctx.out.send(to, Message::Tip(self.own_tip(ctx.now)));
         }
-        serve::send_headers(ctx, to, request, above, &self.chain);
+        ctx.out.send(to, serve::headers(&ctx.db, request, above, &self.chain));
     }
 
     /// Our tip in the form in which we announce it to peers.

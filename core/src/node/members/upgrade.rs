@@ -55,15 +55,8 @@ impl Members {
         if !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
-        let round = replica.voting_round(ctx.now);
-        match replica.sealed_state().has_rules_2() {
-            true => {
-                self.ballot.upgrade.vote_on_switch(&mut ctx.db, is_for, round, &replica.network)
-            }
-            false => {
-                self.ballot.upgrade.vote_on_rules_2(&mut ctx.db, is_for, round, &replica.network)
-            }
-        }
+        let (state, round) = (replica.sealed_state(), replica.voting_round(ctx.now));
+        self.ballot.upgrade.vote(&mut ctx.db, state, is_for, round, &replica.network);
         Ok(())
     }
 

@@ -6,9 +6,8 @@ mod liars;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::super::{Node, Setup};
+use super::super::Node;
 use crate::contract::event::{Effect, Event, Fault, PeerId};
-use crate::contract::limits::Limits;
 use crate::contract::note::{Note, Ruling};
 use crate::fetch::serve;
 use crate::fetch::sync::WINDOW_MAX;
@@ -16,7 +15,7 @@ use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::types::block::Block;
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Verifier;
 use crate::types::message::{ByeReason, Message, Tip};
@@ -78,30 +77,27 @@ impl Server {
     fn answer(&mut self, message: &Message) -> Vec<Message> {
         let forged = self.forged.as_mut().filter(|_| !matches!(message, Message::WantSeals { .. }));
         let from = forged.unwrap_or(&mut self.single_node);
-        let network = from.builder.network.clone();
-        let mut ctx = fixture::event_context(&network, 1, &from.disk);
-        let peer = PeerId(0);
-        if let Message::WantSeals { request, after } = message {
-            serve::send_seals(&mut ctx, peer, *request, *after);
-        }
-        if let Message::Find { request, .. }
-        | Message::WantHeaders { request, .. }
-        | Message::WantBodies { request, .. } = message
-        {
-            if self.gone {
-                return vec![Message::Gone { request: *request }];
+        let SingleNode { builder, disk, chain, .. } = &*from;
+        vec![match message {
+            Message::WantSeals { request, after } => {
+                let mut ctx = fixture::event_context(&builder.network, 1, disk);
+                serve::send_seals(&mut ctx, PeerId(0), *request, *after);
+                fixture::sent(&mut ctx).remove(0).1
             }
-        }
-        if let Message::Find { request, locator } = message {
-            serve::send_common_point(&mut ctx, peer, *request, locator, &from.chain);
-        }
-        if let Message::WantHeaders { request, above } = message {
-            serve::send_headers(&mut ctx, peer, *request, above, &from.chain);
-        }
-        if let Message::WantBodies { request, points } = message {
-            serve::send_bodies(&mut ctx, peer, *request, points);
-        }
-        fixture::sent(&mut ctx).into_iter().map(|(_, message)| message).collect()
+            Message::Find { request, .. }
+            | Message::WantHeaders { request, .. }
+            | Message::WantBodies { request, .. }
+                if self.gone =>
+            {
+                Message::Gone { request: *request }
+            }
+            Message::Find { request, locator } => {
+                serve::common_point(disk, *request, locator, chain)
+            }
+            Message::WantHeaders { request, above } => serve::headers(disk, *request, above, chain),
+            Message::WantBodies { request, points } => serve::bodies(disk, *request, points),
+            _ => return Vec::new(),
+        }]
     }
 }
 
@@ -122,22 +118,9 @@ struct World {
 }
 
 fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
-    let setup = Setup {
-        network: builder.network.clone(),
-        // This key is not registered, so the node is an observer.
-        key: key(30),
-        seed: Hash([1; 32]),
-        built: Timestamp(0),
-        signed: disk.signed,
-        seen: disk.signed,
-        verifier: builder.verifier.clone(),
-        limits: Limits::default(),
-        listen: fixture::endpoint(30),
-        public: None,
-        entry_points: Vec::new(),
-        contact: None,
-        is_metered: false,
-    };
+    // This key is not registered, so the node is an observer.
+    let mut setup = fixture::setup(&builder.network, 30, Hash([1; 32]), disk);
+    setup.verifier = builder.verifier.clone();
     Node::open(setup, now, disk).expect("the disk is whole")
 }
 

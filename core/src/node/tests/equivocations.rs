@@ -4,7 +4,6 @@
 
 use super::*;
 use crate::contract::discovery::DialFailure;
-use crate::contract::limits::Limits;
 use crate::contract::status::Status;
 use crate::contract::tables::Overlay;
 use crate::fixture::ChainBuilder;
@@ -39,21 +38,9 @@ impl Line {
         let (verifier, now_ms) = (Verifier::default(), network.clock.origin.0);
         let mut line = Line { network, verifier, nodes, disks, now_ms, sent: Vec::new() };
         for number in 1..=3 {
-            let setup = Setup {
-                network: line.network.clone(),
-                key: fixture::key(number),
-                seed: hash("line", &[&[number]]),
-                built: Timestamp(0),
-                signed: line.disks[0].signed,
-                seen: line.disks[0].signed,
-                verifier: line.verifier.clone(),
-                limits: Limits::default(),
-                listen: fixture::LOOPBACK,
-                public: None,
-                entry_points: Vec::new(),
-                contact: None,
-                is_metered: false,
-            };
+            let seed = hash("line", &[&[number]]);
+            let mut setup = fixture::setup(&line.network, number, seed, &line.disks[0]);
+            (setup.verifier, setup.listen) = (line.verifier.clone(), fixture::LOOPBACK);
             let disk = &line.disks[0];
             line.nodes.push(Node::open(setup, line.now(), disk).expect("the disk is empty"));
         }

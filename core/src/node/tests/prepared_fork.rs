@@ -5,7 +5,6 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::contract::limits::Limits;
 use crate::contract::tables::Overlay;
 use crate::fixture::ChainBuilder;
 use crate::rules::quorum::Electorate;
@@ -34,21 +33,8 @@ impl Fixture {
         let wall = builder.network.clock.origin.plus(SLOT_MS / 2);
         let now = Now { wall, mono: Monotonic(1_000_000), synchronised: true };
         let disk = Disk::default();
-        let setup = Setup {
-            network: builder.network.clone(),
-            key: fixture::key(1),
-            seed: hash("agreed", &[]),
-            built: Timestamp(0),
-            signed: disk.signed,
-            seen: disk.signed,
-            verifier: builder.verifier.clone(),
-            limits: Limits::default(),
-            listen: fixture::endpoint(1),
-            public: None,
-            entry_points: Vec::new(),
-            contact: None,
-            is_metered: false,
-        };
+        let mut setup = fixture::setup(&builder.network, 1, hash("agreed", &[]), &disk);
+        setup.verifier = builder.verifier.clone();
         let node = Node::open(setup, now, &disk).expect("the disk is empty");
         let mut test = Fixture { builder, node, disk, now, closed: Vec::new() };
         test.connect(4);

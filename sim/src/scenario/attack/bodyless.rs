@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, TxId, hash};
@@ -16,7 +16,7 @@ use hypernode_core::types::message::Message;
 use crate::checks::Violation;
 use crate::participants::Participants;
 use crate::scenario::runner::{self, Observations};
-use crate::script::{Script, ScriptContext};
+use crate::script::{Script, ScriptContext, drop_sends};
 
 /// The round of the attack. Its jurors are drawn from genesis, so they are known from the start.
 const ATTACK_ROUND: Round = Round(1);
@@ -113,48 +113,29 @@ impl HeaderSender {
 }
 
 impl Script for HeaderSender {
-    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
-        let Message::NewBlock { header, .. } = &**message else { return false };
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+        let Message::NewBlock { header, .. } = message else { return false };
         header.header.forger == self.key.public()
     }
 
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let mut tampered = Vec::with_capacity(effects.len());
-        for effect in effects {
-            let Effect::Send { message, .. } = &effect else {
-                tampered.push(effect);
-                continue;
-            };
-            let own = |header: &SignedHeader| {
-                header.header.forger == self.key.public() && header.header.round == ATTACK_ROUND
-            };
-            if let Message::NewBlock { header, ids } = &**message {
-                if own(header) {
-                    if !std::mem::replace(&mut self.has_scheduled, true) {
-                        self.schedule_headers(header, ids, context);
-                    }
-                    continue;
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        let key = self.key.public();
+        let is_hidden = |forger, round| forger == key && round == ATTACK_ROUND;
+        let own = |it: &SignedHeader| is_hidden(it.header.forger, it.header.round);
+        drop_sends(effects, |message| match message {
+            Message::NewBlock { header, ids } if own(header) => {
+                if !std::mem::replace(&mut self.has_scheduled, true) {
+                    self.schedule_headers(header, ids, context);
                 }
-            } else if let Message::Tip(tip) = &**message {
-                let hidden = context.view.oracle.get(&tip.point.hash);
-                if hidden
-                    .is_some_and(|it| it.forger == self.key.public() && it.round == ATTACK_ROUND)
-                {
-                    continue;
-                }
-            } else if let Message::Headers { headers, .. } = &**message {
-                if headers.iter().any(own) {
-                    continue;
-                }
+                true
             }
-            tampered.push(effect);
-        }
+            Message::Tip(tip) => {
+                let block = context.view.oracle.get(&tip.point.hash);
+                block.is_some_and(|it| is_hidden(it.forger, it.round))
+            }
+            Message::Headers { headers, .. } => headers.iter().any(own),
+            _ => false,
+        });
         while let Some(entry) =
             self.scheduled.first_entry().filter(|it| *it.key() <= context.view.time)
         {
@@ -162,9 +143,8 @@ impl Script for HeaderSender {
             if let Message::NewBlock { header, .. } = &*message {
                 self.announced_hashes.borrow_mut().push(header.hash());
             }
-            tampered.push(Effect::Send { peers: context.ready.clone(), message });
+            effects.push(Effect::Send { peers: context.ready.clone(), message });
         }
-        tampered
     }
 }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Height, Round, Slot};
@@ -78,17 +78,11 @@ impl Flooder {
 }
 
 impl Script for Flooder {
-    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
-        matches!(&**message, Message::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+        matches!(message, Message::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        mut effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
         if context.view.time >= self.starts_at && self.evidence_txs.is_empty() {
             self.make_evidence(context);
             let ids: Vec<TxId> = self.evidence_txs.keys().copied().collect();
@@ -97,16 +91,14 @@ impl Script for Flooder {
                 message: Rc::new(Message::Have(ids.to_vec())),
             }));
         }
-        let Event::Received { peer, message, .. } = event else { return effects };
-        if let Message::Want(ids) = &**message {
+        if let Some((peer, Message::Want(ids))) = context.received {
             let asked: Vec<Tx> =
                 ids.iter().filter_map(|id| self.evidence_txs.get(id).cloned()).collect();
             if !asked.is_empty() {
                 let message = Rc::new(Message::Messages(asked));
-                effects.push(Effect::Send { peers: vec![*peer], message });
+                effects.push(Effect::Send { peers: vec![peer], message });
             }
         }
-        effects
     }
 }
 

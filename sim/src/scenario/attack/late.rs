@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
@@ -16,7 +16,7 @@ use hypernode_core::types::tx::Tx;
 
 use crate::checks::Violation;
 use crate::scenario::runner::{self, Observations};
-use crate::script::{Script, ScriptContext};
+use crate::script::{Script, ScriptContext, drop_sends};
 
 /// Rounds of a run.
 const ROUNDS: u64 = 5;
@@ -72,8 +72,8 @@ struct WithheldBlock {
 
 impl Withholder {
     /// Whether the attacker sends this message. It withholds its block of a round's last slot.
-    fn should_send(&mut self, message: &Rc<Message>, context: &ScriptContext) -> bool {
-        if let Message::NewBlock { header, .. } = &**message {
+    fn should_send(&mut self, message: &Message, context: &ScriptContext) -> bool {
+        if let Message::NewBlock { header, .. } = message {
             let (fields, point) = (&header.header, header.point());
             let last = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
             // Skip the last round, since the run would end before the consequences show.
@@ -81,16 +81,16 @@ impl Withholder {
                 return true;
             }
             if self.held.as_ref().is_none_or(|held| held.point != point) {
-                let (round, announcement) = (fields.round, message.clone());
+                let (round, announcement) = (fields.round, Rc::new(message.clone()));
                 self.held = Some(WithheldBlock { point, round, announcement, body: None });
             }
             return false;
         }
         let held = self.held.as_ref().map(|held| held.point);
-        if let Message::Tip(tip) = &**message {
+        if let Message::Tip(tip) = message {
             return Some(tip.point) != held;
         }
-        if let Message::Headers { headers, .. } = &**message {
+        if let Message::Headers { headers, .. } = message {
             return held.is_none() || headers.iter().all(|header| Some(header.point()) != held);
         }
         // The attacker's own votes would reveal the withheld block.
@@ -98,13 +98,13 @@ impl Withholder {
     }
 
     /// Whether this event is the moment to publish the withheld block of `round`.
-    fn is_time_to_publish(&self, event: &Event, effects: &[Effect], round: Round) -> bool {
+    fn should_publish(&self, context: &ScriptContext, effects: &[Effect], round: Round) -> bool {
         match self.publish_when {
             Moment::Sealed => effects.iter().any(|effect| {
                 matches!(effect, Effect::Note(Note::Sealed { round: of, .. }) if *of == round)
             }),
             Moment::Committed => {
-                let Event::Received { message, .. } = event else { return false };
+                let Some((_, message)) = context.received else { return false };
                 let mut votes = message.votes().iter();
                 votes.any(|vote| vote.step == Step::Commit && vote.value.is_some())
             }
@@ -113,27 +113,17 @@ impl Withholder {
 }
 
 impl Script for Withholder {
-    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
-        let Message::WantBodies { points, .. } = &**message else { return false };
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+        let Message::WantBodies { points, .. } = message else { return false };
         self.published.borrow().iter().any(|(point, ..)| points.contains(point))
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
         let due = self
             .held
             .as_ref()
-            .is_some_and(|held| self.is_time_to_publish(event, &effects, held.round));
-        let passes = |effect: &Effect| {
-            let Effect::Send { message, .. } = effect else { return true };
-            self.should_send(message, context)
-        };
-        let mut tampered: Vec<Effect> = effects.into_iter().filter(passes).collect();
+            .is_some_and(|held| self.should_publish(context, effects, held.round));
+        drop_sends(effects, |message| !self.should_send(message, context));
         if let Some(held) = &mut self.held {
             if held.body.is_none() {
                 held.body = tables::body(context.view.disk, &held.point);
@@ -142,20 +132,16 @@ impl Script for Withholder {
         if let Some(held) = self.held.take_if(|_| due) {
             let body = held.body.unwrap_or_default();
             self.published.borrow_mut().push((held.point, held.round, body));
-            tampered
-                .push(Effect::Send { peers: context.ready.clone(), message: held.announcement });
+            effects.push(Effect::Send { peers: context.ready.clone(), message: held.announcement });
         }
-        if let Event::Received { peer, message, .. } = event {
-            if let Message::WantBodies { request, points } = &**message {
-                let shown = self.published.borrow();
-                let body = shown.iter().find(|(point, ..)| points.first() == Some(point));
-                if let Some((.., body)) = body {
-                    let answer = Message::Bodies { request: *request, bodies: vec![body.clone()] };
-                    tampered.push(Effect::Send { peers: vec![*peer], message: Rc::new(answer) });
-                }
+        if let Some((peer, Message::WantBodies { request, points })) = context.received {
+            let shown = self.published.borrow();
+            let body = shown.iter().find(|(point, ..)| points.first() == Some(point));
+            if let Some((.., body)) = body {
+                let answer = Message::Bodies { request: *request, bodies: vec![body.clone()] };
+                effects.push(Effect::Send { peers: vec![peer], message: Rc::new(answer) });
             }
         }
-        tampered
     }
 }
 

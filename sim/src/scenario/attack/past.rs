@@ -4,7 +4,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::tables::{self, StoredSeal, Table};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
@@ -74,26 +74,19 @@ struct FalseSealServer {
 }
 
 impl FalseSealServer {
-    fn seal_request(&self, event: &Event, context: &ScriptContext) -> Option<(PeerId, u32, u64)> {
-        let Event::Received { peer, message, .. } = event else { return None };
-        let Message::WantSeals { request, after } = &**message else { return None };
-        (context.view.time >= self.starts_at).then_some((*peer, *request, *after))
+    fn seal_request(&self, context: &ScriptContext) -> Option<(PeerId, u32, u64)> {
+        let (peer, Message::WantSeals { request, after }) = context.received? else { return None };
+        (context.view.time >= self.starts_at).then_some((peer, *request, *after))
     }
 }
 
 impl Script for FalseSealServer {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        self.seal_request(event, context).is_some()
+    fn hides(&mut self, _: PeerId, _: &Message, context: &ScriptContext) -> bool {
+        self.seal_request(context).is_some()
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let mut tampered = effects;
-        for effect in tampered.iter_mut().filter(|_| context.view.time >= self.starts_at) {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        for effect in effects.iter_mut().filter(|_| context.view.time >= self.starts_at) {
             let Effect::Send { message, .. } = effect else { continue };
             if let Message::Tip(tip) = &**message {
                 let mut tip = *tip;
@@ -101,7 +94,7 @@ impl Script for FalseSealServer {
                 *message = Rc::new(Message::Tip(tip));
             }
         }
-        if let Some((peer, request, after)) = self.seal_request(event, context) {
+        if let Some((peer, request, after)) = self.seal_request(context) {
             // A peer with newer seals gets the old ones too, since the attacker has no others.
             let skipped =
                 usize::try_from(if after < FORGED_SEALS { after } else { 0 }).unwrap_or(0);
@@ -110,9 +103,8 @@ impl Script for FalseSealServer {
             let is_newcomer = context.view.net.remote_host(peer) == NEWCOMER;
             self.answers_total_and_newcomer.set((all + 1, newcomer + u64::from(is_newcomer)));
             let message = Rc::new(Message::Seals { request, seals });
-            tampered.push(Effect::Send { peers: vec![peer], message });
+            effects.push(Effect::Send { peers: vec![peer], message });
         }
-        tampered
     }
 }
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{BlockHash, Hash};
@@ -154,26 +154,18 @@ impl PrivateProposer {
 }
 
 impl Script for PrivateProposer {
-    fn hides(&mut self, event: &Event, _scene: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
         message.votes().iter().any(|vote| vote.voter == self.key.public())
     }
 
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let mut tampered = Vec::with_capacity(effects.len());
-        for effect in effects {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        for effect in std::mem::take(effects) {
             if let Effect::Send { peers, message } = effect {
-                tampered.extend(self.send(peers, message, context));
+                effects.extend(self.send(peers, message, context));
             } else {
-                tampered.push(effect);
+                effects.push(effect);
             }
         }
-        tampered
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::event::Event;
+use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
@@ -79,17 +79,16 @@ struct Censor {
 }
 
 impl Script for Censor {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        let Event::Received { peer, message, .. } = event else { return false };
-        if context.view.net.remote_host(*peer) < self.attacker_count {
+    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+        if context.view.net.remote_host(from) < self.attacker_count {
             return false;
         }
-        if let Message::Tip(tip) = &**message {
+        if let Message::Tip(tip) = message {
             let (network, disk) = (&context.view.participants.network, context.view.disk);
             let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
             return is_known && !network.clock.is_finished(tip.round, context.view.now.wall);
         }
-        matches!(**message, Message::Have(_) | Message::NewBlock { .. })
+        matches!(message, Message::Have(_) | Message::NewBlock { .. })
     }
 }
 

@@ -2,7 +2,7 @@
 //! (`docs/protocol.md` §10): each view whose proposer is one of them is lost, and the seal has to
 //! come in a later one.
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::Effect;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 
@@ -40,24 +40,17 @@ struct Saboteur {
 }
 
 impl Script for Saboteur {
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let tamper = |effect: Effect| {
-            let Effect::Send { mut peers, message } = effect else { return effect };
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        for effect in effects {
+            let Effect::Send { peers, message } = effect else { continue };
             let mut votes = message.votes().iter();
             if votes.any(|vote| vote.voter == self.own_key && vote.index % 2 == 0) {
-                let half = usize::from(matches!(*message, Message::Proposal(_)));
+                let half = usize::from(matches!(**message, Message::Proposal(_)));
                 peers.retain(|peer| {
                     self.trick == Trick::Halves && context.view.net.remote_host(*peer) % 2 == half
                 });
             }
-            Effect::Send { peers, message }
-        };
-        effects.into_iter().map(tamper).collect()
+        }
     }
 }
 

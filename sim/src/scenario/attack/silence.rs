@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::note::Note;
 use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::{IDS_MAX, Message};
@@ -95,40 +95,33 @@ impl Silencer {
 }
 
 impl Script for Silencer {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
+    fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
         context.view.time >= self.starts_at
-            && matches!(**message, Message::Have(_) | Message::Want(_))
+            && matches!(message, Message::Have(_) | Message::Want(_))
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        mut effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
         let now = context.view.time;
         if now < self.starts_at {
-            return effects;
+            return;
         }
         let is_victim = |peer: &PeerId| context.view.net.remote_host(*peer) >= self.attacker_count;
         let victims: Vec<PeerId> = context.ready.iter().copied().filter(is_victim).collect();
         if self.trick == Trick::MadeUp {
-            self.flood(&victims, now, &mut effects);
-            return effects;
+            self.flood(&victims, now, effects);
+            return;
         }
-        let Event::Received { peer, message, .. } = event else { return effects };
-        if let Message::Have(ids) = &**message {
+        let Some((peer, message)) = context.received else { return };
+        if let Message::Have(ids) = message {
             let new = ids.iter().copied().filter(|id| self.announced.insert(*id));
             let message = Rc::new(Message::Have(new.collect()));
             if !matches!(&*message, Message::Have(ids) if ids.is_empty()) && !victims.is_empty() {
                 effects.push(Effect::Send { peers: victims, message });
             }
-        } else if matches!(**message, Message::Want(_)) && self.trick == Trick::Empty {
+        } else if matches!(message, Message::Want(_)) && self.trick == Trick::Empty {
             let message = Rc::new(Message::Messages(Vec::new()));
-            effects.push(Effect::Send { peers: vec![*peer], message });
+            effects.push(Effect::Send { peers: vec![peer], message });
         }
-        effects
     }
 }
 

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::tables;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot};
@@ -19,7 +19,7 @@ use hypernode_core::types::point::{Point, SealRef};
 use crate::checks::Violation;
 use crate::participants::Participants;
 use crate::scenario::runner::{self, Observations};
-use crate::script::{Script, ScriptContext};
+use crate::script::{Script, ScriptContext, drop_sends};
 use crate::world::World;
 
 #[cfg(test)]
@@ -80,22 +80,12 @@ impl VoteWithholder {
 }
 
 impl Script for VoteWithholder {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
+    fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
         self.withholds(message, context)
     }
 
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let passes = |effect: &Effect| {
-            let Effect::Send { message, .. } = effect else { return true };
-            !self.withholds(message, context)
-        };
-        effects.into_iter().filter(passes).collect()
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        drop_sends(effects, |message| self.withholds(message, context));
     }
 }
 
@@ -129,25 +119,19 @@ impl ChainServer {
 }
 
 impl Script for ChainServer {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
+    fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
         self.vote_withholder.withholds(message, context) || self.answer(message).is_some()
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        let mut tampered = self.vote_withholder.tamper(event, effects, context);
-        if let Event::Received { peer, message, .. } = event {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        self.vote_withholder.tamper(effects, context);
+        if let Some((peer, message)) = context.received {
             let answer = self.answer(message).map(Rc::new);
-            tampered.extend(answer.map(|message| Effect::Send { peers: vec![*peer], message }));
+            effects.extend(answer.map(|message| Effect::Send { peers: vec![peer], message }));
         }
-        let Some(last) = self.chain.borrow().last().cloned() else { return tampered };
+        let Some(last) = self.chain.borrow().last().cloned() else { return };
         // From now on the attacker announces nothing of the public chain.
-        tampered.retain(|effect| !announces_tip(effect));
+        effects.retain(|effect| !announces_tip(effect));
         let fields = &last.header;
         let new = context.ready.iter().filter(|peer| !self.tip_announced_to.contains(peer));
         let peers: Vec<_> = new.copied().collect();
@@ -157,9 +141,8 @@ impl Script for ChainServer {
             // Claim more than the real weight, or nobody would ask for the chain.
             let weight = u64::from(u32::MAX);
             let tip = Tip { point, round, slot, weight, seal: fields.seal, forger: None };
-            tampered.push(Effect::Send { peers, message: Rc::new(Message::Tip(tip)) });
+            effects.push(Effect::Send { peers, message: Rc::new(Message::Tip(tip)) });
         }
-        tampered
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::{ByeReason, Message};
@@ -159,40 +159,33 @@ impl Staller {
 }
 
 impl Script for Staller {
-    fn tamper(
-        &mut self,
-        event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
         let now = context.view.time;
         let is_late_one = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
-        if let Event::Received { peer, message, .. } = event {
-            if is_late_one(peer) && is_sync_request(message) {
+        if let Some((peer, message)) = context.received {
+            if is_late_one(&peer) && is_sync_request(message) {
                 self.request_count += 1;
-                self.last_request = Some((now, *peer));
+                self.last_request = Some((now, peer));
             }
         }
         let is_apart = self.is_stranger && !context.ready.iter().any(is_late_one);
         if is_apart && self.dial_at.is_none() && now >= self.starts_at {
             self.dial_at = Some(now + REDIAL_MS);
         }
-        let mut tampered = self.take_timed_effects(now);
-        for effect in effects {
+        for effect in std::mem::replace(effects, self.take_timed_effects(now)) {
             let Effect::Send { peers, message } = effect else {
-                tampered.push(effect);
+                effects.push(effect);
                 continue;
             };
             let (late, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_late_one);
             for peer in late {
                 let message = self.stall_message(&message, peer, now);
-                tampered.extend(message.map(|message| Effect::Send { peers: vec![peer], message }));
+                effects.extend(message.map(|message| Effect::Send { peers: vec![peer], message }));
             }
             if !others.is_empty() {
-                tampered.push(Effect::Send { peers: others, message });
+                effects.push(Effect::Send { peers: others, message });
             }
         }
-        tampered
     }
 }
 

@@ -9,14 +9,14 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::types::message::Message;
 
 use crate::checks::Violation;
 use crate::honest_network::{
     adopted_seal_index, honest_network, small_spec, state_of, vote_and_slot_percent,
 };
-use crate::script::{Script, ScriptContext};
+use crate::script::{Script, ScriptContext, drop_sends};
 use crate::world::World;
 
 /// Rounds after the attack, in which all are heard again.
@@ -40,16 +40,8 @@ pub struct Unheard {
 struct Victim;
 
 impl Script for Victim {
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        mut effects: Vec<Effect>,
-        _scene: &ScriptContext,
-    ) -> Vec<Effect> {
-        effects.retain(|effect| {
-            !matches!(effect, Effect::Send { message, .. } if matches!(**message, Message::Have(_)))
-        });
-        effects
+    fn tamper(&mut self, effects: &mut Vec<Effect>, _: &ScriptContext) {
+        drop_sends(effects, |message| matches!(message, Message::Have(_)));
     }
 }
 
@@ -59,10 +51,9 @@ struct Attacker {
 }
 
 impl Script for Attacker {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        let Event::Received { peer, message, .. } = event else { return false };
-        matches!(**message, Message::Have(_))
-            && !self.coalition.contains(&context.view.net.remote_host(*peer))
+    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+        matches!(message, Message::Have(_))
+            && !self.coalition.contains(&context.view.net.remote_host(from))
     }
 }
 

@@ -5,7 +5,6 @@ use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed, honest_network, run_while, seal_of, small_spec};
-use crate::world::VoteDropRule;
 
 /// The number of hosts.
 pub const NODES: usize = 12;
@@ -57,14 +56,7 @@ pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
         How::Silently => (vec![0; NODES], base_ms / 2),
     };
     if how == How::Silently {
-        let (to, for_ms) = (vec![true; NODES], lasts_ms);
-        world.vote_drop_rules.push(VoteDropRule {
-            index: TARGET_SEAL_INDEX,
-            step,
-            to,
-            for_ms,
-            since: None,
-        });
+        world.drop_votes(TARGET_SEAL_INDEX, step, vec![true; NODES], lasts_ms);
     }
     run_while(&mut world, end + 60_000, 1, |world| {
         world.checks.count_voters_in_step(TARGET_SEAL_INDEX, 0, step) < voted

@@ -11,7 +11,7 @@ use crate::checks::Violation;
 use crate::honest_network::{
     adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, small_spec,
 };
-use crate::world::{VoteDropRule, World};
+use crate::world::World;
 
 /// The number of hosts. The first half learns the seal at once.
 pub const NODES: usize = 14;
@@ -55,13 +55,7 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
     world.run_until(end - 1_000);
     let is_second = |host: usize| host >= NODES / 2;
     let (to, for_ms) = ((0..NODES).map(is_second).collect(), slot_ms / 2);
-    world.vote_drop_rules.push(VoteDropRule {
-        index: TARGET_SEAL_INDEX,
-        step: Step::Commit,
-        to,
-        for_ms,
-        since: None,
-    });
+    world.drop_votes(TARGET_SEAL_INDEX, Step::Commit, to, for_ms);
     let has_seal = |world: &World, host: usize| seal_of(world, host, TARGET_SEAL_INDEX).is_some();
     let nobody = |world: &World| !(0..NODES).any(|host| has_seal(world, host));
     run_while(&mut world, end + slot_ms / 2, 1, nobody);

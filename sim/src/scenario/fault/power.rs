@@ -7,7 +7,7 @@ use hypernode_core::types::sign::Lock;
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small_spec};
 use crate::host::{CrashTrigger, ScheduledCrash};
-use crate::world::{VoteDropRule, World};
+use crate::world::World;
 
 /// The number of hosts.
 pub const NODES: usize = 10;
@@ -67,14 +67,7 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
     }
     if cut == Cut::Third {
         let to: Vec<bool> = (0..NODES).map(|host| !struck.contains(&host)).collect();
-        let (step, for_ms) = (Step::Prepare, slot_ms);
-        world.vote_drop_rules.push(VoteDropRule {
-            index: TARGET_SEAL_INDEX,
-            step,
-            to,
-            for_ms,
-            since: None,
-        });
+        world.drop_votes(TARGET_SEAL_INDEX, Step::Prepare, to, slot_ms);
     }
     let is_up = |world: &World, host: usize| world.hosts[host].node().is_some();
     run_while(&mut world, end + 20_000, 500, |world| struck.clone().any(|host| is_up(world, host)));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -34,30 +34,23 @@ pub struct Homes {
 struct Liar(PortState);
 
 impl Script for Liar {
-    fn hides(&mut self, event: &Event, _: &ScriptContext) -> bool {
-        let Event::Received { message, .. } = event else { return false };
-        matches!(&**message, Message::Addresses(AddressMessage::Probe(_)))
+    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+        matches!(message, Message::Addresses(AddressMessage::Probe(_)))
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        mut effects: Vec<Effect>,
-        _: &ScriptContext,
-    ) -> Vec<Effect> {
-        for effect in &mut effects {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        for effect in effects.iter_mut() {
             let Effect::Send { message, .. } = effect else { continue };
             if let Message::Addresses(AddressMessage::Summary { digests, .. }) = **message {
                 let yours = [10, 255, 66, 66].into();
                 *message = Rc::new(Message::Addresses(AddressMessage::Summary { yours, digests }));
             }
         }
-        let Event::Received { peer, message, .. } = event else { return effects };
-        if let Message::Addresses(AddressMessage::Probe(endpoint)) = **message {
+        if let Some((peer, &Message::Addresses(AddressMessage::Probe(endpoint)))) = context.received
+        {
             let message = Rc::new(Message::Addresses(AddressMessage::Probed(endpoint, self.0)));
-            effects.push(Effect::Send { peers: vec![*peer], message });
+            effects.push(Effect::Send { peers: vec![peer], message });
         }
-        effects
     }
 }
 

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, Event, PeerId};
 use hypernode_core::rules::figures::MemberFigures;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::{
@@ -65,20 +65,14 @@ pub struct Answered {
 }
 
 impl Script for Behaviour {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        let Event::Received { peer, message, .. } = event else { return false };
-        let is_odd = context.view.net.remote_host(*peer) % 2 == 1;
-        matches!(**message, Message::Test(TestMessage::Question(_)))
+    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+        let is_odd = context.view.net.remote_host(from) % 2 == 1;
+        matches!(message, Message::Test(TestMessage::Question(_)))
             && (*self == Behaviour::PraiseEachOther || *self == Behaviour::AnswersSome && is_odd)
     }
 
-    fn tamper(
-        &mut self,
-        _event: &Event,
-        mut effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
-        for effect in &mut effects {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
+        for effect in effects.iter_mut() {
             let Effect::Send { peers, message } = effect else { continue };
             let Message::Test(test) = Rc::make_mut(message) else { continue };
             match (*self, test) {
@@ -92,7 +86,6 @@ impl Script for Behaviour {
                 _ => {}
             }
         }
-        effects
     }
 }
 

@@ -23,23 +23,17 @@ struct Flooder {
 }
 
 impl Script for Flooder {
-    fn hides(&mut self, event: &Event, context: &ScriptContext) -> bool {
-        self.server.hides(event, context)
+    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+        self.server.hides(from, message, context)
     }
 
-    fn tamper(
-        &mut self,
-        event: &Event,
-        effects: Vec<Effect>,
-        context: &ScriptContext,
-    ) -> Vec<Effect> {
+    fn tamper(&mut self, effects: &mut Vec<Effect>, context: &ScriptContext) {
         let newest = self.server.chain.borrow().last().map(SignedHeader::hash);
         if std::mem::replace(&mut self.announced_tip, newest) != newest {
             self.server.tip_announced_to.clear();
         }
-        let mut tampered = self.server.tamper(event, effects, context);
-        tampered.retain(|it| !matches!(it, Effect::Send { message, .. } if matches!(**message, Message::Bodies { .. })));
-        tampered
+        self.server.tamper(effects, context);
+        drop_sends(effects, |message| matches!(message, Message::Bodies { .. }));
     }
 }
 
